@@ -2,6 +2,7 @@ import type { ErrorSummary } from "../agent/health/error-summary.ts";
 import type { UnreachableNode } from "../agent/health/unreachable.ts";
 import type { MasterControl } from "../cluster/allocation/operations.ts";
 import type { NodeProblem } from "../facts/kinds/node.ts";
+import type { FirewallProgram } from "../firewall/host/allow.ts";
 import type { ListeningSocket } from "../kernel/socket-diag.ts";
 import type { PendingRetry } from "../lib/retries.ts";
 import type { DnsDrop } from "./firewall/dns.ts";
@@ -217,19 +218,20 @@ export interface BlockingRule extends DropRule {
   readonly traffic: "tunnel" | "gossip" | "containers";
   readonly port?: number;
   /** The firewall manager, which determines the command in the suggested fix. */
-  readonly program: "firewalld" | "ufw" | "iptables" | "nftables";
+  readonly program: FirewallProgram;
   /** True if the rule drops packets that originate on this host. */
   readonly isOutgoing?: boolean;
   /** The links from which the rule drops forwarded packets. */
   readonly sourceLinks: readonly string[];
-  /** The local overlay bridges. */
-  readonly bridges: readonly string[];
+  /** The overlay bridges and tunnels, or their patterns. */
+  readonly links: readonly string[];
 }
 
 export interface DnsBlockingRule extends DnsDrop, Pick<BlockingRule, "program"> {
   /** True if the rule affects containers' UDP queries to the first DNS address, so that they resolve no names. */
   readonly isOutage: boolean;
-  /** The links to allow: the overlay bridges and the tunnel, their patterns, or the loopback link. */
+  readonly port: number;
+  /** The links to allow: the overlay bridges, their patterns, or the loopback link. */
   readonly links: readonly string[];
 }
 

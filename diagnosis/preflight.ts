@@ -2,7 +2,7 @@ import { release } from "node:os";
 import { type Check, type CheckResult, withPackets } from "../agent/cli/preflight-check.ts";
 import type { MigrationMode } from "../agent/config/dcos.ts";
 import { buildAddCommands } from "../firewall/commands.ts";
-import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
+import { buildRequiredRules, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -258,7 +258,7 @@ function buildReleaseCheck(mode: MigrationMode, kernelRelease: string): Check {
 export function checkFirewall(kernel: Kernel, isAgentOpening: boolean, ports: RequiredPorts): CheckResult {
   const check = {
     name: "this host's firewall",
-    needed: "container traffic to this host, its other bridges and other hosts",
+    needed: "DNS for containers, and traffic between nodes and between containers",
     required: true,
   };
   let blockingChains: ReturnType<typeof findBlockingChains>;
@@ -276,7 +276,8 @@ export function checkFirewall(kernel: Kernel, isAgentOpening: boolean, ports: Re
         : `traffic is dropped by default in ${blockingChains.map(({ family, table, chain }) => `chain ${chain} of table ${family} ${table}`).join(" and ")}`,
     remedy: [
       "add rules like these to the running firewall and to its configuration file:",
-      ...blockingChains.flatMap((chain) => buildAllowCommands(chain, ports)),
+      ...blockingChains.flatMap((chain) => buildRequiredRules(chain, ports)),
+      "these rules allow only the cluster's own traffic; outbound access and published ports need your own rules",
     ].join("\n           "),
   };
 }

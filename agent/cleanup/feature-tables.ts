@@ -8,19 +8,20 @@ import type { ManagedResource } from "./resource.ts";
 
 type TableHost = Pick<Host, "config" | "kernel">;
 
-/** Checks for an inet table. In the DC/OS mode, even a query must not make the kernel load nf_tables. */
-export function hasTable({ config, kernel }: TableHost, name: string): boolean {
-  return !isDcosMode(config) && new ManagedTable(kernel.nftables, name).exists();
+/** Checks for a table. In the DC/OS mode, even a query must not make the kernel load nf_tables. */
+export function hasTable({ config, kernel }: TableHost, name: string, family = "inet"): boolean {
+  return !isDcosMode(config) && new ManagedTable(kernel.nftables, name, { family }).exists();
 }
 
-/** Lists an inet table as a managed resource if it exists. */
+/** Lists a table as a managed resource if it exists. */
 export function listTable(
   host: TableHost,
   name: string,
   traits: Pick<ManagedResource, "since" | "isProtection">,
+  family = "inet",
 ): ManagedResource[] {
-  const remove = (): void => new ManagedTable(host.kernel.nftables, name).remove();
-  return hasTable(host, name) ? [{ ...traits, what: `table inet ${name}`, remove }] : [];
+  const remove = (): void => new ManagedTable(host.kernel.nftables, name, { family }).remove();
+  return hasTable(host, name, family) ? [{ ...traits, what: `table ${family} ${name}`, remove }] : [];
 }
 
 /** Returns a table's structure, or undefined if the table does not exist or nftables is unavailable. */

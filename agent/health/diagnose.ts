@@ -38,6 +38,7 @@ export function diagnose(
           suppresses: _,
           explainedBy: __,
           explains: ___,
+          otherScopes: ____,
           severity = rule.severity,
           area = rule.area,
           subjects,
@@ -68,9 +69,9 @@ function omitConsequences(matches: readonly Match[]): Match[] {
       suppressed.getOrInsertComputed(kind, () => new Set()).add(found.scope);
   }
   const general = matches.filter(({ found }) => found.explains !== undefined);
-  return matches.filter(({ rule, found: { scope, cause, explainedBy = [] } }) => {
+  return matches.filter(({ rule, found: { scope, otherScopes = [], cause, explainedBy = [] } }) => {
     if (general.some((other) => other.rule !== rule && other.found.explains?.(cause))) return false;
     const causes = [suppressed.get(rule.kind), ...explainedBy.map((kind) => present.get(kind))];
-    return !causes.some((scopes) => scopes?.has(undefined) || scopes?.has(scope));
+    return !causes.some((scopes) => [undefined, scope, ...otherScopes].some((each) => scopes?.has(each)));
   });
 }

@@ -1,6 +1,6 @@
 /**
  * The severities, most severe first. `failing` means that clients are affected. `degraded` means that performance or
- * resilience is reduced. `notice` means that the problem has no impact yet.
+ * resilience is reduced. `notice` means that the problem has no impact yet, or may be intended.
  */
 export const SEVERITIES = ["failing", "degraded", "notice"] as const;
 export type Severity = (typeof SEVERITIES)[number];
@@ -46,8 +46,8 @@ export interface Finding {
   /** The effect on clients. Always present if the severity is `failing`. */
   readonly impact?: string;
   /**
-   * Set if the problem stops a whole path. `tunnel` means that a firewall rule drops tunnel packets. `containers` means
-   * that local containers cannot reach the containers of the node in `subjects`.
+   * Set if the problem stops a whole path. `tunnel` means that a firewall rule or a route keeps packets out of the
+   * tunnel. `containers` means that local containers cannot reach the containers of the node in `subjects`.
    */
   readonly blocks?: "tunnel" | "containers";
 }

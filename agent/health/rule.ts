@@ -18,6 +18,8 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
   readonly explains?: (cause: string) => boolean;
   /** A node ID or resource name that links this finding to the findings it causes. */
   readonly scope?: string;
+  /** Further scopes in which a cause suppresses this finding. */
+  readonly otherScopes?: readonly string[];
 }
 
 /** A rule that detects one kind of problem. */

@@ -70,10 +70,10 @@ function selectDefaultMode({ files }: App, config: Config): MigrationMode {
 
 /** In a static cluster, the nodes file sets the tunnel port. */
 function readRequiredPorts({ files, out }: App, config: Config): RequiredPorts {
-  const ports = { vxlan: config.vxlan_port, gossip: config.gossip_port };
+  const ports = { vxlan: config.vxlan_port, gossip: config.gossip_port, dns: config.dns_port };
   if (config.cluster_secret_file !== "" || files.stat(config.nodes_file) === undefined) return ports;
   try {
-    return { vxlan: readCluster(config.nodes_file, config.node || hostname()).port, gossip: undefined };
+    return { ...ports, vxlan: readCluster(config.nodes_file, config.node || hostname()).port, gossip: undefined };
   } catch (error) {
     out.note(`! ${messageOf(error)}`);
     return ports;

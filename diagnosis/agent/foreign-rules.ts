@@ -2,7 +2,7 @@ import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import { type Cluster, type ClusterNode, vtepName } from "../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { DnsSettings } from "../../dns/settings.ts";
-import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
+import { BRIDGE_PATTERNS } from "../../firewall/host/closed.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/address.ts";
 import { memoLast } from "../../lib/memo.ts";
@@ -12,6 +12,9 @@ import { readForeignRules } from "../firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../firewall/ruleset.ts";
 import { evaluateRuleset } from "../firewall/verdict.ts";
 import type { BlockingRule, DnsBlockingRule } from "../observations.ts";
+
+/** firewalld drops all new connections with this table for the moment of a reload. */
+const FIREWALLD_RELOAD_TABLE = "firewalld_policy_drop";
 
 /** A flow that the firewall must allow for the node to work. */
 interface RequiredFlow {
@@ -42,15 +45,16 @@ export class ForeignRules {
     const needs = { gossip, tunnels: listTunnels(cluster, encryption) };
     for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, needs)) {
       const { dropper } = evaluateRuleset(this.#ruleset, flow);
-      if (dropper === undefined) continue;
+      if (dropper === undefined || (traffic === "containers" && namesAddress(dropper, [flow.from, flow.to]))) continue;
+      const program = identifyFirewall(this.#ruleset, dropper);
       const key = `${traffic} ${dropper.family} ${dropper.table} ${dropper.chain} ${dropper.handle}`;
       const known = found.get(key) ?? {
         ...dropper,
         traffic,
         ...(port !== undefined && { port }),
-        program: identifyFirewall(this.#ruleset, dropper),
+        program,
         sourceLinks: [],
-        bridges,
+        links: [...selectBridges(program, bridges), ...needs.tunnels.map(({ link }) => link)],
         isOutgoing: flow.hook === "output",
       };
       const source = flow.hook === "forward" ? (flow.incoming ?? []) : [];
@@ -74,22 +78,36 @@ export class ForeignRules {
     );
     const hasIpv6 = this.#kernel.sysctl("net/ipv6/conf/all/disable_ipv6") === "0";
     const routes = listDnsRoutes(containers, dns, hasIpv6);
-    const existingLinks = [...new Set(containers.map(({ link }) => link)), vtepName(cluster.vni)];
-    return this.#findDnsDrops(this.#ruleset, JSON.stringify(routes)).map((drop) => {
-      const program = identifyFirewall(this.#ruleset, drop);
-      if (drop.clientLinks.includes(HOST_LINK)) return { ...drop, program, isOutage: false, links: [HOST_LINK] };
-      // Patterns also cover the bridges that are created later.
-      const links = program === "nftables" ? CONTAINER_LINKS : existingLinks;
-      return { ...drop, program, isOutage: drop.protocol === "udp" && drop.server === routes[0]?.server, links };
-    });
+    const bridges = [...new Set(containers.map(({ link }) => link))];
+    const clients = containers.map(({ client }) => client);
+    const drops = this.#findDnsDrops(this.#ruleset, JSON.stringify(routes));
+    return drops
+      .filter((drop) => !namesAddress(drop, clients))
+      .map((drop) => {
+        const found = { ...drop, program: identifyFirewall(this.#ruleset, drop), port: dns.port };
+        if (drop.clientLinks.includes(HOST_LINK)) return { ...found, isOutage: false, links: [HOST_LINK] };
+        const isOutage = drop.protocol === "udp" && drop.server === routes[0]?.server;
+        return { ...found, isOutage, links: selectBridges(found.program, bridges) };
+      });
   }
 
   #refresh(): void {
     const generation = this.#kernel.nftables.generation();
     if (generation === this.#generation) return;
-    this.#ruleset = this.#kernel.enter(readForeignRules);
+    const { chains } = this.#kernel.enter(readForeignRules);
+    this.#ruleset = { chains: chains.filter(({ table }) => table !== FIREWALLD_RELOAD_TABLE) };
     this.#generation = generation;
   }
+}
+
+/** Patterns also cover the bridges that are created later, but ufw does not accept them. */
+function selectBridges(program: BlockingRule["program"], bridges: readonly string[]): readonly string[] {
+  return program === "ufw" ? bridges : BRIDGE_PATTERNS;
+}
+
+/** A rule for the one container that has the sample address says nothing about the other containers. */
+function namesAddress({ text }: DropRule, samples: readonly (string | undefined)[]): boolean {
+  return text.split(/[\s,]+/).some((word, index, words) => samples.includes(word) && words[index - 1] !== "!=");
 }
 
 type LinkTest = (name: string) => boolean;

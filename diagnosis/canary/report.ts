@@ -1,8 +1,8 @@
-import type { Severity, Subject } from "../../agent/health/finding.ts";
+import type { Subject } from "../../agent/health/finding.ts";
 import { formatAge } from "../../lib/age.ts";
 import type { Explanation } from "../evidence/model.ts";
 
-/** The kinds of checks. They are metric label values and JSON keys. */
+/** The kinds of checks. They are metric label values and JSON keys, so `upstream` remains although it never runs. */
 export const CHECK_KINDS = ["dns", "upstream", "peer", "vip", "host-port", "masquerade", "backend"] as const;
 export type CheckKind = (typeof CHECK_KINDS)[number];
 
@@ -38,25 +38,6 @@ export interface CanaryFailure extends CheckTarget {
   readonly explanation?: Explanation | undefined;
 }
 
-/** The facts about a real client's path that decide whether its failure is a network fault. */
-export interface PathTraits {
-  readonly hasWorked: boolean;
-  readonly client: "container" | "host" | "elsewhere";
-  /** `neighbor` is an address on one of this node's bridges, and `container` an overlay address on another node. */
-  readonly server: "neighbor" | "container" | "node" | "dns" | "outside";
-  readonly isVip: boolean;
-}
-
-/** A failure of a real client, for which a capture has shown a fault. */
-export interface ClientFailure extends Pick<CanaryFailure, "name" | "node" | "since"> {
-  /** The client's address. */
-  readonly client: string;
-  readonly subjects: readonly Subject[];
-  readonly traits: PathTraits;
-  readonly severity: Severity;
-  readonly explanation: Explanation;
-}
-
 export interface CheckReport {
   readonly kind: CheckKind;
   /** `contradicted`: the canary's own traffic passes, but a finding reports a problem on the same path. */
@@ -78,11 +59,6 @@ export interface CanaryReport {
 export interface CanaryState {
   report(): CanaryReport;
   failures(): readonly CanaryFailure[];
-  clientFailures(): readonly ClientFailure[];
-  /** Returns the number of captures of real clients by result. */
-  clientCaptures(): Readonly<Record<string, number>>;
-  /** Returns the faults of this host that stop the DNS server's queries, by upstream. */
-  upstreamCauses(): Readonly<Record<string, Explanation>>;
   /** Returns the number of attempts since the canary was turned on. */
   attempts(): ReadonlyMap<CheckKind, { readonly passed: number; readonly failed: number }>;
   /** The error if the canary cannot be attached. */
@@ -99,9 +75,12 @@ export function isConclusive(explanation: Explanation | undefined): explanation 
 }
 
 /** Formats the lines for `status`. `now` is Unix time in milliseconds. */
-export function formatCanaryReport({ checks }: CanaryReport, now: number): string[] {
+export function formatCanaryReport(report: CanaryReport, now: number): string[] {
+  const checks = report.checks.filter(({ kind, state }) => kind !== "upstream" || state !== "not-checked");
   const listLabels = (group: readonly CheckReport[]) =>
-    group.length === CHECK_KINDS.length ? "all paths" : group.map(({ kind }) => LABELS[kind]).join(", ");
+    group.length >= CHECK_KINDS.length - 1 && group.length === checks.length
+      ? "all paths"
+      : group.map(({ kind }) => LABELS[kind]).join(", ");
   const verified = checks.filter(({ state }) => state === "verified");
   const oldest = Math.min(...verified.map(({ verifiedAt = "" }) => Date.parse(verifiedAt)));
   const groupByDetail = (wanted: CheckReport["state"]) => [

@@ -11,7 +11,7 @@ import { formatIp, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { formatHost } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
-import { resolveDockerName } from "./container-name.ts";
+import { resolveContainer } from "./container-name.ts";
 import { splitPort } from "./trace.ts";
 
 const CONNECT_TIMEOUT_MS = 2000;
@@ -40,7 +40,7 @@ export function addPing(program: Command, app: App): void {
     )
     .option(
       "--from <container>",
-      "connect from a container, specified by Docker name, PID, network namespace path or CNI container ID",
+      "connect from a container, specified by Docker name, address, PID, network namespace path or CNI container ID",
     )
     .action((vip: string, options: Options) => ping(app, vip, options));
 }
@@ -50,7 +50,7 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
   const kernel =
     options.from === undefined
       ? app.kernel
-      : openContainerKernel(app.kernel, await resolveDockerName(app, options.from));
+      : openContainerKernel(app.kernel, await resolveContainer(app, options.from));
   const pings: Ping[] = [];
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
     if (round > 0) await Bun.sleep(INTERVAL_MS);

@@ -7,8 +7,9 @@ import { parseIp } from "../../lib/address.ts";
 import { probeHttp } from "../trace/answer.ts";
 import { explainConnection } from "../trace/connect.ts";
 import { fetchTraceContext, type TraceContext, takeFirst } from "../trace/context.ts";
-import { type Hop, showHops } from "../trace/hop.ts";
+import type { Hop } from "../trace/hop.ts";
 import { createHostOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { showHops } from "../trace/output.ts";
 import { connect } from "../trace/probe.ts";
 
 const MAX_PROBED_TASKS = 50;

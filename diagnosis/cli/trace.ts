@@ -8,9 +8,10 @@ import { measureRequest } from "../trace/answer.ts";
 import { fetchTraceContext } from "../trace/context.ts";
 import { type Destination, traceDestination } from "../trace/destination.ts";
 import { noteFlowCache } from "../trace/flow-cache.ts";
-import { showHops } from "../trace/hop.ts";
 import { NameTracer } from "../trace/name.ts";
 import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { showHops } from "../trace/output.ts";
+import { traceProxy } from "../trace/proxy.ts";
 import { explainBindError } from "../trace/source-ports.ts";
 import { fetchVipTrace, isRuledOut, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
 import { addTraceL7 } from "./trace-l7.ts";
@@ -20,7 +21,8 @@ interface Options extends ApiOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
-const FROM_HELP = "trace from a container, specified by Docker name, PID, network namespace path or CNI container ID";
+const FROM_HELP =
+  "trace from a container, specified by Docker name, address, PID, network namespace path or CNI container ID";
 
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
@@ -74,7 +76,8 @@ async function runTrace(app: App, options: Options, origin: TraceOrigin, destina
   const hops = await traceDestination({ context, origin, destination, listTasks }).catch((error: unknown) =>
     explainBindError(context, origin, error),
   );
-  showHops(app, options.json === true, hops, context.missing, noteFlowCache(app, context, origin));
+  const proxy = destination.url === undefined ? [] : traceProxy(origin, new URL(destination.url));
+  showHops(app, options.json === true, [...proxy, ...hops], context.missing, noteFlowCache(app, context, origin));
 }
 
 async function runVipTrace(app: App, options: Options, origin: TraceOrigin, selector: string): Promise<void> {

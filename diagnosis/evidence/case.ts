@@ -3,6 +3,12 @@ import type { ConditionEvent, Evidence } from "./model.ts";
 import { type Located, ofType } from "./route.ts";
 import type { Conclusion } from "./wording.ts";
 
+/** An endpoint of the node's DNS server. */
+export interface DnsServer {
+  readonly address: string;
+  readonly port: number;
+}
+
 /** The input of the functions that explain a capture. */
 export interface Case {
   readonly evidence: Evidence;
@@ -10,6 +16,7 @@ export interface Case {
   /** Ordered by stage. */
   readonly events: readonly Located[];
   readonly servers: readonly string[];
+  readonly dnsServers: readonly DnsServer[];
 }
 
 /** A conclusion, and the place where its command must run. */

@@ -70,9 +70,12 @@ function findStaticNeighbor(input: Case, [at, symptom]: Verdict): Found {
   const entry = listConditions(input, "static-neighbor").find(
     ({ event: { packet } }) => packet.direction === direction && packet.destination === destination,
   );
-  if (entry === undefined || symptom.reason !== "wrong-mac") return undefined;
+  // A wrong entry also cuts off the agent that would have seen the wrong MAC address.
+  const isUnseen = symptom.kind === "last-seen" && input.evidence.nodes.some(({ gap }) => gap?.state === "unreachable");
+  if (entry === undefined || (symptom.reason !== "wrong-mac" && !isUnseen)) return undefined;
   const { address, value, device = "" } = entry.event;
   const cause = `${symptom.cause}; a permanent neighbor entry ${describePlace(entry)} maps ${address} to ${value}`;
+  if (isUnseen) return [at, { ...symptom, cause, remedy: `check that ${address} still has the MAC address ${value}` }];
   return [
     entry,
     { ...symptom, cause, ...suggest(entry, "remove the entry", [`ip neigh del ${address} dev ${quoteWord(device)}`]) },

@@ -93,7 +93,15 @@ const KNOWN_REASONS: readonly KnownReason[] = [
     because: () => "the listener's accept queue is full",
   },
   { names: /^SOCKET_RCVBUFF$/, reason: "receive-buffer", because: () => "the socket's receive buffer is full" },
-  { names: /^(?:TCP|UDP|IP|ICMP|SKB)_CSUM$/, reason: "checksum", because: () => "its checksum is wrong" },
+  {
+    names: /^(?:TCP|UDP|IP|ICMP|SKB)_CSUM$/,
+    reason: "checksum",
+    because: () => "its checksum is wrong",
+    inspect: (event) => [
+      "look for faulty checksum offload, here and on the sender's uplink,",
+      `ethtool -k ${device(event)}`,
+    ],
+  },
   {
     names: /^NETFILTER_DROP$/,
     reason: "netfilter",
@@ -138,25 +146,24 @@ function suggestInspection(at: Located<DropEvent>, { inspect }: KnownReason): Pi
   return { remedy: `${action} on node ${at.node}: \`${buildCommand(at, [command])}\`` };
 }
 
-/** A condition with the name of the drop's reason identifies the responsible object. */
+/** A tc filter or an IPsec policy can be a security measure, so only a queueing discipline gets a command. */
 function suggestFix(at: Located<DropEvent>, reason: string): Pick<Conclusion, "remedy" | "command"> | undefined {
   const { event } = at;
   const source = at.namespace.events.find(
     (each): each is ConditionEvent =>
       each.type === "condition" && each.condition === reason && (each.device ?? event.device) === event.device,
   );
+  const review = (object: string) => ({
+    remedy: `if this traffic should pass, correct ${object} ${describePlace(at)}`,
+  });
   switch (source?.condition) {
     case "tc-filter":
-      return suggest(at, "remove the filter", [
-        `tc filter del dev ${device(event)} ${tcSide(event)} pref ${Number(source.value)}`,
-      ]);
+      return review(`the ${tcSide(event)} filter of ${device(event)} with priority ${Number(source.value)}`);
+    case "ipsec-policy":
+      return review(`the IPsec policy for ${source.value} (${source.policy?.join(" ")})`);
     case "qdisc":
       return suggest(at, `if the ${source.value} discipline is not intended, remove it`, [
         `tc qdisc del dev ${device(event)} root`,
-      ]);
-    case "ipsec-policy":
-      return suggest(at, `if the policy for ${source.value} is stale, remove it`, [
-        `ip xfrm policy delete ${source.policy?.map(quoteWord).join(" ")}`,
       ]);
     default:
       return undefined;

@@ -1,8 +1,9 @@
 import type { RuleEvent, SeenEvent } from "../../kernel/trace/events.ts";
-import { type Case, type Found, isDelivery } from "./case.ts";
+import { type Case, type DnsServer, type Found, isDelivery } from "./case.ts";
 import { addCircumstances } from "./circumstances.ts";
 import { explainDrop } from "./drops.ts";
 import { explainFault } from "./faults.ts";
+import { suggestForLostTunnelPacket } from "./lost.ts";
 import type { Evidence, Explanation, NodeEvidence } from "./model.ts";
 import { findLastSighting, type Located, locateEvents, ofType } from "./route.ts";
 import { explainLegacy, explainRule } from "./rules.ts";
@@ -20,8 +21,12 @@ import {
  * Returns the observed cause of a flow's failure, or else the last point where its packets were seen. `evidence` must
  * contain only the flow's events (`selectFlow`). `servers` are the addresses at which the flow should arrive, if known.
  */
-export function explain(evidence: Evidence, servers: readonly string[] = []): Explanation {
-  const input = { evidence, protocol: evidence.flow.protocol, events: locateEvents(evidence), servers };
+export function explain(
+  evidence: Evidence,
+  servers: readonly string[] = [],
+  dnsServers: readonly DnsServer[] = [],
+): Explanation {
+  const input = { evidence, protocol: evidence.flow.protocol, events: locateEvents(evidence), servers, dnsServers };
   const notes = evidence.nodes.flatMap(listNotes);
   const found =
     findUnexpectedTarget(input) ?? traceBack(input, findRule(input) ?? findAnswer(input) ?? findFailure(input));
@@ -51,10 +56,10 @@ function listNotes({ node, gap, limits, namespaces }: NodeEvidence): string[] {
   return [...limits, ...lost].map((limit) => `node ${node}: ${limit}`);
 }
 
-function findRule({ events, protocol }: Case): Found {
-  const drops = ofType(events, "rule").filter((at) => isFatal(at) && !at.event.packet.isReset);
+function findRule(input: Case): Found {
+  const drops = ofType(input.events, "rule").filter((at) => isFatal(at) && !at.event.packet.isReset);
   const at = drops.find(({ event }) => event.packet.direction === "request") ?? drops[0];
-  return at && [at, explainRule(at, protocol)];
+  return at && [at, explainRule(input, at)];
 }
 
 function isFatal({ event, namespace: { events, isTruncated } }: Located<RuleEvent>): boolean {
@@ -149,9 +154,9 @@ function findFirst<T extends Located>(candidates: readonly T[], conclude: (at: T
   return undefined;
 }
 
-function findLegacyDrop({ protocol }: Case, last: Located<SeenEvent> | undefined): Found {
+function findLegacyDrop(input: Case, last: Located<SeenEvent> | undefined): Found {
   if (last?.event.position !== "before-legacy" || last.namespace.isTruncated) return undefined;
-  return [last, explainLegacy(last, protocol)];
+  return [last, explainLegacy(input, last)];
 }
 
 function findReset({ events, protocol }: Case): Found {
@@ -174,5 +179,7 @@ function describeLastSighting({ evidence, protocol }: Case, last: Located<SeenEv
   const suffix = blind.length === 0 ? "" : `; it was not seen on ${listNodes(blind)}`;
   const point = `${describePlace(last)}, ${describeSighting(event)}`;
   const cause = `${describePacket(event.packet, protocol)} was last seen ${point}${suffix}`;
-  return { kind: "last-seen", cause, ...(blind.length > 0 && { reason: "lost-between-nodes" }) };
+  if (blind.length === 0) return { kind: "last-seen", cause };
+  const next = event.packet.isTunnel && { remedy: suggestForLostTunnelPacket(event.packet) };
+  return { kind: "last-seen", cause, reason: "lost-between-nodes", ...next };
 }

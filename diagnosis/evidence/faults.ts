@@ -25,6 +25,9 @@ type Describe = (subject: Subject) => Wording;
 
 const RESTART_HINT = ", or restart the container";
 
+const HIDDEN_HOST_HINT =
+  "; if the address belongs to a host outside the cluster, the overlay's range hides that host, so use an overlay with another range";
+
 const ROUTING = {
   "forwarding-off": ({ at, event, place, packet, device }) => {
     const scope = event.packet.source.includes(":") ? "ipv6/conf/all" : `ipv4/conf/${event.device}`;
@@ -41,6 +44,12 @@ const ROUTING = {
       return { reason, cause, ...suggest(at, "restore the default route", restoreRoute(subject), RESTART_HINT) };
     if (at.namespace.container !== undefined)
       return { reason, cause, remedy: "restart the container to restore its addresses and routes" };
+    if (event.isReturn)
+      return {
+        reason,
+        cause,
+        remedy: `if the client has several networks, make it send through its overlay instead of from ${event.address}; otherwise, add a route to that address on node ${at.node}`,
+      };
     const advertisements = ip === "ip" ? "" : "; a forwarding host accepts router advertisements only with accept_ra=2";
     return {
       reason,
@@ -50,11 +59,11 @@ const ROUTING = {
   },
   "route-rejects": (subject) => ({
     cause: `${describeDecision(subject)} refuses ${describeLookup(subject)}${describeMark(subject)}`,
-    ...suggestRouteRemoval(subject),
+    remedy: suggestRouteReview(subject),
   }),
   unassigned: ({ event, place, packet }) => ({
     cause: `no node's subnet has a route to ${event.address} ${place}, so route \`${join(event.route)}\` of dcos-net refuses ${event.isReturn ? "the reply to " : ""}${packet}`,
-    remedy: "check the address, and the node that should have it, with `dcos-net status`",
+    remedy: `check the address, and the node that should have it, with \`dcos-net status\`${HIDDEN_HOST_HINT}`,
   }),
   detour: describeDetour,
   "destination-is-local": (subject) => ({
@@ -68,10 +77,7 @@ const ROUTING = {
   "reverse-path": (subject) => {
     const { at, event, place, packet, device } = subject;
     const cause = `the reverse-path filter ${place} drops ${packet} because it arrives through ${device}, but the way back to ${event.address} is ${describeRoute(event)}`;
-    // Replies would follow that route, and the cluster's links have no asymmetric paths.
-    if (CLUSTER_LINK.test(device)) return { cause, remedy: `correct that route on node ${at.node}` };
-    const command = `sysctl -w ${quoteWord(`net/ipv4/conf/${event.device}/rp_filter=2`)}`;
-    return { cause, ...suggest(at, "correct that route, or allow asymmetric paths", [command]) };
+    return { cause, remedy: `correct that route on node ${at.node}` };
   },
   "ttl-expired": ({ at, place, packet }) => ({
     cause: `the TTL of ${packet} expires ${place}`,
@@ -105,12 +111,11 @@ const BRIDGING = {
   }),
   "port-isolated": ({ at, place, packet, device, value }) => ({
     cause: `bridge ports ${value} and ${device} ${place} are isolated from each other, so the bridge drops ${packet}`,
-    ...suggest(at, "if the isolation is not intended, end it", [`bridge link set dev ${device} isolated off`]),
+    remedy: `if these containers should communicate, end the isolation of port ${device} on node ${at.node}`,
   }),
   "vlan-mismatch": ({ at, event, place, packet, device, value }) => ({
     cause: `the bridge ${place} filters VLANs, and port ${device} is not in the VLAN of the other end, so it drops ${packet}`,
-    ...(event.value !== undefined &&
-      suggest(at, "add the port to the VLAN", [`bridge vlan add dev ${device} vid ${value} pvid untagged`])),
+    remedy: `if both ends belong to one network, move port ${device} on node ${at.node} to ${event.value === undefined ? "its VLAN" : `VLAN ${value}`}`,
   }),
   "hairpin-off": ({ at, place, packet, device }) => ({
     cause: `hairpin mode is off for bridge port ${device} ${place}, so the bridge drops ${packet}`,
@@ -169,7 +174,7 @@ const ADDRESSING = {
   }),
   "no-owner": ({ event, place, packet, device }) => ({
     cause: `no container on bridge ${device} ${place} has the address ${event.address}, so ${packet} has no receiver`,
-    remedy: "check whether the container still runs and has this address",
+    remedy: `check whether the container still runs and has this address${CLUSTER_LINK.test(device) ? HIDDEN_HOST_HINT : ""}`,
   }),
   "arp-off": ({ at, place, packet, device }) => ({
     cause: `neighbor discovery is off (NOARP) for ${device} ${place}, so ${packet} cannot be addressed`,
@@ -256,7 +261,7 @@ function describeDetour(subject: Subject): Wording {
   const path = event.device === event.value ? "to another gateway" : `through ${device} instead of ${value}`;
   return {
     cause: `${describeDecision(subject)} sends ${describeLookup(subject)} ${path}${describeMark(subject)}`,
-    ...suggestRouteRemoval(subject),
+    ...(affectsOnlyCluster(event) ? suggestRouteRemoval(subject) : { remedy: suggestRouteReview(subject) }),
   };
 }
 
@@ -271,9 +276,19 @@ function describeMark({ input, at, event }: Subject): string {
   return `; the packet has mark 0x${mark.toString(16)}${setter ? ` from ${describeRule(setter.event)}` : ""}`;
 }
 
-function suggestRouteRemoval({ at, event: { route, policy, isPolicyAtFault }, ip }: Subject) {
-  const [object, words] = route === undefined || isPolicyAtFault ? ["rule", policy] : ["route", route];
-  return words && suggest(at, `if the ${object} is not intended, remove it`, [`${ip} ${object} del ${join(words)}`]);
+/** A route that hides a cluster route in the same table lies within the cluster's subnet. */
+function affectsOnlyCluster({ condition, policy }: ConditionEvent): boolean {
+  return condition === "detour" && policy === undefined;
+}
+
+function suggestRouteRemoval({ at, event: { route }, ip }: Subject) {
+  return suggest(at, "if the route is not intended, remove it", [`${ip} route del ${join(route)}`]);
+}
+
+/** Removing a VPN's route or a rejecting rule would also release all other traffic that it covers. */
+function suggestRouteReview({ event: { route, isPolicyAtFault, address }, place }: Subject): string {
+  const object = route === undefined || isPolicyAtFault ? "rule" : "route";
+  return `find the program that added the ${object} ${place}, such as a VPN client, and configure it to exclude ${address}`;
 }
 
 function suggestAddressRemoval({ at, device, value }: Subject) {

@@ -1,8 +1,8 @@
 import { quoteWord } from "../../lib/shell.ts";
 import { type Case, type Found, listConditions, type Verdict } from "./case.ts";
 import { describeRoute, explainFault } from "./faults.ts";
-import { type CaptureResult, CLUSTER_LINK, type ConditionEvent, type Explanation } from "./model.ts";
-import { type Located, locateEvents } from "./route.ts";
+import { CLUSTER_LINK, type ConditionEvent } from "./model.ts";
+import type { Located } from "./route.ts";
 import { describePacket, describePlace, suggest } from "./wording.ts";
 
 // Healthy hosts have routes that hide other routes. These functions decide whether such a route explains a failure.
@@ -26,10 +26,11 @@ export function findPortRoute(input: Case, [at, symptom]: Verdict): Found {
   const cause = `${describeRoute(event)} ${describePlace(route)} sends ${describePacket(event.packet, input.protocol)} through ${port}, which is a port of bridge ${bridge} and cannot carry routed traffic`;
   // Without another route, a removal would not restore the path.
   const hiding = listHidingRoutes(input, at).find((each) => each.event.device === event.device);
-  const removal = hiding && explainFault(input, hiding, "detour");
   const hint = `stop the host's network manager from configuring ${port}`;
-  const fix = removal?.command
-    ? { command: removal.command, remedy: `${removal.remedy}; then ${hint}` }
+  // The route carries no traffic, so its removal releases none.
+  const removal = `ip ${event.address?.includes(":") ? "-6 " : ""}route del ${event.route?.map(quoteWord).join(" ")}`;
+  const fix = hiding
+    ? suggest(route, "remove the route", [removal], `; then ${hint}`)
     : { remedy: `on node ${at.node}, replace the route with one through the uplink or its bridge, and ${hint}` };
   return [route, { kind: "drop", reason: "detour", cause, ...fix }];
 }
@@ -68,27 +69,4 @@ function suggestBypass(at: Located<ConditionEvent>): { remedy: string; command?:
   if (hiddenHop === undefined) return { remedy: move };
   const command = `ip route add ${address} ${hiddenHop.map(quoteWord).join(" ")}`;
   return suggest(at, `${move}; until then, route the address past the bridge`, [command]);
-}
-
-/**
- * Blames the route that has taken a failing flow away from `formerLink`, through which the client's host last reached
- * the destination. Returns the capture's own explanation if there is no such route.
- */
-export function explainRouteChange({ evidence, explanation }: CaptureResult, formerLink: string): Explanation {
-  const { kind, reason = "", direction, node, notes } = explanation;
-  if (direction !== "request" || (kind !== "last-seen" && !DEAD_ENDS.includes(reason))) return explanation;
-  const input = { evidence, protocol: evidence.flow.protocol, events: locateEvents(evidence), servers: [] };
-  // The former link comes from a lookup without the client's address, which says nothing about policy rules.
-  const route = listConditions(input, "override", "specific-route", "preferred-default").find(
-    ({ stage, event: { packet, policy, device, value } }) =>
-      stage === 1 && packet.direction === "request" && !policy && value === formerLink && device !== formerLink,
-  );
-  const detour = route && explainFault(input, route, "detour");
-  if (route === undefined || route.node !== node || detour === undefined) return explanation;
-  const { device = "", gateway } = route.event;
-  const isOverlap = gateway === undefined && reason === "no-owner";
-  const cause = `${detour.cause}, through which the destination answered before`;
-  const fix = isOverlap ? suggestBypass(route) : detour;
-  const overlap = isOverlap ? `; the subnet of bridge ${quoteWord(device)} overlaps that network` : "";
-  return { ...fix, kind: "drop", reason: "detour", cause: cause + overlap, node, direction, notes };
 }

@@ -20,13 +20,13 @@ const STATEMENTS = {
 
 /** Finds a DNAT rule that takes the request away from the known servers, even if its target answers. */
 export function findUnexpectedTarget(input: Case): Found {
-  const { servers, protocol } = input;
+  const { servers } = input;
   const at = listForeignDnat(input).findLast((each) => !isInternal(each));
   if (servers.length === 0 || at === undefined) return undefined;
   const { destination } = at.event.packet;
   // A server with a host's address may be a port that Docker publishes. Any other rule may lead to a virtual IP.
   const isPlausible = servers.includes(destination) ? !isContainer(input, destination) : reachesServer(input);
-  return isPlausible ? undefined : [at, explainDiversion(at, protocol)];
+  return isPlausible ? undefined : [at, explainDiversion(input, at)];
 }
 
 /** Finds the change to a failed flow that led to `symptom`. */
@@ -103,7 +103,7 @@ function findDeadTarget(input: Case, [end, symptom]: Verdict): Found {
   if (isInternal(at) && symptom.reason !== "no-listener") return undefined;
   const isServed = isContainer(input, target?.address) || isRequestTo(end.event.packet, input.servers);
   if (isServed && !isInternal(at) && !isContainer(input, packet.destination)) return undefined;
-  return [at, explainDiversion(at, input.protocol, describeEnd(symptom))];
+  return [at, explainDiversion(input, at, describeEnd(symptom))];
 }
 
 function findOldEntry(input: Case, [end, symptom]: Verdict): Found {

@@ -43,8 +43,10 @@ export function buildCommand({ namespace: { container } }: Located, commands: re
   return commands.map((command) => prefix + command).join(" && ");
 }
 
+export type Suggestion = Required<Pick<Explanation, "command" | "remedy">>;
+
 /** Returns a remedy that quotes its command. `action` is an imperative, such as `remove the rule`. */
-export function suggest(at: Located, action: string, commands: readonly string[], suffix = "") {
+export function suggest(at: Located, action: string, commands: readonly string[], suffix = ""): Suggestion {
   const command = buildCommand(at, commands);
   return { command, remedy: `${action} on node ${at.node}: \`${command}\`${suffix}` };
 }

@@ -1,13 +1,7 @@
-import { type Finding, SEVERITIES, subjectsOf } from "../../agent/health/finding.ts";
+import { type Finding, subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import { formatList } from "../../lib/log.ts";
-import {
-  type CanaryFailure,
-  type CanaryReport,
-  type CheckKind,
-  type ClientFailure,
-  isConclusive,
-} from "../canary/report.ts";
+import { type CanaryFailure, type CanaryReport, type CheckKind, isConclusive } from "../canary/report.ts";
 import type { Explanation } from "../evidence/model.ts";
 import type { Observations } from "../observations.ts";
 
@@ -16,13 +10,12 @@ export interface CanaryObservations extends Pick<Observations, "self"> {
   readonly canary?:
     | (CanaryReport & { readonly failures: readonly CanaryFailure[]; readonly problem?: string | undefined })
     | undefined;
-  readonly clientFailures?: readonly ClientFailure[];
 }
 
 const MAX_LISTED = 3;
 const IMPACTS: Readonly<Record<CheckKind, string>> = {
+  upstream: "",
   dns: "containers on this node cannot resolve names",
-  upstream: "containers on this node cannot reach addresses outside the cluster",
   peer: "containers on this node cannot reach the containers of another node",
   vip: "containers on this node cannot use virtual IPs",
   "host-port": "connections to host ports fail",
@@ -34,7 +27,7 @@ const PATH_CAUSES = [...LOCAL_CAUSES, "encryption-unavailable", "encryption-bloc
 /** The findings that state the cause of a failed check. */
 const CAUSES: Readonly<Record<CheckKind, readonly string[]>> = {
   dns: ["overlay-failing", "dns-dropped"],
-  upstream: LOCAL_CAUSES,
+  upstream: [],
   peer: PATH_CAUSES,
   vip: [...LOCAL_CAUSES, "vips-failing"],
   "host-port": LOCAL_CAUSES,
@@ -46,22 +39,23 @@ const TUNNEL_SYMPTOMS = ["cut-off", "node-missing", "detour", "tunnel-silent", "
 const TUNNEL_PROBLEMS = [...TUNNEL_SYMPTOMS, "mtu-unconfirmed"];
 /** The findings that contradict a successful check, in addition to `CAUSES`. */
 const CONTRADICTIONS: Readonly<Record<CheckKind, readonly string[]>> = {
-  dns: ["dns-address", "upstreams-dead", "upstreams-none"],
-  upstream: ["upstreams-dead", "upstream", "upstream-tcp"],
+  dns: ["dns-address", "upstreams-dead"],
+  upstream: [],
   peer: TUNNEL_PROBLEMS,
   vip: [],
   "host-port": [],
   masquerade: TUNNEL_PROBLEMS,
   backend: [...TUNNEL_PROBLEMS, "not-listening", "accept-queue-full", "vip-closed"],
 };
-/** The check that covers each kind of a real client's server. */
-const SERVER_CHECKS: Readonly<Record<ClientFailure["traits"]["server"], CheckKind | undefined>> = {
-  neighbor: undefined,
-  container: "peer",
-  node: "host-port",
-  dns: "dns",
-  outside: "masquerade",
-};
+/** An operator can block a backend with these on purpose. */
+const DELIBERATE_DROPS = [
+  "iptables-legacy",
+  "netfilter",
+  "tc-filter",
+  "ipsec-policy",
+  "route-rejects",
+  "port-isolated",
+];
 
 export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
   {
@@ -80,17 +74,6 @@ export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
     },
   },
   {
-    kind: "client-fails",
-    severity: "failing",
-    *find({ canary, clientFailures = [] }) {
-      const bySeverity = clientFailures
-        .filter((failure) => !canary?.failures.some((other) => coversClient(other, failure)))
-        .sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) || rankVip(a) - rankVip(b));
-      const byCause = Map.groupBy(bySeverity, ({ explanation }) => explanation.command ?? explanation.cause);
-      for (const [first, ...others] of byCause.values()) if (first) yield describeClientFailure(first, others);
-    },
-  },
-  {
     kind: "canary-detached",
     severity: "notice",
     *find({ canary }) {
@@ -105,62 +88,15 @@ export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
   },
 ];
 
-/** Withdraws each successful check whose path a current finding or a real client's failure calls into question. */
-export function markContradictions(
-  report: CanaryReport,
-  findings: readonly Finding[],
-  clientFailures: readonly ClientFailure[],
-): CanaryReport {
-  const findObject = (check: CheckKind): string | undefined => {
-    const finding = findings.find(({ kind }) => CAUSES[check].includes(kind) || CONTRADICTIONS[check].includes(kind));
-    const failure = clientFailures.find(
-      ({ severity, traits: { isVip, server } }) =>
-        severity !== "notice" && (isVip ? check === "vip" || check === "backend" : check === SERVER_CHECKS[server]),
-    );
-    return finding?.object ?? (failure && `traffic to ${failure.name}`);
-  };
+/** Withdraws each successful check whose path a current finding calls into question. */
+export function markContradictions(report: CanaryReport, findings: readonly Finding[]): CanaryReport {
+  const findObject = (check: CheckKind): string | undefined =>
+    findings.find(({ kind }) => CAUSES[check].includes(kind) || CONTRADICTIONS[check].includes(kind))?.object;
   const checks = report.checks.map((check) => {
     const detail = check.state === "verified" ? findObject(check.kind) : undefined;
     return detail === undefined ? check : ({ ...check, state: "contradicted", detail } as const);
   });
   return { ...report, checks };
-}
-
-/** Returns true if the canary's own failure says at least as much as the client's. */
-function coversClient({ explanation: own, isWholePath, node }: CanaryFailure, failure: ClientFailure): boolean {
-  const { command, cause } = failure.explanation;
-  if (own !== undefined && (own.cause === cause || (command !== undefined && own.command === command))) return true;
-  return isWholePath === true && node === failure.node && !isConclusive(failure.explanation);
-}
-
-/** A path to a virtual IP can appear again with the backend's address. The virtual IP is the better name. */
-function rankVip({ traits }: ClientFailure): number {
-  return traits.isVip ? 0 : 1;
-}
-
-function describeClientFailure(first: ClientFailure, others: readonly ClientFailure[]): RuleMatch {
-  const { client, name, node, subjects, severity, explanation, traits } = first;
-  const clients = formatList([...new Set([client, ...others.map((other) => other.client)])], MAX_LISTED);
-  const remedy = explanation.remedy ?? "run `dcos-net trace --from CONTAINER DESTINATION` for the affected client";
-  const isRule = explanation.kind === "rule";
-  return {
-    object: `traffic from ${client} to ${name}`,
-    cause: `${clients} ${traits.hasWorked ? "can no longer" : "cannot"} reach ${name}: ${explanation.cause}`,
-    remedy: isRule && severity !== "failing" ? `unless the block is intended, ${remedy}` : remedy,
-    impact: `connections from ${clients} to ${name} fail`,
-    severity,
-    since: Math.min(first.since, ...others.map(({ since }) => since)),
-    subjects,
-    scope: node ?? name,
-    explainedBy: [
-      ...(traits.server === "dns" ? CAUSES.dns : PATH_CAUSES),
-      "conntrack-full",
-      "neighbors-full",
-      ...(node === undefined || isConclusive(explanation) ? [] : TUNNEL_SYMPTOMS),
-    ],
-    // A container's own firewall, routes and queues belong to its workload.
-    ...(explanation.container !== undefined && explanation.reason !== "no-neighbor" && { area: "application" }),
-  };
 }
 
 /** If a peer's canary is unreachable, the other targets on that node add nothing, unless their cause differs. */
@@ -188,16 +124,16 @@ function describeFailure(first: CanaryFailure, others: readonly CanaryFailure[],
     since: Math.min(...all.map(({ since }) => since)),
     subjects: [...new Map(subjects.map((subject) => [`${subject.type} ${subject.id}`, subject])).values()],
     scope: node ?? name,
-    ...(all.some(({ isWholePath }) => isWholePath) && { blocks: "containers" }),
+    ...(all.some(({ isWholePath }) => isWholePath) && { blocks: "containers", suppresses: ["client-fails"] }),
     explainedBy: [...CAUSES[kind], ...(node === undefined || isExplained ? [] : TUNNEL_SYMPTOMS)],
-    ...(all.every((each) => each.kind === "backend") && !isHostFault(first) && { area: "application" }),
-    // A site can forbid containers to use its resolvers directly.
-    ...(all.every((each) => each.kind === "upstream") &&
-      (!isExplained || explanation.kind === "rule") && { severity: "degraded" }),
+    ...(all.every((each) => each.kind === "backend") && rateBackend(first)),
   };
 }
 
-/** The task is at fault if the packet ends in its container, the container is gone, or nothing points to a host. */
-function isHostFault({ explanation }: CanaryFailure): boolean {
-  return isConclusive(explanation) && explanation.container === undefined && explanation.reason !== "no-owner";
+/** A backend may admit only its real clients, so a failed probe of it never makes the node unhealthy. */
+function rateBackend({ explanation }: CanaryFailure): Pick<RuleMatch, "severity" | "area"> {
+  if (explanation?.kind !== "drop" || DELIBERATE_DROPS.includes(explanation.reason ?? ""))
+    return { severity: "notice", area: "application" };
+  const isInTask = explanation.container !== undefined || explanation.reason === "no-owner";
+  return isInTask ? { area: "application" } : { severity: "degraded" };
 }

@@ -1,4 +1,5 @@
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
+import { buildAllowCommands, mayOverride, type RequiredTraffic } from "../../firewall/host/allow.ts";
 import { HOST_LINK } from "../firewall/dns.ts";
 import type { DropRule } from "../firewall/ruleset.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
@@ -88,18 +89,22 @@ function isDisproved(check: "dns" | "peer", links: readonly string[], { canary }
 }
 
 function describeDrop(rule: BlockingRule): RuleMatch {
-  const { traffic, port, isOutgoing } = rule;
+  const { traffic, port, isOutgoing = false, links } = rule;
+  const required: RequiredTraffic =
+    port === undefined
+      ? { type: "containers", links }
+      : { type: "port", protocols: traffic === "tunnel" ? ["udp"] : ["tcp", "udp"], port };
   const { description, impact } = traffic === "tunnel" && isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
   return {
     object: "firewall",
     cause: `${describeRule(rule)} drops ${description}${port === undefined ? "" : ` on port ${port}`}`,
-    remedy: `allow the traffic: ${buildAllowCommand(rule)}${buildSaveHint(rule)}`,
+    remedy: suggestException(rule, isOutgoing, required),
     impact,
   };
 }
 
 function describeDnsDrop(rule: DnsBlockingRule): RuleMatch {
-  const { isResponse, isOutage, protocol, server, needsTracking, clientLinks } = rule;
+  const { isResponse, isOutage, protocol, server, needsTracking, clientLinks, links, port } = rule;
   const isHost = clientLinks.includes(HOST_LINK);
   const traffic = `DNS ${isResponse ? "responses to" : "queries from"} ${isHost ? "this host" : "local containers"}`;
   const detail = isOutage ? "" : ` (${protocol.toUpperCase()}, server ${server})`;
@@ -107,7 +112,7 @@ function describeDnsDrop(rule: DnsBlockingRule): RuleMatch {
   return {
     object: "firewall",
     cause: `${describeRule(rule)} drops ${traffic}${detail}${reason}`,
-    remedy: `allow ${isHost ? "loopback traffic" : "traffic between containers and this host"}: ${buildAllowHostCommand(rule)}${buildSaveHint(rule)}`,
+    remedy: suggestException(rule, rule.hook === "output", { type: "dns", links, port, isResponse }),
     ...(isOutage ? { impact: "local containers cannot resolve names" } : { severity: "degraded" }),
   };
 }
@@ -117,87 +122,20 @@ function describeRule({ family, table, chain, handle, text }: DropRule): string 
   return `${rule} of chain ${chain} (table ${family} ${table})`;
 }
 
-/** The firewalld and ufw commands persist their changes, but nft and iptables change only the running firewall. */
-function buildSaveHint({ program }: Pick<BlockingRule, "program">): string {
-  return program === "nftables" || program === "iptables" ? "; also update the firewall's configuration file" : "";
-}
-
-/**
- * Allows the container links rather than only the DNS port, as the agent does in the firewalls that it manages. A chain
- * that drops DNS also drops connections to backends in the host's network namespace, and tunnel probes.
- */
-function buildAllowHostCommand({ program, family, table, chain, hook, links }: DnsBlockingRule): string {
-  const isOutgoing = hook === "output";
-  const join = (commands: readonly string[]) => `\`${commands.join(" && ")}\``;
-  // Zones in firewalld apply only to incoming traffic.
-  switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
-    case "firewalld":
-      return buildTrustCommand(links);
-    case "ufw":
-      return join(links.map((link) => `ufw allow ${isOutgoing ? "out" : "in"} on ${link}`));
-    case "iptables":
-      return join(
-        links.map(
-          (link) =>
-            `${family === "ip6" ? "ip6tables" : "iptables"} -I ${chain} ${isOutgoing ? "-o" : "-i"} ${link} -j ACCEPT`,
-        ),
-      );
-    default: {
-      const match = isOutgoing ? "oifname" : "iifname";
-      return join(links.map((link) => `nft 'insert rule ${family} ${table} ${chain} ${match} "${link}" accept'`));
-    }
+function suggestException(
+  rule: DropRule & Pick<BlockingRule, "program">,
+  isOutgoing: boolean,
+  traffic: RequiredTraffic,
+) {
+  const { program, handle } = rule;
+  if (!mayOverride(traffic, rule)) return "correct the rule, unless it blocks this traffic on purpose";
+  const position = handle === undefined ? "end" : { beforeHandle: handle };
+  const commands = buildAllowCommands({ ...rule, isOutgoing, position }, traffic);
+  if (commands.length === 0) {
+    const automatic = program === "firewalld" && !isOutgoing ? ", or let the agent do so: set host_firewall to on" : "";
+    return `allow the traffic in that firewall${automatic}`;
   }
-}
-
-function buildTrustCommand(links: readonly string[]): string {
-  const changes = links.map((link) => `--change-interface=${link}`).join(" ");
-  return `\`firewall-cmd --zone=trusted ${changes} && firewall-cmd --runtime-to-permanent\``;
-}
-
-/** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
-function buildAllowCommand(blockingRule: BlockingRule): string {
-  const { traffic, bridges, port } = blockingRule;
-  return traffic === "containers"
-    ? buildAllowBridgesCommand(blockingRule, bridges)
-    : buildAllowPortCommand(blockingRule, port ?? 0);
-}
-
-function buildAllowPortCommand(
-  { program, family, table, chain, traffic, isOutgoing }: BlockingRule,
-  port: number,
-): string {
-  const protocols = traffic === "tunnel" ? ["udp"] : ["tcp", "udp"];
-  const joinCommands = (command: (protocol: string) => string) => `\`${protocols.map(command).join(" && ")}\``;
-  // Ports in firewalld zones apply only to incoming traffic.
-  switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
-    case "firewalld":
-      return `\`firewall-cmd ${protocols.map((protocol) => `--add-port=${port}/${protocol}`).join(" ")} && firewall-cmd --runtime-to-permanent\``;
-    case "ufw":
-      return joinCommands((protocol) => `ufw allow ${isOutgoing ? "out " : ""}${port}/${protocol}`);
-    case "iptables":
-      return joinCommands((protocol) => `iptables -I ${chain} -p ${protocol} --dport ${port} -j ACCEPT`);
-    default:
-      return joinCommands((protocol) => `nft insert rule ${family} ${table} ${chain} ${protocol} dport ${port} accept`);
-  }
-}
-
-function buildAllowBridgesCommand({ program, family, table, chain }: BlockingRule, bridges: readonly string[]): string {
-  const joinCommands = (command: (bridge: string) => readonly string[]) =>
-    `\`${bridges.flatMap(command).join(" && ")}\``;
-  switch (program) {
-    case "firewalld":
-      return buildTrustCommand(bridges);
-    case "ufw":
-      return joinCommands((bridge) => [`ufw route allow in on ${bridge}`, `ufw route allow out on ${bridge}`]);
-    case "iptables":
-      return joinCommands((bridge) =>
-        ["-i", "-o"].map((direction) => `iptables -I ${chain} ${direction} ${bridge} -j ACCEPT`),
-      );
-    default:
-      return joinCommands((bridge) =>
-        ["iifname", "oifname"].map(
-          (direction) => `nft insert rule ${family} ${table} ${chain} ${direction} ${bridge} accept`,
-        ),
-      );
-  }
+  // Only firewalld and ufw save their changes.
+  const hint = program === "firewalld" || program === "ufw" ? "" : "; also update the firewall's configuration file";
+  return `allow only this traffic: \`${commands.join(" && ")}\`${hint}`;
 }

@@ -2,6 +2,7 @@ import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { isCutOff, isHostUp, type UnreachableNode } from "../../agent/health/unreachable.ts";
 import { formatAge } from "../../lib/age.ts";
+import { formatList } from "../../lib/log.ts";
 import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
 import type { MisroutedSubnet, Observations, PathObservation } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
@@ -9,6 +10,7 @@ import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
 const MIN_PROBES = 20;
+const MAX_LISTED = 3;
 /** The inbound direction works if a probe from the peer arrived during the outage, and within this period. */
 const RECENT_PROBE_MS = 15_000;
 
@@ -70,15 +72,19 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
   {
     kind: "detour",
     severity: "failing",
-    suppresses: ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"],
+    suppresses: ["tunnel-silent", "tunnel-lossy", "tunnel-narrow", "traffic-fails"],
     *find({ misroutedSubnets = [] }) {
-      for (const observation of misroutedSubnets) {
+      const byCause = Map.groupBy(misroutedSubnets, ({ rule, route, range }) => `${range} ${rule?.priority ?? route}`);
+      for (const [first, ...others] of byCause.values()) {
+        if (first === undefined) continue;
+        const name = formatList([first.name, ...others.map((other) => other.name)], MAX_LISTED);
         yield {
-          object: observation.subnet,
-          cause: describeMisroute(observation),
-          remedy: suggestMisrouteFix(observation),
-          impact: `local containers cannot reach containers on ${observation.name}`,
-          scope: observation.node,
+          object: others.length === 0 ? first.subnet : first.range,
+          cause: describeMisroute({ ...first, name }),
+          remedy: suggestMisrouteFix(first),
+          impact: `local containers cannot reach containers on ${name}`,
+          blocks: "tunnel",
+          ...(others.length === 0 && { scope: first.node }),
         };
       }
     },
@@ -204,7 +210,7 @@ function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
   if (!isUp) {
     return {
       cause: `the host does not respond at ${address}: it is down or has a new address, or the path between the nodes is broken${taskImpact}`,
-      remedy: `if the host is running, run \`dcos-net status\` there; otherwise bring it online, or if it was decommissioned, run \`dcos-net node forget ${node}\``,
+      remedy: `if the host is running, run \`dcos-net trace ${address}\` here and \`dcos-net status\` there; otherwise bring it online, or if it was decommissioned, run \`dcos-net node forget ${node}\``,
     };
   }
   if (port === undefined) {
@@ -243,16 +249,17 @@ function describeMisroute({ name, link, route, rule }: MisroutedSubnet): string 
 
 /**
  * If a policy routing rule diverts the packets, suggests adding a rule with a higher priority. The conflicting rule,
- * which often comes from a VPN, then still applies to other traffic.
+ * which often comes from a VPN, then still applies to other traffic. The new rule ignores default routes, so that
+ * unallocated addresses of the range stay in the VPN.
  */
 function suggestMisrouteFix({ range, rule, route, table }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
-    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
+    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main suppress_prefixlength 1\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
   }
   if (route === undefined) {
     // Protocol 171 marks the agent's own routes, which reject only unallocated subnets.
-    return "find and delete the route or rule that rejects the packets: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)' | grep -v 'proto 171'` or `ip rule`";
+    return "find the route or rule that rejects the packets, and exclude the overlay from it: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)' | grep -v 'proto 171'` or `ip rule`";
   }
   return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then find the program that added the route and configure it not to route ${range}`;
 }

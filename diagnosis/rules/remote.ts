@@ -7,12 +7,12 @@ export const REMOTE_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "elsewhere",
     severity: "degraded",
-    suppresses: ["tunnel-silent", "tunnel-lossy"],
+    suppresses: ["tunnel-silent", "tunnel-lossy", "traffic-fails", "client-fails"],
     *find({ remoteFindings = [], paths = [] }) {
       for (const reported of remoteFindings.map(completeOlderReport)) {
         const { node, name, object, cause, remedy, since } = reported;
         const found = { object: `${name}: ${object}`, cause, remedy: `on ${name}: ${remedy}`, since, owner: node };
-        // Only a rule that drops tunnel packets explains lost probes.
+        // Only a fault of the tunnel explains lost probes.
         if (reported.blocks !== "tunnel") yield { ...found, ...classify(reported), suppresses: [] };
         else if (!paths.some((path) => path.node === node && isBroken(path))) yield { ...found, scope: node };
         else {

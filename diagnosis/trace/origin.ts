@@ -4,7 +4,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { findContainerNetns, openContainerKernel } from "../../l4lb/agent/container-netns.ts";
 import { type Family, formatIp, type Ip } from "../../lib/address.ts";
-import { resolveDockerName } from "../cli/container-name.ts";
+import { resolveContainer } from "../cli/container-name.ts";
 import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
@@ -38,7 +38,7 @@ export function createHostOrigin(kernel: Kernel): TraceOrigin {
 export async function openOrigin(app: App, from: string | undefined): Promise<TraceOrigin> {
   const { kernel } = app;
   if (from === undefined) return createHostOrigin(kernel);
-  const container = await resolveDockerName(app, from);
+  const container = await resolveContainer(app, from);
   const inside = openContainerKernel(kernel, container);
   const netns = findContainerNetns(kernel, container);
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);

@@ -54,7 +54,8 @@ async function interpret(context: TraceContext, origin: TraceOrigin, target: Pin
     return { ...pass(text), verified: true as const };
   }
   const symptom = `pings of ${full.bytes} bytes to ${address} are lost`;
-  const hop = await explainLoss(context, origin, target.ip, `${symptom}, but small pings succeed`, full.bytes);
+  const lost = await explainLoss(context, origin, target.ip, `${symptom}, but small pings succeed`, full.bytes);
+  const hop = { ...lost, isSizeLimit: true } as const;
   if (!target.passesLargeRequest) return hop;
   // The request shows nothing about large packets in the other direction.
   if (hop.explanation?.direction !== "reply") return pass(`${symptom}, but a full-size TCP request passes`);

@@ -51,6 +51,9 @@ export function explainFailure(context: TraceContext, { address, refused, captur
   const explanation = capture?.explanation;
   // For two local containers with one address, the inspection below can name both.
   const mayBeDuplicate = ["wrong-mac", "duplicate-address"].includes(explanation?.reason ?? "");
+  // Only the agent's finding knows the overlay's whole range, which its command exempts from the route.
+  const detour = explanation?.reason === "detour" && findPathFinding(context, address);
+  if (detour && detour.kind === "detour") return { cause: explanation.cause, remedy: detour.remedy };
   if (isPathFault(explanation) && !mayBeDuplicate) return explanation;
   // A refusal can come from another place than the destination, whose sockets then explain nothing.
   const arrival = capture && findLastRequest(capture)?.event.packet;
@@ -68,7 +71,8 @@ export function explainFailure(context: TraceContext, { address, refused, captur
   const related = findPathFinding(context, address);
   if (related === undefined) return explanation;
   const cause = [explanation?.cause ?? [], `the agent reports: ${formatFinding(related)}`].flat().join("; ");
-  return { cause, remedy: related.remedy };
+  // Some findings suggest running this trace.
+  return { cause, remedy: explanation?.remedy ?? (related.kind === "traffic-fails" ? undefined : related.remedy) };
 }
 
 /** Returns true if the kernel stopped or diverted the packet for another reason than a closed port. */

@@ -43,7 +43,8 @@ function readContainerResolvConf(pid: number): string | undefined {
   return readInRoot(root, "/etc/resolv.conf", MAX_RESOLV_CONF_BYTES);
 }
 
-function findProcess(path: string): string | undefined {
+/** Returns the ID of a process in the network namespace. */
+export function findProcess(path: string): string | undefined {
   const [, pid] = /^\/proc\/(\d+)\/ns\/net$/.exec(path) ?? [];
   const wanted = netnsIdentity(path);
   return (

@@ -80,7 +80,9 @@ export async function traceVipBackends(
   const probed = await probeServices(context, origin, services, requestsRoot);
   // Backends that count as unreachable can still work, for example if a firewall drops only the agent's probes.
   const works = probed.every(({ ok }) => ok) && probed.some(({ verified }) => verified);
-  return [...hops.map((hop) => (hop.ok || !works ? hop : asWarning(hop))), ...probed];
+  // The capture of a probe has the reason why they count as unreachable.
+  const hasCause = probed.some(({ ok, explanation }) => !ok && explanation !== undefined);
+  return [...hops.map((hop) => (hop.ok || !(works || hasCause) ? hop : asWarning(hop))), ...probed];
 }
 
 /** Returns true if the agent's trace shows that probes cannot succeed. */

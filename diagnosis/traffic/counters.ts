@@ -9,10 +9,10 @@ import { EdgeSums } from "./counters-edges.ts";
 import type { Checkpoint, CheckpointFile } from "./counters-file.ts";
 import type { TrafficReading } from "./edge.ts";
 import {
-  buildContents,
-  buildDeclarations,
   COUNTER_TIMEOUT_MS,
+  type CounterTable,
   EDGE_SETS,
+  IP_COUNTERS,
   OVERFLOW_SET,
   RESUMED_SETS,
   RESUMED_TIMEOUT_MS,
@@ -31,20 +31,18 @@ export interface CountersOptions {
 export class TrafficCounters {
   readonly #options: CountersOptions;
   readonly #table: ManagedTable;
+  readonly #layout: CounterTable;
   /** Identifies the layout that this release expects. */
-  readonly #layout = buildDeclarations().join();
+  readonly #layoutHash: string;
   #checkpoint: Checkpoint | undefined;
   #input: TableInput | undefined;
   #isSaved = true;
 
-  constructor(options: CountersOptions) {
+  constructor(options: CountersOptions, layout = IP_COUNTERS) {
+    this.#layout = layout;
+    this.#layoutHash = Bun.hash(layout.declarations.join()).toString(16);
     this.#options = options;
-    this.#table = new ManagedTable(options.nftables, TRAFFIC_TABLE);
-  }
-
-  /** The number of counters in the last reading. */
-  get size(): number {
-    return this.#checkpoint?.baseline.samples.size ?? 0;
+    this.#table = new ManagedTable(options.nftables, TRAFFIC_TABLE, { family: layout.family });
   }
 
   /** Returns true if the table has this input and no other program has changed it. */
@@ -60,9 +58,9 @@ export class TrafficCounters {
     if (this.isInSync(input)) return;
     const { nftables, file, clock } = this.#options;
     const known = this.#checkpoint ?? (await file.load());
-    const kept = [true, false].some((each) => known?.fingerprint === this.#fingerprint(each)) ? known : undefined;
-    if (kept === undefined)
-      this.#table.rewrite((writer) => writer.replace([...buildDeclarations(), ...buildContents(input)]));
+    const { declarations, buildContents } = this.#layout;
+    const kept = known?.fingerprint === this.#fingerprint() ? known : undefined;
+    if (kept === undefined) this.#table.rewrite((writer) => writer.replace([...declarations, ...buildContents(input)]));
     else this.#table.rewrite(() => nftables.run(buildContents(input)));
     const values = kept ?? { readAt: clock.monotonic(), overflow: 0, baseline: new Baseline() };
     this.#input = input;
@@ -80,7 +78,7 @@ export class TrafficCounters {
     const samples: CounterSample[] = [];
     const resumedAt = new Map<string, number>();
     for (const family of FAMILIES) await this.#readFamily(family, baseline, samples, resumedAt);
-    const overflows = nftables.rawElements("inet", TRAFFIC_TABLE, OVERFLOW_SET) ?? [];
+    const overflows = nftables.rawElements(this.#layout.family, TRAFFIC_TABLE, OVERFLOW_SET) ?? [];
     if (checkpoint.fingerprint !== this.#fingerprint()) return undefined;
     const sums = new EdgeSums();
     await forEachSliced(samples, (sample) => {
@@ -118,8 +116,7 @@ export class TrafficCounters {
     });
   }
 
-  /** Release 0.3.0 must not adopt a table without the input chain, because it cannot add the chain. */
-  #fingerprint(hasInputChain = this.#input?.hostClients !== "none"): string {
-    return Bun.hash(`${this.#layout}${hasInputChain ? "" : " partial"} ${this.#table.fingerprint()}`).toString(16);
+  #fingerprint(): string {
+    return Bun.hash(`${this.#layoutHash} ${this.#table.fingerprint()}`).toString(16);
   }
 }

@@ -40,8 +40,6 @@ export type CountingStatus = { readonly state: "on" | "off" } | { readonly state
 export interface TrafficSource {
   /** Calls `listener` after each reading, including empty ones. A listener must slice work that grows with the edges. */
   subscribe(listener: (reading: TrafficReading) => void | Promise<void>): Cancel;
-  /** Returns the TCP edges whose recent attempts all failed, most attempts first. */
-  failingEdges(): readonly FailingEdge[];
   status(): CountingStatus;
 }
 

@@ -7,6 +7,9 @@
  */
 export const PARTY_KINDS = ["service", "node", "balancer", "vip", "dns", "unknown", "external"] as const;
 
+/** The name of the `external` party that stands for all outside clients of published ports. */
+export const VISITORS = "visitors";
+
 export interface TrafficParty {
   readonly kind: (typeof PARTY_KINDS)[number];
   readonly name: string;

@@ -1,5 +1,5 @@
 import type { VipPool } from "../../cluster/networks/vip-pools.ts";
-import { FAMILIES, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { FAMILIES, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 
 // The nftables table that counts traffic. It only observes: no rule drops or changes a packet.
@@ -17,6 +17,14 @@ export const SAMPLING_RATES = { large: 16, small: 64 } as const;
 const LARGE_PACKET_BYTES = 8192;
 /** The conntrack label bit that marks a connection whose first reply has been counted. */
 const ANSWERED_LABEL = 120;
+/** The conntrack label bit that marks a connection from outside the cluster to a published port. */
+const VISITOR_LABEL = 121;
+/** The client address of all visitors, so that their number cannot fill the sets. */
+const VISITOR_ADDRESSES = { 4: "0.0.0.0", 6: "::" } as const;
+
+export function isVisitor(client: string): boolean {
+  return client === VISITOR_ADDRESSES[4] || client === VISITOR_ADDRESSES[6];
+}
 
 /** A counter's kind is stored in its key by index, so change the order only together with a set name. */
 export const KINDS = [
@@ -42,6 +50,8 @@ export interface TableInput {
   /** The addresses of this node's containers. */
   readonly containers: readonly Prefix[];
   readonly host: readonly Ip[];
+  /** The addresses whose connections the other nodes count. If undefined, visitors are not counted. */
+  readonly cluster: readonly Prefix[] | undefined;
   readonly hostClients: HostClients;
   readonly vipPools: readonly VipPool[];
   /** The host's connections to these ports are the agent's own traffic. */
@@ -50,10 +60,19 @@ export interface TableInput {
   readonly countsBytes: boolean;
 }
 
+/** The layout of a table of counters. */
+export interface CounterTable {
+  readonly family: "inet" | "bridge";
+  /** The commands that create the table's sets and empty chains. */
+  readonly declarations: readonly string[];
+  /** Returns the commands that replace the rules and the input sets. The counters are preserved. */
+  buildContents(input: TableInput): string[];
+}
+
 type HostRules = Readonly<Record<"output" | "input", readonly string[]>>;
 
 const TABLE = `inet ${TRAFFIC_TABLE}`;
-const HEADER = { 4: "ip", 6: "ip6" } as const;
+export const HEADER = { 4: "ip", 6: "ip6" } as const;
 const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
 
 /**
@@ -71,9 +90,11 @@ const USE_FIRST_INPUT = [
 ];
 const REMOVE_FIRST_INPUT = ["add", "flush", "delete"].map((verb) => `${verb} chain ${FIRST_INPUT}`);
 
-/** Returns the commands that create the table's sets and empty chains. */
-export function buildDeclarations(): string[] {
-  const sets = FAMILIES.flatMap((family) => {
+export const IP_COUNTERS: CounterTable = { family: "inet", declarations: buildDeclarations(), buildContents };
+
+/** Declares the sets that both tables have. */
+export function buildSetDeclarations(): string[] {
+  return FAMILIES.flatMap((family) => {
     const address = ADDRESS_TYPE[family];
     // nft lists and reloads keys of at most five fields, so the last field holds both the protocol and the kind.
     const key = `type ${address} . ${address} . ${address} . inet_service . mark`;
@@ -83,14 +104,24 @@ export function buildDeclarations(): string[] {
       `${EDGE_SETS[family]} { ${timed(COUNTER_TIMEOUT_MS, MAX_COUNTERS)} }`,
       `${RESUMED_SETS[family]} { ${timed(RESUMED_TIMEOUT_MS, 2 * MAX_COUNTERS)} }`,
       `containers${family} { type ${address} ; flags interval ; auto-merge ; }`,
-      `host${family} { type ${address} ; }`,
     ];
   });
-  sets.push(`${OVERFLOW_SET} { type inet_proto ; flags dynamic ; size 8 ; }`, "agent_ports { type inet_service ; }");
+}
+
+function buildDeclarations(): string[] {
+  const sets = [
+    ...buildSetDeclarations(),
+    ...FAMILIES.flatMap((family) => [
+      `host${family} { type ${ADDRESS_TYPE[family]} ; }`,
+      `cluster${family} { type ${ADDRESS_TYPE[family]} ; flags interval ; auto-merge ; }`,
+    ]),
+    `${OVERFLOW_SET} { type inet_proto ; flags dynamic ; size 8 ; }`,
+    "agent_ports { type inet_service ; }",
+  ];
   return [
     `add table ${TABLE}`,
     ...sets.map((set) => `add set ${TABLE} ${set}`),
-    ...Object.keys(buildChains({ output: [], input: [] }, true)).map(declareChain),
+    ...Object.keys(buildChains({ output: [], input: [] }, true, true)).map(declareChain),
   ];
 }
 
@@ -100,20 +131,33 @@ function declareChain(name: string): string {
   return `add chain ${TABLE} ${name}${hook}`;
 }
 
-/** Returns the commands that replace the rules and the input sets. The counters are preserved. */
-export function buildContents(input: TableInput): string[] {
-  const { containers, host, hostClients, agentPorts, countsBytes } = input;
-  const chains = { ...buildChains(buildHostRules(input), countsBytes), counted: buildPacketRules(countsBytes) };
-  const fill = (set: string, elements: readonly (string | number)[]) => [
-    `flush set ${TABLE} ${set}`,
-    ...(elements.length === 0 ? [] : [`add element ${TABLE} ${set} { ${[...new Set(elements)].sort().join(", ")} }`]),
-  ];
+function fillSet(table: string, set: string, elements: readonly (string | number)[]): string[] {
   return [
-    ...FAMILIES.flatMap((family) => [
-      ...fill(`containers${family}`, containers.filter(({ ip }) => ip.family === family).map(formatPrefix)),
-      ...fill(`host${family}`, host.filter((ip) => ip.family === family).map(formatIp)),
-    ]),
-    ...fill("agent_ports", agentPorts),
+    `flush set ${table} ${set}`,
+    ...(elements.length === 0 ? [] : [`add element ${table} ${set} { ${[...new Set(elements)].sort().join(", ")} }`]),
+  ];
+}
+
+/** Replaces the elements of the sets `NAME4` and `NAME6`. */
+export function fillAddressSets(table: string, name: string, prefixes: readonly Prefix[]): string[] {
+  return FAMILIES.flatMap((family) =>
+    fillSet(table, `${name}${family}`, prefixes.filter(({ ip }) => ip.family === family).map(formatPrefix)),
+  );
+}
+
+function buildContents(input: TableInput): string[] {
+  const { containers, host, cluster, hostClients, agentPorts, countsBytes } = input;
+  const chains = {
+    ...buildChains(buildHostRules(input), countsBytes, cluster !== undefined),
+    counted: buildPacketRules(countsBytes),
+  };
+  return [
+    ...fillAddressSets(TABLE, "containers", containers),
+    ...fillAddressSets(TABLE, "cluster", cluster ?? []),
+    ...FAMILIES.flatMap((family) =>
+      fillSet(TABLE, `host${family}`, host.filter((ip) => ip.family === family).map(formatIp)),
+    ),
+    ...fillSet(TABLE, "agent_ports", agentPorts),
     ...["counted", "input"].map(declareChain),
     ...Object.entries(chains).flatMap(([name, rules]) => [
       `flush chain ${TABLE} ${name}`,
@@ -148,7 +192,11 @@ function buildHostRules({ hostClients, vipPools, vxlanPort, countsBytes }: Table
   return { output: select("reply", "daddr"), input: select("original", "saddr") };
 }
 
-function buildChains(hostRules: HostRules, countsBytes: boolean): Record<string, readonly string[]> {
+function buildChains(
+  hostRules: HostRules,
+  countsBytes: boolean,
+  countsVisitors: boolean,
+): Record<string, readonly string[]> {
   const unanswered = `ct label & ${ANSWERED_LABEL} != ${ANSWERED_LABEL}`;
   const syn = "tcp flags & (syn | rst) == syn";
   return {
@@ -173,33 +221,51 @@ function buildChains(hostRules: HostRules, countsBytes: boolean): Record<string,
     ],
     large: ["jump select", "ct direction original goto sent_large", "goto received_large"],
     small: ["jump select", "ct direction original goto sent_small", "goto received_small"],
-    // Returns only for the connections of this node's clients, so that the cluster counts each connection once.
+    // Returns only for this node's clients and visitors, so that the cluster counts each connection once.
     select: [
       "meta l4proto != tcp meta l4proto != udp accept",
       // The output hook has already seen this packet.
       "meta iiftype loopback accept",
       ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @containers${family} return`),
       ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @host${family} goto from_host`),
+      ...(countsVisitors ? FAMILIES : []).map(
+        (family) =>
+          `ct status dnat ct original ${HEADER[family]} saddr != @cluster${family} ct label set ${VISITOR_LABEL} return`,
+      ),
       "accept",
     ],
     from_host: [
       ...PROTOCOLS.map((protocol) => `meta l4proto ${protocol} ct original proto-dst @agent_ports accept`),
       `meta l4proto tcp ct original proto-src ${PROBE_PORTS.task.min}-${PROBE_PORTS.task.max} accept`,
     ],
-    ...Object.fromEntries(KINDS.map((kind, index) => [kind, buildCountRules(index)])),
+    ...Object.fromEntries(
+      KINDS.flatMap((kind) => [
+        [
+          kind,
+          [`ct label & ${VISITOR_LABEL} == ${VISITOR_LABEL} goto visitor_${kind}`, ...buildCountRules(kind, false)],
+        ],
+        [`visitor_${kind}`, buildCountRules(kind, true)],
+      ]),
+    ),
   };
 }
 
 /** A rule ends early if its set is full, so the last rule sees the packets that could not be counted. */
-function buildCountRules(kindIndex: number): string[] {
+function buildCountRules(kind: CounterKind, isVisitor: boolean): string[] {
   const rules = FAMILIES.flatMap((family) =>
-    PROTOCOLS.map((protocol, protocolIndex) => {
+    PROTOCOLS.map((protocol) => {
       const ip = HEADER[family];
-      const addresses = `ct original ${ip} saddr . ct original ${ip} daddr . ct reply ${ip} saddr`;
-      const key = `${addresses} . ct original proto-dst . ${kindIndex * PROTOCOLS.length + protocolIndex}`;
-      const updates = `update @${EDGE_SETS[family]} { ${key} counter } add @${RESUMED_SETS[family]} { ${key} }`;
-      return `meta l4proto ${protocol} ${updates} return`;
+      const client = isVisitor ? VISITOR_ADDRESSES[family] : `ct original ${ip} saddr`;
+      const ends = `${client} . ct original ${ip} daddr . ct reply ${ip} saddr . ct original proto-dst`;
+      const guard = isVisitor ? `meta nfproto ipv${family} ` : "";
+      return `${guard}meta l4proto ${protocol} ${buildCounterUpdate(family, ends, kind, protocol)} return`;
     }),
   );
   return [...rules, `update @${OVERFLOW_SET} { meta l4proto counter }`];
+}
+
+/** `ends` is the client, the destination, the backend and the destination's port. */
+export function buildCounterUpdate(family: Family, ends: string, kind: CounterKind, protocol: "tcp" | "udp"): string {
+  const key = `${ends} . ${KINDS.indexOf(kind) * PROTOCOLS.length + PROTOCOLS.indexOf(protocol)}`;
+  return `update @${EDGE_SETS[family]} { ${key} counter } add @${RESUMED_SETS[family]} { ${key} }`;
 }

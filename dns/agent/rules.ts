@@ -6,8 +6,6 @@ import type { BoundProcess } from "../../agent/host/port-holder.ts";
 export interface DnsObservations extends ReachObservations {
   readonly dns?: ObservedDns;
   readonly isDnsStarting?: boolean;
-  /** The faults of this host that stop queries, by upstream. The canary captures them. */
-  readonly upstreamCauses?: Readonly<Record<string, { readonly cause: string; readonly remedy?: string }>>;
 }
 
 export interface ObservedDns {
@@ -90,7 +88,8 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   },
   {
     kind: "upstreams-none",
-    severity: "failing",
+    // An air-gapped site has no resolver on purpose.
+    severity: "notice",
     *find({ dns }) {
       const root = dns?.zones.find(({ zone }) => zone === "");
       if (root === undefined || root.upstreams.length > 0 || !dns?.hasDefaultRoute) return;
@@ -107,7 +106,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     severity: "failing",
     suppresses: ["upstream"],
     *find(observations) {
-      const { dns, upstreamCauses } = observations;
+      const { dns } = observations;
       for (const { zone, upstreams } of dns?.zones ?? []) {
         if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
         const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
@@ -122,7 +121,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           remedy: first + suggestUpstreamFix(zone),
           impact: `${names} do not resolve`,
           scope: zone,
-          ...upstreams.map((upstream) => blameHost(upstream, upstreamCauses)).find(Boolean),
+          ...upstreams.map(blameHost).find(Boolean),
         };
       }
     },
@@ -130,7 +129,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "upstream",
     severity: "degraded",
-    *find({ dns, upstreamCauses }) {
+    *find({ dns }) {
       for (const { zone, upstream } of eachUpstream(dns)) {
         const cause = diagnoseUpstream(upstream);
         if (cause === undefined) continue;
@@ -140,7 +139,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           cause,
           remedy: suggestUpstreamFix(zone),
           scope: zone,
-          ...blameHost(upstream, upstreamCauses),
+          ...blameHost(upstream),
         };
       }
     },
@@ -148,7 +147,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "upstream-tcp",
     severity: "degraded",
-    *find({ dns, upstreamCauses }) {
+    *find({ dns }) {
       for (const { upstream: observed } of eachUpstream(dns)) {
         const { upstream, health, tcpFailure } = observed;
         if (tcpFailure === undefined || health !== "good") continue;
@@ -158,7 +157,6 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           cause: `the resolver truncates large responses and does not answer over TCP: ${tcpFailure}`,
           remedy: `enable TCP on the resolver, and allow TCP connections to ${upstream} in the firewalls on the path`,
           impact: "names with large responses do not resolve through this resolver",
-          ...blameHost(observed, upstreamCauses),
         };
       }
     },
@@ -166,13 +164,12 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
 ];
 
 /** Returns the cause and the fix if this host stops the queries. Another resolver would not help then. */
-function blameHost({ upstream, health, lastFailure }: ObservedUpstream, causes: DnsObservations["upstreamCauses"]) {
-  const start = `this node's queries to the resolver ${upstream} fail`;
-  const remedy = `allow this host's traffic to ${upstream}`;
-  const captured = causes?.[upstream];
-  if (captured !== undefined) return { cause: `${start}: ${captured.cause}`, remedy: captured.remedy ?? remedy };
+function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {
   if (health !== "down" || !lastFailure?.startsWith("EPERM")) return undefined;
-  return { cause: `${start}: the host refuses to send them (EPERM), as it does if its firewall drops them`, remedy };
+  return {
+    cause: `this node's queries to the resolver ${upstream} fail: the host refuses to send them (EPERM), as it does if its firewall drops them`,
+    remedy: `find the rule with \`dcos-net trace ${upstream}/udp\`, and allow this host's traffic to the resolver`,
+  };
 }
 
 /** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */

@@ -1,20 +1,23 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type DefaultDenyChain, readDefaultDenyChains } from "../../kernel/nft/default-deny.ts";
+import { buildAllowCommands, type RequiredTraffic } from "./allow.ts";
 
 /** The firewalld, ufw and iptables chains to which the agent adds accept rules automatically. */
 const MANAGED_CHAINS: readonly { readonly table: string; readonly chain: RegExp }[] = [
   { table: "firewalld", chain: /./ },
   { table: "filter", chain: /^(?:INPUT|FORWARD)$/ },
 ];
-/** If a table mentions the tunnel device, assume that the operator has configured it for dcos-net. */
 const TUNNEL = "vtep";
-/** Name patterns of the links through which container traffic enters the host: the tunnels and the overlay bridges. */
-export const CONTAINER_LINKS: readonly string[] = [`${TUNNEL}*`, "dcos-wg", "m-*", "d-*"];
+/** If a table mentions the tunnel or an overlay bridge, assume that the operator has configured it for dcos-net. */
+const MENTION = /vtep|"[md]-(?:\*|dcos)"/;
+/** Name patterns of the overlay bridges. */
+export const BRIDGE_PATTERNS: readonly string[] = ["m-*", "d-*"];
 
-/** The ports on which the nodes communicate. A static cluster has no gossip. */
+/** The ports that a node serves. A static cluster has no gossip. */
 export interface RequiredPorts {
   readonly vxlan: number;
   readonly gossip: number | undefined;
+  readonly dns: number;
 }
 
 /**
@@ -25,18 +28,21 @@ export function findBlockingChains(kernel: Kernel, isAgentOpening: boolean): Def
   return readDefaultDenyChains((action) => kernel.enter(action)).filter(({ family, table, chain }) => {
     if (isAgentOpening && MANAGED_CHAINS.some((managed) => managed.table === table && managed.chain.test(chain)))
       return false;
-    return kernel.nftables.table(family, table)?.includes(TUNNEL) !== true;
+    return !MENTION.test(kernel.nftables.table(family, table) ?? "");
   });
 }
 
-/** Returns shell commands that allow container traffic through the chain. */
-export function buildAllowCommands(
-  { family, table, chain, hook }: DefaultDenyChain,
-  { vxlan, gossip }: RequiredPorts,
-): string[] {
-  const links = CONTAINER_LINKS.map((link) => `iifname "${link}"`);
-  const ports =
-    gossip === undefined ? [`udp dport ${vxlan}`] : [`udp dport { ${gossip}, ${vxlan} }`, `tcp dport ${gossip}`];
-  const hookMatches = hook === "forward" ? ['oifname "m-*"', 'oifname "d-*"'] : ports;
-  return [...links, ...hookMatches].map((match) => `nft 'insert rule ${family} ${table} ${chain} ${match} accept'`);
+/** Returns shell commands that allow the traffic that dcos-net needs through the chain. */
+export function buildRequiredRules({ hook, ...chain }: DefaultDenyChain, ports: RequiredPorts): string[] {
+  const { vxlan, gossip, dns } = ports;
+  const required: RequiredTraffic[] =
+    hook === "forward"
+      ? [{ type: "containers", links: [...BRIDGE_PATTERNS, `${TUNNEL}*`, "dcos-wg"] }]
+      : [
+          { type: "port", protocols: ["udp"], port: vxlan },
+          ...(gossip === undefined ? [] : [{ type: "port", protocols: ["tcp", "udp"], port: gossip } as const]),
+          { type: "dns", links: BRIDGE_PATTERNS, port: dns, isResponse: false },
+        ];
+  const obstacle = { ...chain, program: "nftables", isOutgoing: false, position: "start" } as const;
+  return required.flatMap((traffic) => buildAllowCommands(obstacle, traffic));
 }

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { buildContents, buildDeclarations, EDGE_SETS, TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
+import { EDGE_SETS, IP_COUNTERS, TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { ipBytes, parseIp } from "../../lib/address.ts";
 import { getCluster } from "../support/closed-network.ts";
@@ -132,16 +132,17 @@ function addTrafficTable(network: NamespaceLab, number: number, countsBytes: boo
   const { kernel } = getNode(network, number);
   const containers = [...(nodes[number - 1]?.subnets.values() ?? [])].flatMap(({ v4 }) => v4 ?? []);
   const host = kernel.addresses().flatMap(({ address, scope }) => (scope === "global" ? address.ip : []));
-  const contents = buildContents({
+  const contents = IP_COUNTERS.buildContents({
     containers,
     host,
+    cluster: [],
     hostClients: "none",
     vipPools: [],
     agentPorts: [port],
     vxlanPort: port,
     countsBytes,
   });
-  kernel.nftables.run([...buildDeclarations(), ...contents]);
+  kernel.nftables.run([...IP_COUNTERS.declarations, ...contents]);
 }
 
 function openSocket({ kernel }: Container, type: number, closers: (() => void)[]): number {

@@ -1,10 +1,10 @@
-import { join } from "node:path";
 import { expect } from "chai";
 import type { CheckKind } from "../../diagnosis/canary/report.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { CLUSTER_CHECKS, expectVerified, readCheck } from "../support/diagnosis/canary-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
+import { listCommands } from "../support/remedies.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 interface PathFault {
@@ -15,13 +15,12 @@ interface PathFault {
   /** The check that fails on n1. */
   readonly check: CheckKind;
   readonly cause: RegExp;
-  /** If omitted, the test runs the command in the finding. */
+  /** Defaults to `failing`. */
+  readonly severity?: string;
+  /** If omitted, the test runs the command in the finding, or removes the table `site` if there is none. */
   readonly fix?: string;
 }
 
-const UPSTREAM = "10.77.0.254";
-const ECHO_DNS = `const s = await Bun.udpSocket({ hostname: "${UPSTREAM}", port: 53,
-  socket: { error() {}, data(s, query, port, address) { query[2] |= 0x80; s.send(query, port, address); } } });`;
 const buildTable = (hook: string, rule: string) => `nft 'table inet site { chain c { type ${hook}; ${rule}; }; }'`;
 
 const FAULTS: readonly PathFault[] = [
@@ -31,6 +30,8 @@ const FAULTS: readonly PathFault[] = [
     breaks: "iptables -t raw -A PREROUTING -d $WEB ! -i m-dcos -j DROP",
     check: "backend",
     cause: /PREROUTING/,
+    severity: "notice",
+    fix: "iptables -t raw -F",
   },
   {
     name: "an iptables-legacy rule drops forwarded TCP",
@@ -58,6 +59,13 @@ const FAULTS: readonly PathFault[] = [
     cause: /connected, but no response.*inet site/,
   },
   {
+    name: "a rule drops the tunnel packets that carry TCP",
+    on: 2,
+    breaks: buildTable("filter hook input priority 0", "udp dport 64000 @th,312,8 6 drop"),
+    check: "peer",
+    cause: /inet site.*VXLAN/,
+  },
+  {
     name: "a rule drops DNS before the input hook",
     on: 1,
     breaks: buildTable(
@@ -75,13 +83,6 @@ const FAULTS: readonly PathFault[] = [
     cause: /inet site/,
   },
   {
-    name: "forwarding is off on the uplink",
-    on: 1,
-    breaks: "sysctl -w net.ipv4.conf.eth0.forwarding=0",
-    check: "upstream",
-    cause: /forwarding/,
-  },
-  {
     name: "a second bridge has the same subnet",
     on: 2,
     breaks: "ip link add other up type bridge; ip route prepend $NET.0/25 dev other",
@@ -95,6 +96,7 @@ const FAULTS: readonly PathFault[] = [
     breaks: "ip neighbor replace $WEB dev m-dcos lladdr 02:00:00:00:00:99 nud permanent",
     check: "backend",
     cause: /MAC|neighbor/,
+    severity: "degraded",
   },
   {
     name: "a backend lost its default route",
@@ -128,16 +130,11 @@ restAtFullLevel();
 
 describeLab("faults that only the canary's traffic shows", () => {
   const lab = useClusterLab();
-  let upstream: Bun.Subprocess | undefined;
   let variables = "";
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
     await lab.up("--nodes", "2");
-    const enter = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
-    await lab.onHost(1, ...enter, "ip", "address", "add", `${UPSTREAM}/24`, "dev", "underlay");
-    upstream = Bun.spawn([...enter, process.execPath, "-e", ECHO_DNS]);
-    await retry(() => lab.command(1, "config", "set", "dns_upstreams", UPSTREAM));
     await lab.labs.ok(
       "lab",
       "run",
@@ -153,11 +150,10 @@ describeLab("faults that only the canary's traffic shows", () => {
       "serve",
     );
     variables = `WEB=${await lab.addressOf("web")}; NET=\${WEB%.*}; IN_WEB="nsenter --net=${await lab.netnsOf("web")}"`;
-    await expectVerified(lab, 1, [...CLUSTER_CHECKS, "upstream", "backend"]);
+    await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
   });
-  lab.onClose(() => upstream?.kill());
 
-  for (const { name, on, breaks, check, cause, fix } of FAULTS) {
+  for (const { name, on, breaks, check, cause, severity = "failing", fix } of FAULTS) {
     it(`reports that ${name}`, async () => {
       await lab.shell(on, `${variables}; ${breaks}`);
       const brokenAt = performance.now();
@@ -168,8 +164,10 @@ describeLab("faults that only the canary's traffic shows", () => {
         return found;
       });
       console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
-      await lab.shell(on, `${variables}; ${fix ?? /`([^`]+)`/.exec(finding.remedy)?.[1]}`);
-      await expectVerified(lab, 1, [...CLUSTER_CHECKS, "upstream", "backend"]);
+      expect(finding.severity).to.equal(severity);
+      const printed = listCommands(finding.remedy)[0] ?? "nft delete table inet site";
+      await lab.shell(on, `${variables}; ${fix ?? printed}`);
+      await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
       await lab.shell(on, "nft delete table inet site || true");
     });
   }

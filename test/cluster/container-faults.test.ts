@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
+import type { TraceOutput } from "../../diagnosis/trace/output.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import {
   OUTSIDE,

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
-import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
+import type { TraceOutput } from "../../diagnosis/trace/output.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -85,6 +85,9 @@ describeLab("firewalls of other programs", function () {
     for (const cause of [/drops incoming tunnel/, /drops gossip/, /drops DNS queries/])
       await apply(1, await awaitFinding(1, cause));
     await awaitHealthy();
+    expect(await succeeds("client", "ping", "-c1", `-W${PROBE_SECONDS}`, "10.77.0.1"), "a ping to the host").to.equal(
+      false,
+    );
   });
 
   it("names dns_notrack if a stateful output chain drops the responses", async () => {
@@ -117,9 +120,21 @@ describeLab("firewalls of other programs", function () {
     expect(await works()).to.equal(false);
     await apply(1, await awaitFinding(1, /drops container traffic/));
     await awaitHealthy();
+    expect(await fetches("http://10.77.0.2:8080/"), "a container's request through the uplink").to.equal(false);
   });
 
-  it("reports a loss of 30% until the rule that the suggested trace names is deleted", async () => {
+  it("raises no alarm for an allow list or an egress firewall", async () => {
+    const [web, client] = [await lab.addressOf("web"), await lab.addressOf("client")];
+    const links = "{ m-dcos, vtep1024 }";
+    const allowList = `ip daddr ${web} tcp dport 80 ip saddr != ${client} drop`;
+    await filter(2, "forward", "policy drop", ESTABLISHED, allowList, `iifname ${links} oifname ${links} accept`);
+    await watch(async () =>
+      expect((await allFindings()).filter(({ severity }) => severity !== "notice")).to.deep.equal([]),
+    );
+    expect(await works()).to.equal(true);
+  });
+
+  it("reports a loss of 30% until the exception that the suggested trace prints is added", async () => {
     await filter(2, "input", "udp dport 64000 numgen random mod 100 < 30 drop");
     const cause = /\d+ of the last \d+ probes were lost/;
     expect((await awaitFinding(2, cause)).remedy).to.include("dcos-net trace");

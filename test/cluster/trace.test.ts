@@ -1,9 +1,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
+import type { Hop } from "../../diagnosis/trace/hop.ts";
+import type { TraceOutput } from "../../diagnosis/trace/output.ts";
 import { MIN_ATTEMPTS } from "../../diagnosis/trace/repeat.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { buildRuleRemoval } from "../support/diagnosis/rule-removal.ts";
 import { TRACE_FAULTS } from "../support/diagnosis/trace-faults.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
@@ -107,6 +109,14 @@ describeLab("trace", () => {
     await lab.onHost(Number(/\bon (?:node )?n(\d)/.exec(prose)?.[1] ?? host), "bash", "-ec", command ?? "");
   };
 
+  /** Runs the printed command, or else removes the rule that the hop names. */
+  const followRemedy = async (hop: Hop, host: number, isOptional: boolean): Promise<void> => {
+    const removal = hop.explanation?.command === undefined ? buildRuleRemoval(hop) : undefined;
+    if (removal !== undefined) await run(Number(hop.explanation?.node?.slice(1)), removal);
+    // A fix that is not a command can still quote a command that shows the responsible state.
+    else if (!isOptional || hop.remedy?.includes("`")) await applyRemedy(hop.remedy, host);
+  };
+
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
     await lab.up("--nodes", "2", ...byLevel([], ["--l7"]));
@@ -162,7 +172,7 @@ describeLab("trace", () => {
   });
 
   for (const fault of casesByLevel(TRACE_FAULTS, ({ isQuick }) => isQuick === true)) {
-    it(`explains the failure${fault.hasNoCommand ? "" : " and prints a command that fixes it"}: ${fault.name}`, async () => {
+    it(`explains the failure${fault.hasNoCommand ? "" : " and names the rule or command that fixes it"}: ${fault.name}`, async () => {
       const { on, tracedOn = 1 } = fault;
       await works(fault.traffic);
       try {
@@ -171,8 +181,8 @@ describeLab("trace", () => {
         const output = await trace(tracedOn, fault.trace);
         const { broken } = output;
         expect(`${broken?.hop}: ${broken?.text}`, summarize(output)).to.match(fault.cause);
-        // A fix that is not a command can still quote a command that shows the responsible state.
-        if (!fault.hasNoCommand || broken?.remedy?.includes("`")) await applyRemedy(broken?.remedy, tracedOn);
+        expect(broken?.remedy, "the next step").to.match(fault.remedy ?? /./);
+        await followRemedy(broken as Hop, tracedOn, fault.hasNoCommand === true);
         if (!fault.hasNoCommand) await works(fault.traffic);
       } finally {
         if (fault.after !== undefined) await run(on, fault.after);
@@ -182,6 +192,14 @@ describeLab("trace", () => {
   }
 
   restAtFullLevel();
+
+  it("warns about a proxy variable of the container that has the given address", async () => {
+    await start(1, "proxied", "--", "env", "http_proxy=http://me:secret@192.0.2.9:3128", "sleep", "1d");
+    const { hops } = await trace(1, `--from ${await lab.addressOf("proxied")} http://${VIP_NAME}/`);
+    expect(hops[0]).to.include({ hop: "proxy", warning: true });
+    expect(hops[0]?.text).to.include("proxy 192.0.2.9:3128").and.not.include("secret");
+    await lab.labs.ok("lab", "stop", "--name", "proxied");
+  });
 
   it("sends a request through the layer 7 load balancer", async () => {
     const { stdout } = await works("dcos-net trace l7 http://web.test/");

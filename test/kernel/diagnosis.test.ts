@@ -18,6 +18,7 @@ import { eventually } from "../support/lab.ts";
 import { NamespaceLab } from "../support/namespace-lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { testCluster } from "../support/overlay-suite.ts";
+import { listCommands } from "../support/remedies.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
@@ -155,25 +156,41 @@ describe("kernel queries for diagnosis", () => {
     expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ mayDrop: false });
   });
 
-  it("reports a forward policy until Docker's bridge is allowed too", () => {
-    const host = namespaces.open("docker").kernel;
-    const cluster = testCluster(2);
-    const rules = new ForeignRules(host);
-    const blocked = () =>
-      rules.droppers(cluster, cluster.nodes[0]?.name ?? "", undefined).flatMap(({ bridges }) => bridges);
-    const allow = (bridge: string) =>
-      host.nftables.run(["iifname", "oifname"].map((way) => `insert rule ip filter FORWARD ${way} ${bridge} accept`));
-    host.nftables.run([
-      "add table ip filter",
-      "add chain ip filter FORWARD { type filter hook forward priority 0 ; policy drop ; }",
-    ]);
-    for (const bridge of blocked()) allow(bridge);
-    expect(blocked()).to.deep.equal([]);
-    host.apply([{ do: "link.add", link: { kind: "bridge", name: "d-dcos" } }]);
-    expect(blocked()).to.include("d-dcos");
-    allow("d-dcos");
-    expect(blocked()).to.deep.equal([]);
-  });
+  for (const [name, family, chain, rules] of [
+    ["an iptables policy", "ip", "FORWARD", "policy drop; tcp dport 23 drop"],
+    ["a final iptables rule", "ip", "FORWARD", "tcp dport 23 drop; counter drop"],
+    ["an nftables policy", "inet", "forward", "policy drop; tcp dport 23 drop"],
+    ["a final nftables rule", "inet", "forward", "tcp dport 23 drop; reject"],
+  ]) {
+    it(`suggests an exception from ${name} that admits only traffic between containers`, () => {
+      const place = `forward-${name?.replaceAll(" ", "-")}`;
+      const host = namespaces.open(place).kernel;
+      const cluster = testCluster(2);
+      const table = `table ${family} filter { chain ${chain} { type filter hook forward priority 0; ${rules}; }; }`;
+      namespaces.run(place, `nft '${table.replace("tcp dport 23", "iifname m-dcos udp dport 23")}'`);
+      const foreign = new ForeignRules(host);
+      const find = () =>
+        diagnose(
+          { droppers: foreign.droppers(cluster, cluster.nodes[0]?.name ?? "", undefined) },
+          () => 0,
+          FIREWALL_RULES,
+        );
+      namespaces.run(place, listCommands(find()[0]?.remedy ?? "")[0] ?? "false");
+      host.apply([{ do: "link.add", link: { kind: "bridge", name: "d-dcos" } }]);
+      expect(find()).to.deep.equal([]);
+      const isDropped = (incoming: string, outgoing: string, port = 80) =>
+        evaluateRuleset(host.enter(readForeignRules), { hook: "forward", protocol: "udp", incoming, outgoing, port })
+          .dropper !== undefined;
+      expect([isDropped("m-dcos", "d-dcos"), isDropped("vtep1024", "m-dcos")]).to.deep.equal([false, false]);
+      expect([
+        isDropped("m-dcos", "eth0"),
+        isDropped("eth0", "m-dcos"),
+        isDropped("m-dcos", "vtep1024", 23),
+      ]).to.deep.equal([true, true, true]);
+      if (family === "ip")
+        expect(namespaces.run(place, "iptables-nft -S FORWARD")).to.include("-i m-+ -o vtep1024 -j ACCEPT");
+    });
+  }
 
   describe("with a default-deny firewall and containers that use DNS", () => {
     const addresses = [parseIp("198.51.100.1")];
@@ -196,7 +213,7 @@ describe("kernel queries for diagnosis", () => {
       return { host, findings };
     }
 
-    for (const hook of ["input", "output"]) {
+    for (const hook of ["input", "output"] as const) {
       it(`reports the ${hook} chain until the suggested fix is applied, which also covers later bridges`, () => {
         const { host, findings } = openHost(`dns-${hook}`, hook, ["th dport { 62501, 64000 }"]);
         const found = findings();
@@ -205,6 +222,15 @@ describe("kernel queries for diagnosis", () => {
         host.nftables.run(Array.from(found[0]?.remedy.matchAll(/nft '([^']+)'/g) ?? [], ([, rule = ""]) => rule));
         host.apply([{ do: "link.add", link: { kind: "bridge", name: "d-dcos" } }]);
         expect(findings()).to.deep.equal([]);
+        const other = {
+          hook,
+          protocol: "tcp",
+          incoming: "m-dcos",
+          outgoing: "m-dcos",
+          port: 22,
+          sourcePort: 40_000,
+        } as const;
+        expect(evaluateRuleset(host.enter(readForeignRules), other).dropper).to.include({ chain: "c" });
       });
     }
 

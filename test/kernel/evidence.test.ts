@@ -1,13 +1,11 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
-import { EgressLinks } from "../../diagnosis/canary/agent/egress-links.ts";
 import type { CaptureCoordinator } from "../../diagnosis/evidence/agent/coordinator.ts";
 import { inspectNat } from "../../diagnosis/evidence/agent/nat-state.ts";
 import type { Scene } from "../../diagnosis/evidence/agent/scene.ts";
 import { listTraceTables } from "../../diagnosis/evidence/agent/tables.ts";
 import { explain } from "../../diagnosis/evidence/explain.ts";
 import type { CaptureResult, NodeCapture } from "../../diagnosis/evidence/model.ts";
-import { explainRouteChange } from "../../diagnosis/evidence/other-routes.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -23,14 +21,8 @@ import {
   VIP,
   WEB,
 } from "../support/diagnosis/evidence-network.ts";
-import {
-  DEFAULT_ROUTE,
-  EXTERNAL,
-  OVERLAPPING_BRIDGE,
-  PATH_FAULTS,
-  SERVE_EXTERNAL,
-  VPN,
-} from "../support/diagnosis/evidence-path-faults.ts";
+import { PATH_FAULTS } from "../support/diagnosis/evidence-path-faults.ts";
+import { buildRuleRemoval } from "../support/diagnosis/rule-removal.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
@@ -101,70 +93,38 @@ describe("kernel evidence", () => {
       if (fault.needs === "br_netfilter" && !existsSync("/proc/sys/net/bridge"))
         skipBecause(this, "br_netfilter is not loaded");
       for (const [place, script] of Object.entries(fault.scripts)) network.run(place as Place, script);
-      const { explanation } = await capture(fault);
+      const { explanation, evidence } = await capture(fault);
       expect(explanation, explanation.cause).to.include(fault.expected);
       expect(explanation.cause, explanation.cause).to.match(fault.cause);
       expect(explanation.command !== undefined, "has a command").to.equal(fault.isFixed === true);
-      if (explanation.command === undefined) return;
-      expect(explanation.remedy).to.include(`\`${explanation.command}\``);
-      network.run(explanation.node as Place, explanation.command);
+      expect(explanation.remedy ?? "").to.include(explanation.command ?? "");
+      // Without a command, removing the named rule shows that it is the cause.
+      const fix = explanation.command ?? buildRuleRemoval({ explanation, evidence });
+      if (fix === undefined) return;
+      network.run(explanation.node as Place, fix);
       const works = async () => (await connect(fault.to ?? WEB[4], 200, fault.from?.[0])) === "connected";
-      await until(works, `the connection to work after ${explanation.command}`);
-    });
-  }
-
-  for (const [name, script, command] of [
-    ["a new bridge", OVERLAPPING_BRIDGE, `ip route add ${EXTERNAL} via 10.0.0.2 dev eth0`],
-    [
-      "a VPN",
-      `${VPN}; ip neigh add ${EXTERNAL} lladdr 02:00:00:00:09:09 dev tun0; ip route add 128.0.0.0/1 dev tun0`,
-      "ip route del 128.0.0.0/1 dev tun0",
-    ],
-  ] as const) {
-    it(`blames the route of ${name} only if the destination last answered through another link`, async () => {
-      network.run("n1", DEFAULT_ROUTE);
-      network.run("n2", SERVE_EXTERNAL);
-      const links = new EgressLinks(network.get("n1").kernel);
-      const recordAnswer = () => links.record(new Set([EXTERNAL]));
-      recordAnswer();
-      network.run("n1", script);
-      // The first reading after the change still contains earlier answers.
-      recordAnswer();
-      const result = await capture({ to: EXTERNAL });
-      const explanation = explainRouteChange(result, links.get(EXTERNAL) ?? "");
-      expect(explanation, explanation.cause).to.include({ reason: "detour", node: "n1", command });
-      expect(explanation.cause).to.include("instead of eth0, through which the destination answered before");
-      recordAnswer();
-      expect(links.get(EXTERNAL)).to.be.oneOf(["br-new", "tun0"]);
-      expect(explainRouteChange(result, links.get(EXTERNAL) ?? "")).to.equal(result.explanation);
-      network.run("n1", command);
-      await until(async () => (await connect(EXTERNAL, 200)) === "connected", "the connection to work");
+      await until(works, `the connection to work after ${fix}`);
     });
   }
 
   for (const [name, script] of [
-    ["nftables", chain("inet", "forward", "reject")],
-    ["iptables", "iptables-nft -P FORWARD DROP"],
-    ["iptables-legacy", "iptables-legacy -P FORWARD DROP"],
+    ["a final nftables rule", chain("inet", "forward", "tcp dport 81 drop; reject")],
+    ["an iptables policy", "iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -p tcp --dport 81 -j DROP"],
+    ["a final iptables rule", "iptables-nft -A FORWARD -p tcp --dport 81 -j DROP; iptables-nft -A FORWARD -j REJECT"],
+    [
+      "an iptables-legacy policy",
+      "iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD -p tcp --dport 81 -j DROP",
+    ],
   ] as const) {
-    it(`opens only the server's port for a client outside the cluster, with ${name}`, async () => {
+    it(`keeps blocked ports and outside clients blocked after the exception from ${name}`, async () => {
+      network.run("n2", script);
+      network.run("n2", (await capture()).explanation.command ?? "false");
+      expect((await capture()).explanation.kind).to.equal("answered");
+      expect((await capture({ port: 81 })).explanation.cause).to.match(/ on node n2 drops the request/);
       network.run("n1", "ip route replace 9.0.2.0/24 via 10.0.0.2");
-      network.run(
-        "n2",
-        `${script}; nft 'table ip dcos_ports { chain c { type nat hook prerouting priority 0
-          ip daddr 10.0.0.2 tcp dport { 8080, 8081 } dnat to ${WEB[4]}:80; }; }'`,
-      );
-      const probe = async (to: string, port: number) =>
-        (await capture({ from: ["n1", "10.0.0.1"], to, port })).explanation;
-      for (const [to, port] of [
-        ["10.0.0.2", 8080],
-        [WEB[4], 80],
-      ] as const) {
-        network.run("n2", (await probe(to, port)).command ?? "false");
-        expect((await probe(to, port)).kind).to.equal("answered");
-        const other = await probe(to, port + 1);
-        expect(other.cause).to.match(/ on node n2 (?:drops|rejects) the request/);
-      }
+      const { explanation } = await capture({ from: ["n1", "10.0.0.1"] });
+      expect(explanation.cause).to.match(/ on node n2 (?:drops|rejects) the request/);
+      expect(explanation.command).to.equal(undefined);
     });
   }
 

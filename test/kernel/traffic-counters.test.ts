@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { NeighborCounters } from "../../diagnosis/traffic/agent/neighbors.ts";
 import { TrafficCounters } from "../../diagnosis/traffic/counters.ts";
 import { CheckpointFile, checkpointPaths } from "../../diagnosis/traffic/counters-file.ts";
 import { type EdgeTraffic, edgeKey } from "../../diagnosis/traffic/edge.ts";
@@ -7,12 +8,14 @@ import { linuxFiles } from "../../kernel/file.ts";
 import { TimedSetReader } from "../../kernel/nft/timed-set.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock as clock } from "../../lib/clock.ts";
+import { createLog } from "../../lib/log.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type FirewallNetwork, openFirewallNetwork, requestTcp, serve, udpClient } from "./firewall-network.ts";
 
 const INPUT: TableInput = {
   containers: ["10.77.0.0/24", "fd77::/64"].map(parsePrefix),
   host: ["10.77.0.1", "192.0.2.1", "2001:db8::1"].map(parseIp),
+  cluster: [],
   hostClients: "all",
   vipPools: [
     { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.255") },
@@ -169,6 +172,41 @@ describe("traffic counters", () => {
     network.host.setSysctl("net/bridge/bridge-nf-call-iptables", "1");
     await requestTcp(network.web, "10.77.0.6", 80);
     expect(await read()).to.deep.equal({ "tcp 10.77.0.5 10.77.0.6 80 10.77.0.6": "1/1/0" });
+  });
+
+  it("counts handshakes within a bridge exactly once, with or without bridge netfilter", async () => {
+    const log = createLog("info", () => {});
+    const neighbors = network.host.enter(() => new NeighborCounters({ kernel: network.host, clock, log }));
+    try {
+      await neighbors.reconcile(INPUT);
+      shell("nft list table bridge dcos_traffic | nft --check -f -");
+      for (const setting of ["0", "1"]) {
+        network.host.setSysctl("net/bridge/bridge-nf-call-iptables", setting);
+        for (const port of [80, 80, 81]) await requestTcp(network.web, "10.77.0.6", port);
+        const counted = await readEdges();
+        const edges = [...counted, ...(await neighbors.read(counted))].filter(({ attempts }) => attempts > 0);
+        expect(
+          edges.map((edge) => `${edgeKey(edge)} ${edge.attempts}/${edge.accepted}/${edge.resets}`),
+        ).to.have.members(["tcp 10.77.0.5 10.77.0.6 80 10.77.0.6 2/2/0", "tcp 10.77.0.5 10.77.0.6 81 10.77.0.6 1/0/1"]);
+      }
+    } finally {
+      await neighbors.close();
+    }
+  });
+
+  it("counts the visitors of published ports as one client, unless they belong to the cluster", async () => {
+    shell(`nft 'add rule inet host prerouting ip daddr 192.0.2.1 tcp dport 8080 dnat ip to 10.77.0.6:80
+      add rule inet host prerouting ip6 daddr 2001:db8::1 tcp dport 8080 dnat ip6 to [fd77::6]:81'`);
+    for (const address of ["192.0.2.1", "192.0.2.1", "2001:db8::1"]) await requestTcp(network.outside, address, 8080);
+    expect(await read()).to.deep.equal({
+      "tcp 0.0.0.0 192.0.2.1 8080 10.77.0.6": "2/2/0",
+      "tcp :: 2001:db8::1 8080 fd77::6": "1/0/1",
+    });
+    for (const cluster of [[parsePrefix("192.0.2.2/32")], undefined]) {
+      await counters.reconcile({ ...INPUT, cluster });
+      expect(await requestTcp(network.outside, "192.0.2.1", 8080)).to.include("job");
+      expect(await read()).to.deep.equal({});
+    }
   });
 
   it("estimates the bytes of small and large packets", async () => {

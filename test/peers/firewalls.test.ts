@@ -8,7 +8,7 @@ import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
 import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
-import { listCommands, Remedies } from "../support/remedies.ts";
+import { Remedies } from "../support/remedies.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** The directory where scripts/install-beside installs firewalld and ufw, or records why it failed. */
@@ -19,6 +19,8 @@ const OPEN = "host, other host, its containers, from there, outside, host port, 
 const CONFIGURED = ["dcos-net", "--config", `${HOST}/config.json`];
 /** Identifies the host's agent by its command line. */
 const AGENT = `--config ${HOST}/config.json agent`;
+/** The paths that the suggested rules open. */
+const REQUIRED = "its containers, from there, names";
 /** A typical restrictive /etc/nftables.conf. */
 const SITE_RULES = `table inet site {
   chain incoming {
@@ -155,7 +157,7 @@ describePeer("a host firewall", NEEDS, function () {
     expect(closed?.problem).to.contain("chain incoming of table inet site").and.contain("chain passing of");
     const commands = closed?.remedy.split("\n").filter((line) => line.trim().startsWith("nft ")) ?? [];
     await machine.must(onHost(1, "sh", "-e"), { stdin: commands.join("\n") });
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, () => open(REQUIRED), REQUIRED);
     expect(await preflight()).to.include({ works: true });
     await machine.must(onHost(1, "nft", "delete table inet site"));
   });
@@ -220,18 +222,22 @@ describePeer("a host firewall", NEEDS, function () {
     await stopAgent();
   });
 
-  it("is opened by the printed firewall-cmd commands, which survive a reload", async () => {
+  it("opens only the tunnel's port with the printed firewall-cmd command, which survives a reload", async () => {
     const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
     const zones = "/etc/firewalld/zones";
     await startAgent("DCOS_NET_HOST_FIREWALL=off");
     await remedies.run("dropped", "firewall-cmd --add-port=64000");
-    await retry(async () => {
-      const found = (await remedies.findings()).filter(({ object }) => object === "firewall");
-      for (const { remedy } of found) await machine.must(onHost(1, "sh", "-c", listCommands(remedy)[0] ?? "false"));
-      expect([found, await open()]).to.deep.equal([[], OPEN]);
-    });
     await machine.must(["firewall-cmd", "--reload"]);
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    expect(await machine.must(["firewall-cmd", "--list-ports"])).to.include("64000/udp");
+    // A zone would open more than dcos-net needs.
+    await retry(async () => {
+      const found = await remedies.findings();
+      expect(found.map(({ cause }) => cause).join()).not.to.include("tunnel traffic");
+      expect(found.find(({ kind }) => kind === "dns-dropped")?.remedy)
+        .to.include("host_firewall")
+        .and.not.include("`");
+    });
+    expect(await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"])).not.to.include("m-dcos");
     await stopAgent();
     await machine.script(`rm -f ${zones}/*; firewall-cmd --reload`);
   });

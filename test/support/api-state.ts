@@ -100,7 +100,11 @@ export function sampleState(): SampleState {
         probeFromPeer: async () => ({ result: "connected", milliseconds: 1 }),
       })),
       ...POLICY_STATE.provide(() => SAMPLE_POLICY_STATE),
-      ...SERVICE_MAP_STATE.provide(() => ({ report: async () => NO_TRAFFIC, recordDenial: () => {} })),
+      ...SERVICE_MAP_STATE.provide(() => ({
+        report: async () => NO_TRAFFIC,
+        clientFailures: () => undefined,
+        recordDenial: () => {},
+      })),
       ...PROJECTS.provide(() => ({
         gather: async () => ({ nodes: [], unknown: [] }),
         records: { change: async () => {} },

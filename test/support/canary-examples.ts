@@ -1,8 +1,9 @@
 import type { CanaryObservations } from "../../diagnosis/rules/canary.ts";
+import type { ClientObservations } from "../../diagnosis/rules/clients.ts";
 
-const COMMAND = "nft delete rule inet site forward handle 4";
+const COMMAND = "nft insert rule inet site input handle 4 udp dport 64000 accept";
 
-export const CANARY_EXAMPLES: Readonly<Record<string, readonly CanaryObservations[]>> = {
+export const CANARY_EXAMPLES: Readonly<Record<string, readonly (CanaryObservations & ClientObservations)[]>> = {
   "traffic-fails": [
     {
       canary: {
@@ -16,8 +17,9 @@ export const CANARY_EXAMPLES: Readonly<Record<string, readonly CanaryObservation
             symptom: "no response",
             explanation: {
               kind: "rule",
-              cause: "the rule `tcp flags syn drop` in chain forward of table inet site on n2 drops the request",
-              remedy: `on n2: run \`${COMMAND}\``,
+              cause:
+                "rule `numgen random mod 9 > 0 drop` of chain input (table inet site) on node n2 drops the VXLAN packet",
+              remedy: `allow only the traffic that dcos-net needs on node n2: \`${COMMAND}\``,
               command: COMMAND,
               notes: [],
             },
@@ -28,23 +30,23 @@ export const CANARY_EXAMPLES: Readonly<Record<string, readonly CanaryObservation
   ],
   "client-fails": [
     {
-      clientFailures: [
-        {
-          client: "9.0.0.2",
-          name: "11.107.217.163:80 (web.marathon:80)",
-          subjects: [{ type: "vip", id: "web.marathon:80" }],
-          since: Date.parse("2026-01-01T11:59:00Z"),
-          traits: { hasWorked: true, client: "container", server: "container", isVip: true },
-          severity: "failing",
-          explanation: {
-            kind: "rule",
-            cause: "rule `ip saddr 9.0.0.2 drop` of chain forward (table inet site) on node n2 drops the request",
-            remedy: `remove the rule on node n2: \`${COMMAND}\``,
-            command: COMMAND,
-            notes: [],
+      clientFailures: {
+        total: 1,
+        worst: [
+          {
+            protocol: "tcp",
+            client: "9.0.0.2",
+            clientName: "proxy.marathon",
+            origin: "container",
+            destination: "9.0.1.7",
+            port: 80,
+            backends: [],
+            attempts: 40,
+            resets: 0,
+            since: Date.parse("2026-01-01T11:59:00Z"),
           },
-        },
-      ],
+        ],
+      },
     },
   ],
   "canary-detached": [{ canary: { checks: [], failures: [], problem: "can't create a network namespace: ENOSPC" } }],

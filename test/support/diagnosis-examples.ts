@@ -90,7 +90,7 @@ const DROP_POLICY: BlockingRule = {
   port: 64_000,
   program: "nftables",
   sourceLinks: [],
-  bridges: ["m-dcos"],
+  links: ["m-*", "d-*", "vtep1024"],
 };
 const BLOCKING_RULE: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
 const DNS_DROP: DnsBlockingRule = {
@@ -102,7 +102,8 @@ const DNS_DROP: DnsBlockingRule = {
   needsTracking: false,
   isOutage: true,
   clientLinks: ["m-dcos"],
-  links: ["vtep*", "m-*", "d-*"],
+  port: 53,
+  links: ["m-*", "d-*"],
 };
 const CLUSTER = { isSettled: true, hasAssignment: true, hasDuplicateNodeId: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
@@ -264,7 +265,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
           traffic: "containers",
           program: "iptables",
           sourceLinks: [],
-          bridges: ["m-dcos"],
+          links: ["m-*", "vtep1024"],
         },
       ],
     },

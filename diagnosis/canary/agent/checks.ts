@@ -2,8 +2,7 @@ import type { FeatureContext } from "../../../agent/feature.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { DNS_STATE } from "../../../dns/agent/state.ts";
-import { type Endpoint, tryParseUpstream } from "../../../dns/endpoint.ts";
-import { lookUpRoutes } from "../../../kernel/route-lookup.ts";
+import type { Endpoint } from "../../../dns/endpoint.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { Service } from "../../../l4lb/service.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
@@ -80,7 +79,7 @@ export class CanaryChecks {
     const peers = this.#selectPeers(round);
     const selectors: Record<CheckKind, () => Selection> = {
       dns: () => this.#selectDns(),
-      upstream: () => this.#selectUpstream(),
+      upstream: () => "the canary sends no traffic outside the cluster",
       peer: () => (peers.length === 0 ? NO_PEER : peers.flatMap((peer) => this.#checkPeer(peer))),
       vip: () => this.#selectVip(),
       "host-port": () => this.#selectHostPort(),
@@ -116,36 +115,6 @@ export class CanaryChecks {
         { ...endpoint, probe: this.#prober.query(protocol, CLUSTER_NAME), ...(protocol === "udp" && { protocol }) },
       ),
     );
-  }
-
-  /** A direct query is the only traffic that leaves the cluster, so it also tests forwarding to the uplink. */
-  #selectUpstream(): Selection {
-    const { state, kernel, clock, random } = this.#context;
-    if (DNS_STATE.read(state) === undefined) return "dns is off";
-    if (this.#isSealed()) return "the network has no access to the outside";
-    const upstreams =
-      DNS_STATE.read(state)
-        ?.report()
-        .forwarding.zones.find(({ zone }) => zone === "")?.upstreams ?? [];
-    const endpoint = upstreams
-      .flatMap(({ upstream, health }) =>
-        health === "down" || health === "loop" ? [] : (tryParseUpstream(upstream) ?? []),
-      )
-      .find(({ ip }) => ip.family === 4 && ip.value >> 24n !== 127n);
-    if (endpoint === undefined) return "no working upstream has an IPv4 address that containers can use";
-    const name = formatEndpoint(endpoint);
-    if (kernel.enter(() => lookUpRoutes([{ to: endpoint.ip }]))[0] === undefined)
-      return `the host has no route to ${name}`;
-    const check = this.#check(
-      { kind: "upstream", name: `upstream ${name}` },
-      { ...endpoint, protocol: "udp", probe: this.#prober.query("udp", "") },
-    );
-    const findExcuse = async () => {
-      const flow = { source: parseIp("0.0.0.0"), sourcePort: 0, destination: endpoint.ip, port: endpoint.port };
-      const symptom = await new Prober(kernel, clock, random).query("udp", "")(flow);
-      return symptom && `upstream ${name} does not respond to the host either`;
-    };
-    return [{ ...check, findExcuse, provesFault: ({ reason }) => reason === "forwarding-off" }];
   }
 
   /** Returns the peers with a failed check, followed by the next peers of the rotation. */
@@ -245,7 +214,7 @@ export class CanaryChecks {
     const scope = (): BackendScope => ({ ...this.#site, self, vips, hasIpv6, isAlive: (id) => this.isAlive(id) });
     const suspects = new Set(this.#monitor.suspects("backend").map(({ name }) => name));
     // Clients whose connections get no answer point to a backend sooner than the rotation does.
-    const silent = (find(trafficFeature)?.feed.failingEdges() ?? []).filter(({ resets }) => resets === 0);
+    const silent = (find(trafficFeature)?.feed.failures.listEdges() ?? []).filter(({ resets }) => resets === 0);
     const triggers = silent.slice(0, MAX_TRIGGERS).map(({ backend }) => backend);
     const found = this.#backends.find(scope(), [...[...suspects].map(parseBackendAddress), ...triggers]);
     const backends = [

@@ -2,7 +2,6 @@ import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
-import type { DnsObservations } from "../../../dns/agent/rules.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../rules/canary.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
@@ -23,16 +22,12 @@ declare module "../../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
 }
 
-const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upstreamCauses">> = {
+const findings: FeatureFindings<CanaryObservations> = {
   rules: CANARY_RULES,
   observe(state) {
     const canary = CANARY.read(state);
     if (canary === undefined) return {};
-    return {
-      canary: { ...canary.report(), failures: canary.failures(), problem: canary.problem() },
-      clientFailures: canary.clientFailures(),
-      upstreamCauses: canary.upstreamCauses(),
-    };
+    return { canary: { ...canary.report(), failures: canary.failures(), problem: canary.problem() } };
   },
 };
 
@@ -58,8 +53,7 @@ export const canaryFeature: Feature = {
   status: {
     read({ config, state }) {
       const canary = CANARY.read(state);
-      if (canary !== undefined)
-        return { canary: markContradictions(canary.report(), state.findings(), canary.clientFailures()) };
+      if (canary !== undefined) return { canary: markContradictions(canary.report(), state.findings()) };
       if (isDcosMode(config)) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
       return { canary: reportNothingChecked(config.canary === "off" ? "canary is off" : "the canary has not started") };
     },

@@ -16,8 +16,9 @@ export const CANARY_METRICS: readonly Metric[] = [
     "counter",
     "dcos_net_canary_client_captures_total",
     "result",
-    "Number of captures of failing clients by result (fault, harmless or unseen).",
-    ({ state }) => Object.entries(CANARY.read(state)?.clientCaptures() ?? {}),
+    "Always 0, because the agent does not capture clients. Use dcos_net_traffic_failing_edges.",
+    ({ state }) =>
+      CANARY.read(state) === undefined ? [] : ["fault", "harmless", "unseen"].map((result) => [result, 0] as const),
   ),
   {
     name: "dcos_net_canary_attempts_total",

@@ -17,7 +17,6 @@ export const FIRST_PORT = 20_000;
 export const PORT_COUNT = 12_000;
 const MAX_DNS_BYTES = 1024;
 const TYPE_A = 1;
-const TYPE_NS = 2;
 const NO_RESPONSE = "no response";
 const ERRORS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
@@ -60,10 +59,9 @@ export class Prober {
     };
   }
 
-  /** Resolves a name. For the root, any response counts, because only the path to the server is tested. */
   query(socket: "tcp" | "udp", name: string): Probe {
     const offset = socket === "tcp" ? 2 : 0;
-    const question = [...(encodeName(name) ?? []), 0, name === "" ? TYPE_NS : TYPE_A, 0, 1];
+    const question = [...(encodeName(name) ?? []), 0, TYPE_A, 0, 1];
     return async (flow) => {
       const id = Math.floor(this.#random() * 0x10000);
       const message = [id >> 8, id & 0xff, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...question];
@@ -71,7 +69,7 @@ export class Prober {
       const isComplete = (reply: Uint8Array) => reply.length >= offset + 12 && u16(reply, offset) === id;
       const reply = await this.#exchange(flow, { socket, request, maxBytes: MAX_DNS_BYTES, isComplete });
       if (typeof reply === "string") return reply;
-      return name === "" || u16(reply, offset + 6) > 0 ? undefined : `the response has no address for ${name}`;
+      return u16(reply, offset + 6) > 0 ? undefined : `the response has no address for ${name}`;
     };
   }
 

@@ -11,23 +11,20 @@ import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
 import { ProblemRegistry } from "../../../lib/problems.ts";
-import { REST_MS, WATCHFUL_REST_MS } from "../../../lib/rest.ts";
+import { REST_MS } from "../../../lib/rest.ts";
 import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 import { CanaryMonitor } from "../monitor.ts";
 import type { CanaryReport, CanaryState } from "../report.ts";
 import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
 import { buildCanaryService, CanaryChecks, type CanarySite } from "./checks.ts";
-import { ClientWatch } from "./clients.ts";
+import { ContainerDrops } from "./drops.ts";
 import { DESCRIBE_CANARY } from "./peers.ts";
 import { removeCanaryFirewall } from "./resources.ts";
 import { CANARY } from "./state.ts";
-import { UpstreamWatch } from "./upstreams.ts";
 
 /** With the confirmation, a failure is reported within 12 s. Other periodic work shares this wake-up. */
 const ROUND_MS = 6000;
-/** The interval between checks for failures of real clients. It matches the traffic counters' wake-up. */
-const POLL_MS = 2000;
 /** Attaching blocks the agent for several milliseconds, which must not delay its start. */
 const FIRST_ROUND_MS = 500;
 
@@ -37,8 +34,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #monitor: CanaryMonitor;
-  readonly #clients: ClientWatch;
-  readonly #upstreams: UpstreamWatch;
   #overlay: AppliedOverlay | undefined;
   #current: { site: CanarySite; readonly checks: CanaryChecks } | undefined;
   readonly #problem = new ProblemRegistry();
@@ -47,23 +42,17 @@ export class RunningCanary implements CanaryState, RunningFeature {
 
   constructor(context: FeatureContext) {
     const { clock } = context;
-    const { probeAddresses } = TRAFFIC_SINK.get(context.state);
     this.#context = context;
     this.#source = context.get(clusterFeature).source;
     this.#monitor = new CanaryMonitor(clock);
     this.#monitor.reset("the agent is starting");
-    this.#clients = new ClientWatch(context, {
-      overlay: () => this.#overlay,
-      isCanary: (address) => probeAddresses.has(address),
-      isUnreachable: (node) =>
-        this.#current?.checks.isAlive(node) === false ||
-        this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
+    const drops = new ContainerDrops(context);
+    every(clock, [ROUND_MS, REST_MS], () => {
+      this.#runRound();
+      if (this.#overlay !== undefined) void drops.poll(this.#overlay);
     });
-    this.#upstreams = new UpstreamWatch(context);
-    every(clock, [POLL_MS, WATCHFUL_REST_MS], () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()]));
-    every(clock, [ROUND_MS, REST_MS], () => this.#runRound());
     context.own(
-      () => this.#clients.stop(),
+      () => drops.stop(),
       this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
     );
   }
@@ -75,10 +64,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
     if (isDamaged || (hasChanged && !this.#fits(this.#plan()))) this.#requestRound();
   }
 
-  stateChanged(): void {
-    this.#clients.followRepairs();
-  }
-
   report(): CanaryReport {
     const attachment = this.#current?.site.attachment;
     if (attachment === undefined) return { checks: this.#monitor.report() };
@@ -88,18 +73,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
 
   failures(): ReturnType<CanaryState["failures"]> {
     return this.#monitor.failures();
-  }
-
-  clientFailures(): ReturnType<CanaryState["clientFailures"]> {
-    return this.#clients.failures();
-  }
-
-  clientCaptures(): ReturnType<CanaryState["clientCaptures"]> {
-    return this.#clients.captures;
-  }
-
-  upstreamCauses(): ReturnType<CanaryState["upstreamCauses"]> {
-    return this.#upstreams.causes();
   }
 
   attempts(): ReturnType<CanaryState["attempts"]> {

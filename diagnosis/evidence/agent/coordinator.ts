@@ -2,6 +2,7 @@ import { validateBody } from "../../../agent/http/body.ts";
 import { NoResponseError, type Rpc } from "../../../cluster/rpc/rpc.ts";
 import type { Cancel, Clock } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
+import type { DnsServer } from "../case.ts";
 import { explain } from "../explain.ts";
 import type { CaptureGap, CaptureResult, NodeEvidence } from "../model.ts";
 import { selectFlow } from "../route.ts";
@@ -23,6 +24,7 @@ export interface CoordinatorOptions {
   readonly clock: Clock;
   readonly sessions: CaptureSessions;
   readonly isStatic: boolean;
+  readonly dnsServers?: readonly DnsServer[];
   /** Finds a node by ID or name. */
   readonly findNode: (node: string) => CaptureNode | undefined;
 }
@@ -60,7 +62,7 @@ export class CaptureCoordinator {
         participants.map((each, index) => (index === 0 && first) || this.#collect(each, first?.sourcePort)),
       );
       const evidence = selectFlow({ flow, nodes: results });
-      return { evidence, explanation: explain(evidence, request.servers) };
+      return { evidence, explanation: explain(evidence, request.servers, this.options.dnsServers) };
     };
     const id = crypto.randomUUID();
     const cancel = clock.schedule(request.durationMs + RESULT_LIFETIME_MS, () => this.#pending.delete(id));

@@ -3,7 +3,8 @@ import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { isReachable } from "../../../facts/reachable.ts";
 import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
-import { parseIp } from "../../../lib/address.ts";
+import { formatIp, parseIp } from "../../../lib/address.ts";
+import { splitWords } from "../../../lib/words.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
 import type { NamedNamespace } from "./containers.ts";
@@ -79,7 +80,12 @@ export class RunningEvidence implements RunningFeature {
           isDcosMode: isDcosMode(config),
         });
         const findNode = (node: string) => this.#findNode(node);
-        return { sessions, coordinator: new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, findNode }) };
+        const dnsServers = splitWords(config.dns_addresses).map((each) => ({
+          address: formatIp(parseIp(each)),
+          port: config.dns_port,
+        }));
+        const coordinator = new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, dnsServers, findNode });
+        return { sessions, coordinator };
       },
     );
     return this.#loaded;

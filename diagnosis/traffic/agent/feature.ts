@@ -16,7 +16,7 @@ export const trafficFeature: Feature<RunningTraffic> = {
   async start({ config, log }) {
     const feed = new TrafficFeed((error) => log.warn("traffic listener failed", { problem: messageOf(error) }));
     const probeAddresses = new Set<string>();
-    feed.exclude(({ client }) => probeAddresses.has(client));
+    feed.exclude(({ client, backend }) => probeAddresses.has(client) || probeAddresses.has(backend));
     const addBytes: TrafficSink["addBytes"] = (edge, sentBytes, receivedBytes) => {
       if (config.traffic_counters === "on") feed.addBytes(edge, sentBytes, receivedBytes);
     };

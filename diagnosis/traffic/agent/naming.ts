@@ -1,7 +1,8 @@
 import type { Edge } from "../../../lib/edge.ts";
 import type { Locator } from "../../../policy/agent/locator.ts";
 import type { Party } from "../../../policy/denials/denial.ts";
-import { HISTORY_MINUTES, MINUTE_MS, type Pair, type TrafficParty } from "../report.ts";
+import { HISTORY_MINUTES, MINUTE_MS, type Pair, type TrafficParty, VISITORS } from "../report.ts";
+import { isVisitor } from "../table.ts";
 import type { Holders } from "./holders.ts";
 import type { Target } from "./targets.ts";
 
@@ -47,6 +48,7 @@ export class PairNamer {
   }
 
   #nameAddress(address: string): TrafficParty {
+    if (isVisitor(address)) return { kind: "external", name: VISITORS };
     const { nodeAt, isOverlayAddress } = this.#options;
     const node = nodeAt(address);
     if (node !== undefined) return { kind: "node", name: node.name };

@@ -2,16 +2,19 @@ import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { L7_STATE } from "../../../l7lb/agent/state.ts";
-import { formatIp, parseIp } from "../../../lib/address.ts";
+import { contains, formatIp, parseIp } from "../../../lib/address.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
 import { splitWords } from "../../../lib/words.ts";
-import { createLocator } from "../../../policy/agent/locator.ts";
+import { createLocator, type Locator } from "../../../policy/agent/locator.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
+import { type ClientFailure, type ClientObservations, MAX_CLIENT_NOTICES } from "../../rules/clients.ts";
 import type { TrafficReading } from "../edge.ts";
+import type { FailingPath, FailureTracker } from "../failures.ts";
 import { TrafficHistory } from "../history.ts";
 import { OutcomeTracker } from "../outcomes.ts";
 import { zeroCounts } from "../pairs.ts";
 import { MAX_PAIRS, MINUTE_MS, type PairTraffic, type TrafficQuery } from "../report.ts";
+import { isVisitor } from "../table.ts";
 import { HolderFinder } from "./holders.ts";
 import { PairNamer } from "./naming.ts";
 import { RequestSampler } from "./requests.ts";
@@ -26,6 +29,11 @@ const MAX_WAITING_DENIALS = 10_000;
 /** Records this node's traffic by service. It has no timer: the readings of the kernel's counters drive it. */
 export class TrafficRecorder {
   readonly #context: Pick<FeatureContext, "clock" | "state">;
+  readonly #failures: Pick<FailureTracker, "listPaths">;
+  readonly #locator: Locator;
+  readonly #source: ClusterSource;
+  /** The result of the last reading. */
+  clientFailures: ClientObservations["clientFailures"];
   readonly #history = new TrafficHistory();
   readonly #outcomes = new OutcomeTracker();
   readonly #holders: HolderFinder;
@@ -40,7 +48,11 @@ export class TrafficRecorder {
   #sampledAt = Number.NEGATIVE_INFINITY;
   #overflowedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Pick<FeatureContext, "clock" | "state" | "config">, source: ClusterSource) {
+  constructor(
+    context: Pick<FeatureContext, "clock" | "state" | "config">,
+    source: ClusterSource,
+    failures: Pick<FailureTracker, "listPaths">,
+  ) {
     const { clock, config } = context;
     const { view } = source.facts;
     const locator = createLocator(source, config);
@@ -48,6 +60,9 @@ export class TrafficRecorder {
     const nodeAt = (address: string): string | undefined => locator.nodeAt(address)?.node;
     const dnsAddresses = new Set(splitWords(config.dns_addresses).map((address) => formatIp(parseIp(address))));
     this.#context = context;
+    this.#failures = failures;
+    this.#locator = locator;
+    this.#source = source;
     this.#holders = new HolderFinder(
       view,
       { ...locator, self: source.self.id, nodeAt, hostPortsAt: () => undefined },
@@ -109,11 +124,43 @@ export class TrafficRecorder {
 
   *#recordEdges({ edges }: TrafficReading): Generator<void> {
     const { state, clock } = this.#context;
-    const targeted = yield* addTargets(edges, VIP_STATE.read(state)?.current()?.rows() ?? []);
-    const holders = yield* this.#holders.find(targeted);
+    const rows = () => VIP_STATE.read(state)?.current()?.rows() ?? [];
+    const paths = this.#failures.listPaths(clock.now());
+    const worst = paths
+      .slice(0, MAX_CLIENT_NOTICES)
+      .map((path) => ({ ...path, backend: path.backends[0] ?? path.destination }));
+    const [targeted, failing] = [yield* addTargets(edges, rows()), yield* addTargets(worst, rows())];
+    const holders = yield* this.#holders.find([...targeted, ...failing]);
+    this.clientFailures = {
+      total: paths.length,
+      worst: failing.map((path) => ({
+        ...path,
+        origin: this.#findOrigin(path),
+        node: this.#findNode(path.backend),
+        clientName: holders.get(path.client)?.name,
+        serverName: (holders.get(path.targetKey) ?? holders.get(path.backend))?.name,
+      })),
+    };
     const named = targeted.values().map((edge) => [this.#namer.nameEdge(edge, holders), edge] as const);
     const traffic = yield* this.#outcomes.convert(named);
     yield* this.#history.record(clock.now(), [...traffic, ...this.#waiting.splice(0)]);
+  }
+
+  #findOrigin({ client, isRemote }: FailingPath): ClientFailure["origin"] {
+    if (isVisitor(client)) return "visitors";
+    const node = this.#locator.nodeAt(client)?.node;
+    if (node === this.#source.self.id) return "host";
+    return isRemote ? "remote" : "container";
+  }
+
+  #findNode(address: string): string | undefined {
+    const ip = parseIp(address);
+    const owner = this.#source
+      .current()
+      ?.cluster.nodes.find(({ subnets }) =>
+        subnets.values().some(({ v4, v6 }) => [v4, v6].some((subnet) => subnet !== undefined && contains(subnet, ip))),
+      );
+    return owner?.name ?? this.#locator.nodeAt(address)?.node;
   }
 
   async #recordRequests(now: number): Promise<void> {

@@ -8,6 +8,7 @@ export function listTrafficResources({ config, kernel, files }: Host): ManagedRe
   const paths = checkpointPaths(config.run_dir).filter((path) => files.stat(path) !== undefined);
   return [
     ...listTable({ config, kernel }, TRAFFIC_TABLE, { since: "0.3.0" }),
+    ...listTable({ config, kernel }, TRAFFIC_TABLE, { since: "0.4.0" }, "bridge"),
     ...paths.map((path) => ({ since: "0.3.0" as const, what: `file ${path}`, remove: () => void files.remove(path) })),
   ];
 }

@@ -6,7 +6,7 @@ import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
 import { SERVICE_MAP_STATE, type ServiceMapState } from "../api/service-map.ts";
-import type { TrafficSource } from "../edge.ts";
+import type { TrafficFeed } from "../counters-feed.ts";
 import type { TrafficQuery, TrafficReport } from "../report.ts";
 import { gatherTraffic, OLDER_RELEASE, type QueriedNode } from "./gather.ts";
 import { TrafficRecorder } from "./recorder.ts";
@@ -22,11 +22,11 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
   readonly state: SlotValues = SERVICE_MAP_STATE.provide(() => this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
-  readonly #counters: TrafficSource;
+  readonly #counters: TrafficFeed;
   #recorder: TrafficRecorder | undefined;
   #runningQueries = 0;
 
-  constructor(context: FeatureContext, source: ClusterSource, counters: TrafficSource) {
+  constructor(context: FeatureContext, source: ClusterSource, counters: TrafficFeed) {
     this.#context = context;
     this.#source = source;
     this.#counters = counters;
@@ -52,6 +52,10 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     }
   }
 
+  clientFailures(): ReturnType<ServiceMapState["clientFailures"]> {
+    return this.#counters.status().state === "on" ? this.#recorder?.clientFailures : undefined;
+  }
+
   recordDenial(denial: Denial): void {
     this.#recorder?.recordDenial(denial);
   }
@@ -69,7 +73,7 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     if (this.#context.config.traffic_counters === "off") {
       this.#recorder?.stop();
       this.#recorder = undefined;
-    } else this.#recorder ??= new TrafficRecorder(this.#context, this.#source);
+    } else this.#recorder ??= new TrafficRecorder(this.#context, this.#source, this.#counters.failures);
     return this.#recorder;
   }
 

@@ -11,19 +11,22 @@ import type { TrafficFeed } from "../counters-feed.ts";
 import { CheckpointFile } from "../counters-file.ts";
 import { READING_INTERVAL_MS } from "../edge.ts";
 import { type HostClients, type TableInput, TRAFFIC_TABLE } from "../table.ts";
+import { NeighborCounters } from "./neighbors.ts";
 import { chooseHostClients, computeTableInput } from "./table-input.ts";
 
-type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries" | "state"> & {
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries" | "state" | "log"> & {
   readonly view: ClusterSource["facts"]["view"];
 };
+
+interface Opened {
+  readonly sets: TimedSetReader;
+  readonly counters: TrafficCounters;
+  readonly neighbors: NeighborCounters;
+}
 
 /** The interval between checks of the table and its input. */
 const POLL_INTERVAL_MS = 2000;
 const POLLS_PER_READING = READING_INTERVAL_MS / POLL_INTERVAL_MS;
-/** A reading of this many counters takes about 5 ms. */
-const MAX_SAMPLED_COUNTERS = 2000;
-/** A regular reading of at most this age replaces an early one. */
-const FRESH_READING_MS = 100;
 const OPERATION = "count traffic";
 
 /** Keeps the traffic table in place, and publishes a reading every 10 seconds. */
@@ -32,17 +35,12 @@ export class TrafficCounting implements RunningFeature {
   readonly #feed: TrafficFeed;
   readonly #cancels: readonly Cancel[];
   #overlay: AppliedOverlay | undefined;
-  #opened: { readonly sets: TimedSetReader; readonly counters: TrafficCounters } | undefined;
+  #opened: Opened | undefined;
   #input:
     | { readonly overlay: AppliedOverlay | undefined; readonly key: string; readonly value: TableInput }
     | undefined;
   #pass: Promise<void> | undefined;
-  #sampling: Promise<void> | undefined;
   #polls = 0;
-  /** The monotonic time of the last regular reading. */
-  #readAt = Number.NEGATIVE_INFINITY;
-  #hasEarlyReading = false;
-  #isStopped = false;
 
   constructor(dependencies: Dependencies, feed: TrafficFeed) {
     this.#dependencies = dependencies;
@@ -64,36 +62,12 @@ export class TrafficCounting implements RunningFeature {
     if (isFirst) this.#start(false);
   }
 
-  /** Takes an early reading for the feed's samplers, unless that would be expensive. Never rejects. */
-  async sample(): Promise<void> {
-    while (this.#pass !== undefined) await this.#pass;
-    const counters = this.#opened?.counters;
-    if (this.#isStopped || this.#feed.status().state !== "on") return;
-    const isFresh = this.#dependencies.clock.monotonic() - this.#readAt < FRESH_READING_MS;
-    if (counters === undefined || counters.size > MAX_SAMPLED_COUNTERS || isFresh) return;
-    // A regular poll reports any error.
-    this.#sampling ??= this.#readEarly(counters)
-      .catch(() => undefined)
-      .finally(() => {
-        this.#sampling = undefined;
-      });
-    await this.#sampling;
-  }
-
-  async #readEarly(counters: TrafficCounters): Promise<void> {
-    const reading = await counters.read();
-    if (reading === undefined) return;
-    this.#hasEarlyReading = true;
-    await this.#feed.sample(reading);
-  }
-
   /** The table keeps counting, and the next run reports that traffic. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
-    this.#isStopped = true;
-    await this.#sampling;
     await this.#pass;
     await this.#opened?.sets.close();
+    await this.#opened?.neighbors.close();
     this.#dependencies.retries.cancel(OPERATION);
     this.#feed.setStatus({ state: "off" });
   }
@@ -112,20 +86,17 @@ export class TrafficCounting implements RunningFeature {
   }
 
   async #run(isReadingDue: boolean): Promise<void> {
-    const { retries, clock } = this.#dependencies;
+    const { retries } = this.#dependencies;
     if (isReadingDue) this.#polls = 0;
     try {
-      if (this.#sampling !== undefined) await this.#sampling;
-      const { counters } = this.#open();
-      await counters.reconcile(this.#currentInput());
+      const { counters, neighbors } = this.#open();
+      const input = this.#currentInput();
+      await counters.reconcile(input);
+      await neighbors.reconcile(input);
       const reading = isReadingDue ? await counters.read() : undefined;
-      if (reading !== undefined) {
-        await this.#feed.publish(reading);
-        this.#readAt = clock.monotonic();
-      }
-      this.#hasEarlyReading &&= reading === undefined;
-      // The next run must report the traffic that has not been published.
-      if (!this.#hasEarlyReading) await counters.save();
+      if (reading !== undefined)
+        await this.#feed.publish({ ...reading, edges: reading.edges.concat(await neighbors.read(reading.edges)) });
+      await counters.save();
       this.#feed.setStatus({ state: "on" });
       retries.note(OPERATION, undefined);
     } catch (error) {
@@ -135,12 +106,13 @@ export class TrafficCounting implements RunningFeature {
     }
   }
 
-  #open(): { readonly counters: TrafficCounters } {
+  #open(): Opened {
     const { config, kernel, files, clock } = this.#dependencies;
     if (this.#opened !== undefined) return this.#opened;
     const sets = new TimedSetReader("inet", TRAFFIC_TABLE);
     const file = new CheckpointFile(files, clock, config.run_dir);
-    this.#opened = { sets, counters: new TrafficCounters({ nftables: kernel.nftables, sets, file, clock }) };
+    const counters = new TrafficCounters({ nftables: kernel.nftables, sets, file, clock });
+    this.#opened = { sets, counters, neighbors: new NeighborCounters(this.#dependencies) };
     return this.#opened;
   }
 

@@ -2,6 +2,7 @@ import { release } from "node:os";
 import type { Config } from "../../../agent/config/config.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../../../cluster/definition/kinds/encryption.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { parseVipSettings } from "../../../cluster/networks/vip-pools.ts";
 import type { TaskFact } from "../../../facts/fact.ts";
 import { TrieMap } from "../../../facts/trie.ts";
@@ -10,12 +11,24 @@ import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { formatIp, hostPrefix, networkPrefix, overlaps, type Prefix, parseIp } from "../../../lib/address.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos-ports.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
+import { memoLast } from "../../../lib/memo.ts";
 import type { HostClients, TableInput } from "../table.ts";
 
 /** Upstream DNS, the Mesos master and agent, and Mesos-DNS. */
 const QUERIED_PORTS = [53, 5050, 5051, 8123, 61_053];
 
 const MIN_INET_NAT_KERNEL = [5, 2] as const;
+
+/** Each change of the members rewrites the set of their addresses, which would stall the agent in a larger cluster. */
+const MAX_NODES_WITH_VISITORS = 1000;
+
+const listClusterAddresses = memoLast((nodes: Cluster["nodes"], overlays: Cluster["overlays"]) => {
+  if (nodes.length > MAX_NODES_WITH_VISITORS) return undefined;
+  const ranges = overlays.flatMap(({ v4, v6 }) => [v4?.subnet, v6?.subnet]);
+  const tunnels = nodes.slice(0, 1).flatMap(({ vtep }) => [vtep.ip, vtep.ip6].map((own) => own && networkPrefix(own)));
+  const hosts = nodes.flatMap(({ address, address6 }) => [address, address6].map((ip) => ip && hostPrefix(ip)));
+  return [...ranges, ...tunnels, ...hosts].filter((prefix) => prefix !== undefined);
+});
 
 const countHostTasks = TrieMap.createCounter(({ body }: TaskFact) => body.mode === "host");
 const countVipTasks = TrieMap.createCounter(({ body }: TaskFact) => body.ports.some(({ vips }) => vips.length > 0));
@@ -55,6 +68,7 @@ export function computeTableInput(
   return {
     containers: [...subnets, ...statics.map(hostPrefix), ...bridges],
     host: addresses.map(({ address }) => address.ip),
+    cluster: cluster && self && listClusterAddresses(cluster.nodes, cluster.overlays),
     hostClients,
     vipPools: Object.values(parseVipSettings(config).pools).flatMap((pool) => pool ?? []),
     agentPorts: [...tunnelPorts, config.gossip_port, MIGRATED_GOSSIP_PORT, config.api_port, ...QUERIED_PORTS],

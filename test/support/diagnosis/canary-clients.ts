@@ -36,12 +36,12 @@ export async function startClientCluster(lab: ClusterLab): Promise<void> {
   await startServers(lab, "web", "--vip", "/web:80", "--publish", "5300:5300/udp");
   const web6 = (await lab.status()).containers.find(({ name }) => name === "web")?.addresses[1];
   const definitions = `WEB=${await lab.addressOf("web")} WEB6=${web6} CLIENT=${await lab.addressOf("client")}
-    GATEWAY=$(sed 's/[0-9]*$/1/' <<<$CLIENT) WIRE="${wire}" IN_WEB="nsenter --net=${await lab.netnsOf("web")}"
+    WEB_NET=\${WEB%.*} GATEWAY=$(sed 's/[0-9]*$/1/' <<<$CLIENT) WIRE="${wire}" IN_WEB="nsenter --net=${await lab.netnsOf("web")}"
     IN_CLIENT="nsenter --net=${await lab.netnsOf("client")}"
     get() { $IN_CLIENT curl --noproxy '*' -gfs -m ${PROBE_SECONDS} -o /dev/null "http://$1/"; }
     query() { $IN_CLIENT dig +time=${PROBE_SECONDS} +tries=1 "$@" | grep -q 'status: NOERROR'; }
     vip() { dig +short @198.51.100.1 web.lab.l4lb.thisdcos.directory; }
-    rule() { nft "table inet site { chain c { type $1; $2; }; }"; }`;
+    rule() { nft "table inet site { chain c$RANDOM { type $1; $2; }; }"; }`;
   variables.set(lab, definitions);
 }
 
@@ -64,10 +64,4 @@ export function repeatScript(lab: ClusterLab, script: string): void {
 
 export function stopLoops(lab: ClusterLab): void {
   for (const loop of loops.get(lab).splice(0)) loop.kill();
-}
-
-/** Returns the sum of a metric's samples whose name and labels start with `prefix`. */
-export async function sumMetric(lab: ClusterLab, host: number, prefix: string): Promise<number> {
-  const lines = (await lab.shell(host, "curl -fsS 127.0.0.1:62080/metrics")).split("\n");
-  return lines.filter((line) => line.startsWith(prefix)).reduce((sum, line) => sum + Number(line.split(" ")[1]), 0);
 }

@@ -35,7 +35,6 @@ export const FILTER_FAULTS: readonly Fault[] = [
     expected: { kind: "rule", node: "n2", direction: "request" },
     cause:
       /^rule `.*9\.0\.2\.2.* drop` of chain PREROUTING \(table ip raw\) on node n2 drops the request to 9.0.2.2:80$/,
-    isFixed: true,
   },
   {
     name: "the FORWARD policy of ip6tables",
@@ -50,22 +49,18 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { n2: chain("inet", "prerouting", "policy drop; udp dport 64000 accept") },
     expected: { kind: "rule", node: "n2" },
     cause: /^the policy of chain c \(table inet other\)/,
-    isFixed: true,
   },
   {
     name: "a final reject rule, which stays in place",
     scripts: { n1: "iptables-nft -A FORWARD -j REJECT" },
-    expected: {
-      kind: "rule",
-      command: "iptables-nft -I FORWARD -i m-dcos -j ACCEPT && iptables-nft -I FORWARD -o m-dcos -j ACCEPT",
-    },
+    expected: { kind: "rule", node: "n1" },
     cause: /on node n1 rejects the request/,
     isFixed: true,
   },
   {
     name: "an input policy that drops VXLAN",
     scripts: { n2: chain("inet", "input", "policy drop") },
-    expected: { kind: "rule", command: "nft insert rule inet other c udp dport 64000 accept" },
+    expected: { kind: "rule", command: "nft add rule inet other c udp dport 64000 accept" },
     cause: /drops the VXLAN packet to 10.0.0.2:64000 that carries the request$/,
     isFixed: true,
   },
@@ -75,14 +70,12 @@ export const FILTER_FAULTS: readonly Fault[] = [
     to: VIP,
     expected: { kind: "rule", node: "n1", direction: "reply" },
     cause: /drops the reply from 9.0.2.2:80$/,
-    isFixed: true,
   },
   {
     name: "a rule in the bridge family",
     scripts: { n2: chain("bridge", "output", "tcp dport 80 drop") },
     expected: { kind: "rule", node: "n2" },
     cause: /^rule `tcp dport 80 drop` of chain c \(table bridge other\)/,
-    isFixed: true,
   },
   {
     name: "a rule on the ingress of a device",
@@ -96,7 +89,6 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { web: chain("inet", "input", "tcp dport 80 reject with tcp reset") },
     expected: { kind: "rule", node: "n2", container: WEB[4] },
     cause: /in container 9.0.2.2 on node n2 rejects the request/,
-    isFixed: true,
   },
   {
     name: "a table of dcos-net, without a command that removes its rule",
@@ -179,10 +171,12 @@ export const FILTER_FAULTS: readonly Fault[] = [
   {
     name: "a leftover tc filter",
     scripts: { n1: `tc qdisc replace dev eth0 clsact; tc filter add dev eth0 egress pref 7 ${SHOT}` },
-    expected: { reason: "tc-filter", command: "tc filter del dev eth0 egress pref 7" },
+    expected: {
+      reason: "tc-filter",
+      remedy: "if this traffic should pass, correct the egress filter of eth0 with priority 7 on node n1",
+    },
     cause: /VXLAN packet .* on the egress of eth0/,
     needs: "drop reasons",
-    isFixed: true,
   },
   {
     name: "a queueing discipline that a fault injector has left",
@@ -204,7 +198,6 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { n2: "ip xfrm policy add src 10.0.0.1 dst 10.0.0.2 dir in tmpl proto esp mode transport" },
     expected: { reason: "ipsec-policy", node: "n2" },
     cause: /VXLAN packet .* an IPsec policy does not admit it/,
-    isFixed: true,
     needs: "drop reasons",
   },
   {
@@ -212,7 +205,6 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { n1: "ip xfrm policy add src 10.0.0.1 dst 10.0.0.2 dir out tmpl proto esp mode transport" },
     expected: { reason: "ipsec-policy", node: "n1" },
     cause: /without a security association/,
-    isFixed: true,
     needs: "drop reasons",
   },
   {

@@ -16,26 +16,49 @@ const SIBLING = `ip link add veth1 master m-dcos up type veth peer name eth0 net
 const FROM_SIBLING = ["outside", "9.0.2.3"] as const;
 const inSibling = (command: string) => `nsenter --net=./outside ${command}`;
 /** Adds an interface that leads nowhere. */
-export const VPN = `ip link add tun0 up type veth peer name void netns ./outside
+const VPN = `ip link add tun0 up type veth peer name void netns ./outside
   nsenter --net=./outside ip link set void up
   ip address add 100.64.0.1/24 dev tun0`;
 const FORGET_WEB = `ip neigh del ${WEB[4]} dev m-dcos; ip neigh del ${WEB[6]} dev m-dcos`;
 
 /** An address outside the cluster, which n1 reaches through its default route. */
-export const EXTERNAL = "203.0.113.10";
-export const SERVE_EXTERNAL = nat("prerouting", `ip daddr ${EXTERNAL} dnat to ${WEB[4]}`).replace(
-  "other",
-  "dcos_ports",
-);
-export const DEFAULT_ROUTE = "ip route add default via 10.0.0.2 metric 100";
-export const OVERLAPPING_BRIDGE = "ip link add br-new up type bridge; ip address add 203.0.113.1/24 dev br-new";
+const EXTERNAL = "203.0.113.10";
+const SERVE_EXTERNAL = nat("prerouting", `ip daddr ${EXTERNAL} dnat to ${WEB[4]}`).replace("other", "dcos_ports");
+const DEFAULT_ROUTE = "ip route add default via 10.0.0.2 metric 100";
+const OVERLAPPING_BRIDGE = "ip link add br-new up type bridge; ip address add 203.0.113.1/24 dev br-new";
+
+/** The faults whose repair lets no traffic pass that the operator may have blocked or diverted on purpose. */
+const REPAIRABLE = [
+  "a reply that bypasses NAT on the bridge",
+  "a route that overlaps the cluster's subnet",
+  "a peer's address on this host",
+  "the client's address on the server's host",
+  "a host port that stays on the client's host",
+  "a default route through a container's port",
+  "a bridge that may overlap an outside network",
+  "a client without a default route",
+  "a wrong permanent entry for the peer",
+  "a wrong entry for a container's gateway",
+  "a duplicate MAC address",
+  "a duplicate address",
+  "a static forwarding entry",
+  "a disabled port",
+  "a port without flooding",
+  "a client's detached port",
+  "a server's port that is down",
+  "arp_ignore",
+  "NOARP",
+  "a container's link that is down",
+  "a container that has lost its address",
+  "a container with IPv6 disabled",
+];
 
 const fault = (name: string, scripts: Fault["scripts"], cause: RegExp, more: Partial<Fault> = {}): Fault => ({
   name,
   scripts,
   cause,
   expected: {},
-  isFixed: true,
+  isFixed: REPAIRABLE.includes(name),
   ...more,
 });
 
@@ -194,7 +217,6 @@ const ROUTING_FAULTS = [
     /is a port of/,
     {
       to: EXTERNAL,
-      isFixed: false,
     },
   ),
   fault(
@@ -207,7 +229,7 @@ const ROUTING_FAULTS = [
     "a dead gateway, and keeps its default route",
     { n1: `${DEFAULT_ROUTE}; ip route add default via 10.0.0.9` },
     /^the request .* next hop 10.0.0.9 on eth0 does not answer/,
-    { to: EXTERNAL, isFixed: false },
+    { to: EXTERNAL },
   ),
   fault(
     "a bridge that may overlap an outside network",
@@ -223,7 +245,6 @@ const ROUTING_FAULTS = [
   ),
   fault("a host without a default route", {}, /^there is no route to 2001:db8::10 on node n1/, {
     to: "2001:db8::10",
-    isFixed: false,
   }),
   fault(
     "a client without a default route",
@@ -273,7 +294,6 @@ const LINK_FAULTS = [
     "a next hop that is gone",
     { n1: "ip route replace 9.0.2.0/24 via 44.128.0.9" },
     /next hop 44.128.0.9 on vtep1024 does not answer ARP/,
-    { isFixed: false },
   ),
   fault(
     "a wrong permanent entry for the peer",
@@ -357,7 +377,6 @@ const LINK_FAULTS = [
   ),
   fault("an address without a container", {}, /^no container on bridge m-dcos on node n2 has the address 9.0.2.99/, {
     to: "9.0.2.99",
-    isFixed: false,
   }),
 ];
 

@@ -21,7 +21,6 @@ type Printed = readonly [kind: string, command: string];
 /** Commands that a fault in faults.ts takes from the finding and runs. The fault's test asserts this. */
 export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["elsewhere", "nft insert", "another program's rule drops tunnel traffic"],
-  ["dropped", "iptables -I", "a FORWARD rule drops container traffic"],
   ["dropped", "nft insert", "a firewall drops gossip"],
   ["tunnel-lossy", "dcos-net trace", "the network has partial packet loss"],
   ["tunnel-lossy", "dcos-net trace", "a default-deny chain accepts only some tunnel packets"],
@@ -104,14 +103,16 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
 
 /** Commands that a test takes from the finding in its own way. */
 export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
-  ["client-fails", "nft delete rule", "test/cluster/canary-clients.test.ts"],
+  ["client-fails", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
   ["container-mtu", "nsenter", "test/cluster/container-faults.test.ts"],
   ["container-ports-exhausted", "nsenter", "test/cluster/container-faults.test.ts"],
-  ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
+  ["dns-dropped", "nft 'add", "test/kernel/diagnosis.test.ts"],
+  ["dropped", "iptables -A", "test/kernel/diagnosis.test.ts"],
+  ["node-missing", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
   ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
   ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
-  ["traffic-fails", "nft delete rule", "test/cluster/canary-faults.test.ts"],
+  ["traffic-fails", "nft insert rule", "test/cluster/canary-faults.test.ts"],
   ["uplink-xdp", "ip link set", "test/kernel/reception.test.ts"],
 ];

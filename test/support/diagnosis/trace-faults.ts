@@ -12,9 +12,10 @@ export interface TraceFault {
   readonly trace: string;
   /** Matches `HOP: TEXT` of the first broken hop. */
   readonly cause: RegExp;
+  readonly remedy?: RegExp;
   /** A command on host 1 that fails during the fault, and works after the fix. */
   readonly traffic: string;
-  /** Set if no command can fix the fault. `after` then removes the fault. */
+  /** Set if the trace names neither a command nor a rule that fixes the fault. `after` then removes the fault. */
   readonly hasNoCommand?: true;
   readonly after?: string;
   /** Runs in `make test`. The other faults run only in `make test-full`. */
@@ -99,6 +100,7 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     trace: FROM_CLIENT,
     cause: /^backend: .*iptables-legacy/,
     traffic: GET_VIP,
+    hasNoCommand: true,
     after: "iptables-legacy -F FORWARD",
   },
   {
@@ -173,7 +175,8 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     trace: FROM_CLIENT,
     cause: /^backend: .*\btc\b.*m-dcos/,
     traffic: GET_VIP,
-    after: "tc qdisc del dev m-dcos clsact || true",
+    hasNoCommand: true,
+    after: "tc qdisc del dev m-dcos clsact",
   },
   {
     name: "a stale IPsec policy blocks the backend",
@@ -205,6 +208,7 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     trace: "--from $CLIENT $WEB:80",
     cause: /^connect: .*does not respond: .*last seen.*n1/,
     traffic: GET_VIP,
+    remedy: /firewalls between the hosts.*tx-checksum-ip-generic/,
     hasNoCommand: true,
     after: "nsenter --net=$UNDERLAY nft delete table bridge site",
   },

@@ -12,7 +12,7 @@ describe("the canary's report beside findings", () => {
   const format = (kind: string) => {
     const texts = { object: "tunnel to n2", cause: "", remedy: "", since: AT };
     const finding: Finding = { kind, severity: "degraded", area: "network", subjects: [], ...texts };
-    return formatCanaryReport(markContradictions({ checks }, [finding], []), Date.parse(AT));
+    return formatCanaryReport(markContradictions({ checks }, [finding]), Date.parse(AT));
   };
 
   it("does not call a path verified that a finding contradicts", () => {

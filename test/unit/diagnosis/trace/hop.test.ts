@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { formatHops, type Hop, summarizeHops } from "../../../../diagnosis/trace/hop.ts";
+import type { Hop } from "../../../../diagnosis/trace/hop.ts";
+import { formatHops, summarizeHops } from "../../../../diagnosis/trace/output.ts";
 
 const ROUTE: Hop = { hop: "route", ok: true, text: "exists" };
 const CONNECT: Hop = { hop: "connect", ok: true, text: "accepted", verified: true };
@@ -18,8 +19,23 @@ describe("the verdict of a trace", () => {
   it("names the first warning, unless a hop is broken", () => {
     const warning: Hop = { hop: "connect", ok: true, warning: true, text: "refused" };
     expect(verdict([CONNECT, warning])).to.deep.equal(["first warning: connect: refused"]);
-    expect(verdict([warning, { ...ROUTE, ok: false }])).to.deep.equal(["first broken hop: route: exists"]);
+    expect(verdict([warning, { ...ROUTE, ok: false }])).to.include("first broken hop: route: exists");
   });
+
+  const PING: Hop = { hop: "ping", ok: true, text: "", verified: true };
+  for (const [name, broken, others, step] of [
+    ["a lost request", { hop: "size" }, [], /smaller MTU/],
+    ["lost full-size pings", { hop: "ping", isSizeLimit: true }, [], /smaller MTU/],
+    ["a silent port of a host that answers pings", { hop: "connect", result: "no answer" }, [PING], /answers pings/],
+    ["a silent host", { hop: "connect", result: "no answer" }, [], /destination is running/],
+    ["a refusal", { hop: "backend", result: "ECONNREFUSED" }, [PING], /server listens/],
+    ["a hop of a later release", { hop: "new" }, [], /dcos-net status/],
+    ["a hop with its own fix", { hop: "size", remedy: "own" }, [], /^own$/],
+  ] as const) {
+    it(`has a next step for ${name}`, () => {
+      expect(summarizeHops([{ ok: false, text: "", ...broken }, ...others], []).broken?.remedy).to.match(step);
+    });
+  }
 
   it("is not verified if any hop failed", () => {
     expect(summarizeHops([CONNECT, { ...ROUTE, ok: false }], []).verified).to.equal(false);

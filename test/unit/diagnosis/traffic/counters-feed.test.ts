@@ -18,17 +18,17 @@ describe("the traffic feed", () => {
 
   it("lists an edge as failing from its third unaccepted attempt until one is accepted", async () => {
     await feed.publish(reading(10, { attempts: 2, resets: 1 }));
-    expect(feed.failingEdges()).to.deep.equal([]);
+    expect(feed.failures.listEdges()).to.deep.equal([]);
     await feed.publish(reading(20, { attempts: 1 }));
-    expect(feed.failingEdges()).to.deep.equal([{ ...ENDS, attempts: 3, resets: 1, since: 0 }]);
+    expect(feed.failures.listEdges()).to.deep.equal([{ ...ENDS, attempts: 3, resets: 1, since: 0 }]);
     await feed.publish(reading(30, { attempts: 9, accepted: 1 }));
-    expect(feed.failingEdges()).to.deep.equal([]);
+    expect(feed.failures.listEdges()).to.deep.equal([]);
   });
 
   it("forgets a failing edge a minute after its last attempt", async () => {
     await feed.publish(reading(10, { attempts: 3 }));
     await feed.publish(reading(80, { sentBytes: 60 }));
-    expect(feed.failingEdges()).to.deep.equal([]);
+    expect(feed.failures.listEdges()).to.deep.equal([]);
   });
 
   it("draws no conclusion from unanswered UDP or from a full set", async () => {
@@ -41,23 +41,55 @@ describe("the traffic feed", () => {
     feed.addBytes(ENDS, 1, 1);
     feed.setStatus({ state: "on" });
     feed.addBytes(ENDS, 100, 20);
-    await feed.sample(reading(5, { sentBytes: 64 }));
     feed.addBytes(ENDS, 1000, 0);
-    await feed.publish(reading(10, {}));
+    await feed.publish(reading(10, { sentBytes: 64 }));
     expect(feed.report()).to.include({ activeEdges: 1 });
     await feed.publish(reading(20, {}));
     expect(feed.report().totals).to.include({ sentBytes: 1164, receivedBytes: 20 });
   });
 
-  it("passes early readings to samplers at once, and to listeners as part of the next reading", async () => {
-    const [samples, readings]: [unknown[], TrafficReading[]] = [[], []];
-    feed.subscribeSamples(([edge]) => void samples.push(edge?.attempts));
-    feed.subscribe((each) => void readings.push(each));
-    await feed.sample({ ...reading(4, { attempts: 2 }), intervalMs: 4000 });
-    await feed.publish({ ...reading(10, { attempts: 3, accepted: 1 }), intervalMs: 6000 });
-    await feed.publish(reading(20, { attempts: 1 }));
-    expect(samples).to.deep.equal([2, 3, 1]);
-    expect(readings).to.deep.equal([reading(10, { attempts: 5, accepted: 1 }), reading(20, { attempts: 1 })]);
+  it("reports a path that has failed in two readings, with the sum of its backends, until it succeeds or ends", async () => {
+    await feed.publish(reading(10, { attempts: 9, resets: 9 }));
+    expect(feed.failures.listPaths(10_000)).to.deep.equal([]);
+    await feed.publish(reading(20, { attempts: 1, backend: "9.0.3.2" }));
+    const { backend, ...path } = ENDS;
+    expect(feed.failures.listPaths(20_000)).to.deep.equal([
+      { ...path, since: 0, backends: [backend, "9.0.3.2"], attempts: 10, resets: 9 },
+    ]);
+    expect(feed.failures.listPaths(50_000)).to.deep.equal([]);
+    await feed.publish(reading(30, { attempts: 1, accepted: 1 }));
+    expect(feed.failures.listPaths(30_000)).to.deep.equal([]);
+  });
+
+  it("reports unanswered DNS queries, but no other UDP", async () => {
+    for (const seconds of [10, 20])
+      for (const port of [53, 8125]) await feed.publish(reading(seconds, { protocol: "udp", port, attempts: 2 }));
+    expect(feed.failures.listPaths(20_000).map(({ port, attempts }) => [port, attempts])).to.deep.equal([[53, 4]]);
+  });
+
+  it("reports lasting drops, although the counters show replies, unless the counters report the path", async () => {
+    const dropped = { protocol: "tcp", client: ENDS.client, destination: ENDS.backend, port: 80 } as const;
+    const listAttempts = (now: number) => feed.failures.listPaths(now).map(({ attempts }) => attempts);
+    for (const now of [0, 6000]) feed.failures.addDrops([dropped], now);
+    expect(listAttempts(6000)).to.deep.equal([]);
+    feed.failures.addDrops([dropped], 12_000);
+    await feed.publish(reading(12, { attempts: 2, accepted: 2 }));
+    expect(listAttempts(12_000)).to.deep.equal([0]);
+    for (const seconds of [20, 30]) await feed.publish(reading(seconds, { attempts: 2 }));
+    expect(listAttempts(30_000)).to.deep.equal([4]);
+  });
+
+  it("keeps a repeated failure during a port scan, and admits a new one after it", async () => {
+    const scan = Array.from({ length: 3000 }, (_, index) => ({
+      ...ENDS,
+      ...NO_COUNTS,
+      port: 1000 + index,
+      attempts: 1,
+    }));
+    for (const seconds of [10, 20]) await feed.publish(reading(seconds, { attempts: 3 }));
+    await feed.publish({ ...reading(21, {}), edges: scan });
+    for (const seconds of [22, 32]) await feed.publish(reading(seconds, { attempts: 2, port: 81 }));
+    expect(feed.failures.listPaths(32_000).map(({ port }) => port)).to.deep.equal([80, 81]);
   });
 
   it("hides excluded edges, and serves the other listeners if one fails", async () => {
