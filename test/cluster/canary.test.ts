@@ -8,7 +8,7 @@ import { restAtFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Omits the traffic counters, whose elements expire. */
-const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset | sed '/^table inet dcos_traffic /,/^}/d'";
+const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset | sed '/^table .* dcos_traffic /,/^}/d'";
 const CANARY_OBJECT = /dcos-net-canary|62510|198\.51\.100\.8\b/;
 
 describeLab("the canary", () => {

@@ -6,7 +6,7 @@ import { describeConvergence } from "./suite.ts";
 
 const TABLE = "inet dcos_traffic";
 /** The elements of these sets record past traffic. */
-const COUNTER = /^table inet dcos_traffic set (?:edges|resumed|overflow)\d?: element /;
+const COUNTER = /^table (?:inet|bridge) dcos_traffic set (?:edges|resumed|overflow)\d?: element /;
 
 const model: Model = {
   name: "traffic counters",
@@ -23,6 +23,7 @@ const model: Model = {
     `nft delete table ${TABLE}`,
     `nft flush chain ${TABLE} output`,
     `nft flush set ${TABLE} host4`,
+    "nft flush chain bridge dcos_traffic handshake",
     `nft 'add table ${TABLE} { flags dormant; }'`,
   ],
   state: async (host) => [
