@@ -147,7 +147,7 @@ function findConflicts(listeners: readonly Listener[], { others }: Candidate): s
   );
 }
 
-export function findSharedPorts(listeners: readonly Listener[], others: readonly Listener[]): number[] {
+function findSharedPorts(listeners: readonly Listener[], others: readonly Listener[]): number[] {
   return [...new Set(listeners.filter((own) => others.some((other) => overlaps(own, other))).map(({ port }) => port))];
 }
 

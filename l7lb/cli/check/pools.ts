@@ -5,14 +5,15 @@ import { ShapeError } from "../../../lib/shape.ts";
 import { ADMIN_ROUTER } from "../../admin-router.ts";
 import { buildCompileOptions } from "../../agent/document-pool.ts";
 import { labelPoolName, listManagementListeners } from "../../agent/settings.ts";
-import { findSharedPorts, listListeners, listUsedFrontends, restrictsNodes } from "../../api/pool-plan.ts";
+import { listListeners, listUsedFrontends, restrictsNodes } from "../../api/pool-plan.ts";
 import { serializePool } from "../../api/pools.ts";
 import type { FoundDefinition } from "../../check/definitions.ts";
 import { type CheckConflict, type CheckResult, type Finding, judge } from "../../check/report.ts";
 import { DEFAULT_ROLE, type Placement, readPlacement } from "../../edge-lb/placement.ts";
 import { reviewDefinition } from "../../edge-lb/review.ts";
 import { DocumentTable } from "../../edge-lb/table.ts";
-import type { Listener, Pool } from "../../pool.ts";
+import { PortClaims } from "../../listeners.ts";
+import type { Pool } from "../../pool.ts";
 import { type Target, validateWithHaproxy } from "./target.ts";
 
 /** Reviews a pool definition as `pool create` does, and validates its configuration. */
@@ -97,36 +98,30 @@ function tryReadPlacement(value: unknown): Placement | ShapeError {
   }
 }
 
-interface Claimant {
-  readonly name: string;
-  readonly listeners: readonly Listener[];
-  /** The role of the nodes that all serve the pool. Undefined if the pool's nodes depend on the cluster. */
-  readonly role: string | undefined;
-}
-
 /** Finds the ports that several pools, or a pool and task labels or settings, need on the same nodes. */
 export function findPoolConflicts(pools: readonly FoundDefinition[], labelPool: Pool, target: Target): CheckConflict[] {
   const appliesPlacement = target.config.l7_pool_roles !== "";
-  const claimants = pools.map(({ id, value }): Claimant => {
-    const role = appliesPlacement ? findUnrestrictedRole(value) : DEFAULT_ROLE;
-    return { name: `pool ${id}`, listeners: listListeners(JSON.stringify(value)), role };
-  });
   // An optional listener gives its port to a pool.
   const settings = listManagementListeners(target.config).filter(({ isOptional }) => isOptional !== true);
-  const everywhere: Claimant[] = [
-    { name: "task labels", listeners: listUsedFrontends(labelPool), role: undefined },
-    ...settings.map((listener) => ({
-      name: `the setting ${listener.setting}`,
-      listeners: [listener],
-      role: undefined,
-    })),
-  ];
-  const shares = claimants.flatMap((own, index) =>
-    [...everywhere, ...claimants.slice(0, index).filter(({ role }) => role !== undefined && role === own.role)].flatMap(
-      (other) =>
-        findSharedPorts(own.listeners, other.listeners).map((port) => ({ port, names: [other.name, own.name] })),
-    ),
-  );
+  const createNode = (): PortClaims => {
+    const claims = new PortClaims();
+    claims.set("task labels", [...settings, ...listUsedFrontends(labelPool)]);
+    return claims;
+  };
+  const nodesByRole = new Map<string, PortClaims>();
+  const shares = pools.flatMap(({ id, value }) => {
+    const [name, listeners] = [`pool ${id}`, listListeners(JSON.stringify(value))];
+    const role = appliesPlacement ? findUnrestrictedRole(value) : DEFAULT_ROLE;
+    // A pool whose nodes depend on the cluster can have a node to itself.
+    const claims = role === undefined ? createNode() : nodesByRole.getOrInsertComputed(role, createNode);
+    claims.set(name, listeners);
+    return listeners.flatMap((listener) => {
+      const holder = claims.findHolder(name, listener);
+      if (holder === undefined) return [];
+      const { setting } = holder.claim;
+      return { port: listener.port, names: [setting === undefined ? holder.pool : `the setting ${setting}`, name] };
+    });
+  });
   return [...Map.groupBy(shares, ({ port }) => port)].map(([port, all]) => ({
     between: [...new Set(all.flatMap(({ names }) => names))],
     problem: `only one load balancer on a node can listen on port ${port}`,
