@@ -82,6 +82,14 @@ export interface MissingNode {
   readonly cause: string;
 }
 
+/** The origin of a party of the kind `service`. */
+export interface TrafficService {
+  readonly name: string;
+  readonly framework: string;
+  /** The Compose project. */
+  readonly project?: string;
+}
+
 export interface TrafficReport {
   /** The time that `total`, `pairs`, `other` and `nodes` cover. Divide a count by it to get a rate. */
   readonly seconds: number;
@@ -95,4 +103,6 @@ export interface TrafficReport {
   /** The nodes that responded, with the traffic that each recorded. */
   readonly nodes: readonly NodeTraffic[];
   readonly incomplete: readonly MissingNode[];
+  /** The services in `pairs` that still have a task or container. */
+  readonly services?: readonly TrafficService[];
 }

@@ -368,6 +368,7 @@ paths:
                   history: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [at], properties: { at: { type: string } } } }
                   nodes: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [id, name, since] } }
                   incomplete: { type: array, items: { type: object, required: [id, name, state, cause], properties: { state: { enum: [no-response, not-counting, overflowed] } } } }
+                  services: { type: array, items: { type: object, required: [name, framework], properties: { name: { type: string }, framework: { type: string }, project: { type: string } } } }
         default: { $ref: "#/components/responses/Error" }
   /v1/facts:
     get:
