@@ -7,6 +7,7 @@ import { createJsonLog } from "../lib/log.ts";
 import { ANYONE } from "../test/support/api-state.ts";
 import { openBrowser } from "../test/support/web/browser.ts";
 import { PageCluster } from "../test/support/web/page-cluster.ts";
+import { sampleTraffic } from "../test/support/web/sample-traffic.ts";
 
 // Takes web UI screenshots of a simulated cluster with a few failures:
 //
@@ -29,6 +30,8 @@ const VIEWS: Readonly<Record<string, string>> = {
   vips: "vips",
   vip: BROKEN,
   names: "names?name=cart.marathon.containerip.dcos.thisdcos.directory",
+  traffic: "traffic",
+  "traffic-large": "traffic?minutes=60",
   history: "history",
   search: "search?search=cart",
 };
@@ -43,6 +46,7 @@ interface Screenshot {
 const MANUAL: readonly Screenshot[] = [
   { file: "docs/images/page-now.png", view: "now", colorScheme: "light", size: WIDE },
   { file: "docs/images/page-vip.png", view: BROKEN, colorScheme: "dark", size: WIDE },
+  { file: "docs/images/page-traffic.png", view: "traffic", colorScheme: "light", size: { ...WIDE, height: 1000 } },
 ];
 
 function allScreenshots(): Screenshot[] {
@@ -89,6 +93,10 @@ const browser = await openBrowser();
 try {
   await injectEvents(cluster);
   const page = await browser.context.newPage();
+  // The last hour shows a cluster of 150 services.
+  await page.route(/\/v1\/traffic\?/, (route) =>
+    route.fulfill({ json: sampleTraffic(route.request().url().includes("minutes=60") ? 10 : 1) }),
+  );
   for (const directory of ["docs/images", "dist/screenshots"]) mkdirSync(join(ROOT, directory), { recursive: true });
   for (const { file, view, colorScheme, size } of process.argv.includes("--all") ? allScreenshots() : MANUAL) {
     await page.setViewportSize(size);

@@ -5,6 +5,8 @@ import type { Counts, MissingNode, Pair, TrafficParty } from "./report.ts";
 const BYTE_UNITS = ["B", "kB", "MB", "GB", "TB", "PB"];
 const GAPS = { "no-response": "no response", "not-counting": "not counting", overflowed: "overflowed" } as const;
 const MAX_NAMES_SHOWN = 5;
+/** One sample counts as 96 kB for a 1,500-byte packet, and as up to 1 MB for an offloaded one. */
+export const MIN_SAMPLED_BYTES = 5_000_000;
 
 /** Uses decimal units, such as `1.25 MB`. */
 export function formatBytes(bytes: number): string {
@@ -21,8 +23,15 @@ export function formatRate(count: number, seconds: number): string {
   return `${rate >= 10 ? Math.round(rate) : Number(rate.toPrecision(2))}/${unit}`;
 }
 
-export function formatByteRate({ sentBytes, receivedBytes }: Counts, seconds: number): string {
-  return `${formatBytes(seconds === 0 ? 0 : (sentBytes + receivedBytes) / seconds)}/s`;
+/** Returns undefined for an amount that is mostly sampling noise. */
+export function formatSampledBytes(bytes: number): string | undefined {
+  return bytes < MIN_SAMPLED_BYTES ? undefined : formatBytes(bytes);
+}
+
+/** Returns undefined for a rate that is mostly sampling noise. */
+export function formatByteRate({ sentBytes, receivedBytes }: Counts, seconds: number): string | undefined {
+  const bytes = sentBytes + receivedBytes;
+  return bytes < MIN_SAMPLED_BYTES || seconds === 0 ? undefined : `${formatBytes(bytes / seconds)}/s`;
 }
 
 export function formatPairPort({ protocol, port }: Pair): string {

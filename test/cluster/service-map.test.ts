@@ -110,6 +110,7 @@ describeLab("the service map", function () {
     expect(report.pairs.map(({ client }) => client.name)).to.deep.equal(["job.lab", "web.lab"]);
     expect(report.total.receivedBytes).to.be.closeTo(DOWNLOAD_BYTES, DOWNLOAD_BYTES / 2);
     expect(report.incomplete).to.deep.equal([]);
+    expect(report.services).to.deep.include({ name: "web.lab", framework: "lab" });
     expect(await lab.command(2, "traffic", "--vip", "web.lab")).to.match(
       /^shop\.lab +web\.lab +tcp\/80 +web\.lab:80 +20 +0 /m,
     );
@@ -162,7 +163,7 @@ describeLab("the service map", function () {
       await page.setViewportSize({ width, height: 800 });
       await page.mouse.move(0, 0);
       const fits = () =>
-        page.evaluate('document.querySelector(".map-canvas").getBoundingClientRect().right <= innerWidth');
+        page.evaluate('document.querySelector(".map-frame").getBoundingClientRect().right <= innerWidth');
       await eventually(HANG_MS, fits, Boolean);
       const run = 'axe.run("main").then(({ violations }) => violations.map(({ id, nodes }) => id + nodes[0].html))';
       expect(await page.evaluate(run), colorScheme).to.deep.equal([]);

@@ -36,7 +36,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "lib/yaml-limits.ts": ["yaml"],
   "lib/yaml-text.ts": ["yaml"],
   "web/traffic/chart.tsx": ["uplot"],
-  "web/traffic/layout.ts": ["@dagrejs/dagre"],
+  "web/traffic/layers.ts": ["@dagrejs/dagre"],
   "lib/zookeeper-session.ts": ["node-zookeeper-client"],
   "gossip/cipher.ts": ["node:crypto"],
   "gossip/key.ts": ["node:crypto"],

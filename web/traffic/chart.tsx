@@ -2,7 +2,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type uPlot from "uplot";
 import { type Counts, MINUTE_MS, type TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { formatTime } from "../time.tsx";
-import { useIsDark, useWidth } from "./hooks.ts";
+import { useIsDark, useSize } from "./hooks.ts";
 
 export interface ChartKind {
   readonly title: string;
@@ -25,7 +25,7 @@ export function Chart({ kind, history }: { readonly kind: ChartKind; readonly hi
   const canvas = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const [cursor, setCursor] = useState<number | undefined>(undefined);
-  const width = useWidth(canvas);
+  const { width } = useSize(canvas);
   const isDark = useIsDark();
   const Plot = usePlotClass();
   useEffect(() => {

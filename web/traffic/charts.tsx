@@ -1,5 +1,5 @@
 import { formatBytes, formatMissingNodes } from "../../diagnosis/traffic/format.ts";
-import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
+import type { Counts, TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { formatTrafficCommand } from "../commands.ts";
 import { lazy } from "../lazy.ts";
 import { State, UserText } from "../state.tsx";
@@ -14,7 +14,7 @@ const getCompactFormat = lazy(
 );
 const format = (count: number): string => (count < 100_000 ? count.toLocaleString() : getCompactFormat().format(count));
 
-const CHARTS: readonly ChartKind[] = [
+const CHARTS: readonly (ChartKind & { readonly isShown?: (minute: Counts) => boolean })[] = [
   {
     title: "Successes per minute",
     series: [{ label: "successes", tone: "success", value: ({ successes }) => successes }],
@@ -22,11 +22,15 @@ const CHARTS: readonly ChartKind[] = [
   },
   {
     title: "Failures per minute",
-    series: [
-      { label: "failures", tone: "failure", value: ({ failures }) => failures },
-      { label: "denied", tone: "denial", value: ({ denied }) => denied },
-    ],
+    series: [{ label: "failures", tone: "failure", value: ({ failures }) => failures }],
     format,
+  },
+  // A denied TCP connection is also a failure, so the two cannot be stacked.
+  {
+    title: "Denied packets per minute",
+    series: [{ label: "denied", tone: "denial", value: ({ denied }) => denied }],
+    format,
+    isShown: ({ denied }) => denied > 0,
   },
   {
     title: "Bytes per minute",
@@ -36,25 +40,21 @@ const CHARTS: readonly ChartKind[] = [
     ],
     format: formatBytes,
   },
+  {
+    title: "HTTP requests per minute",
+    series: [
+      { label: "with status 5xx", tone: "failure", value: ({ errors }) => errors },
+      { label: "other", tone: "success", value: ({ requests, errors }) => requests - errors },
+    ],
+    format,
+    isShown: ({ requests }) => requests > 0,
+  },
 ];
-
-/** Denials cannot be selected by virtual IP. They appear as failures. */
-const VIP_CHARTS = CHARTS.map((kind) => ({ ...kind, series: kind.series.filter(({ tone }) => tone !== "denial") }));
-
-const HTTP_CHART: ChartKind = {
-  title: "HTTP requests per minute",
-  series: [
-    { label: "with status 5xx", tone: "failure", value: ({ errors }) => errors },
-    { label: "other", tone: "success", value: ({ requests, errors }) => requests - errors },
-  ],
-  format,
-};
 
 /** The last hour as charts, and the same values as a table. */
 export function Charts({ report: { history }, filter }: { readonly report: TrafficReport; readonly filter: Filter }) {
   if (history.length === 0) return null;
-  const basic = filter.vip === undefined ? CHARTS : VIP_CHARTS;
-  const kinds = history.some(({ requests }) => requests > 0) ? [...basic, HTTP_CHART] : basic;
+  const kinds = CHARTS.filter(({ isShown }) => isShown === undefined || history.some(isShown));
   const formatMinute = ({ at }: { readonly at: string }): string => formatTime(Date.parse(at));
   return (
     <>

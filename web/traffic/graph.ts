@@ -1,56 +1,79 @@
 import { formatPairPort } from "../../diagnosis/traffic/format.ts";
-import { addCounts, compareTraffic, trafficPartyKey, zeroCounts } from "../../diagnosis/traffic/pairs.ts";
-import type { Counts, PairTraffic, TrafficParty } from "../../diagnosis/traffic/report.ts";
+import { addCounts, trafficPartyKey, zeroCounts } from "../../diagnosis/traffic/pairs.ts";
+import {
+  type Counts,
+  type TrafficParty,
+  type TrafficReport,
+  type TrafficService,
+  VISITORS,
+} from "../../diagnosis/traffic/report.ts";
 
-/** All traffic from one party to another. */
+/** All traffic from one party to another. `from` and `to` are the keys of cards. */
 export interface Arrow extends Counts {
   readonly key: string;
-  readonly client: TrafficParty;
-  readonly server: TrafficParty;
+  readonly from: string;
+  readonly to: string;
 }
 
 export interface Card {
   readonly key: string;
   readonly party: TrafficParty;
+  /** The name without the framework. */
+  readonly name: string;
+  /** The Compose project or else the framework. Only services have a group. */
+  readonly group: string | undefined;
   /** The ports on which the party receives traffic. */
-  readonly ports: readonly string[];
+  readonly ports: string[];
   readonly incoming: Counts;
 }
 
+/** Both lists are sorted by key, so that the layout does not depend on the amount of traffic. */
 export interface ServiceGraph {
-  /** Both lists are sorted by key, so that the layout does not depend on the amount of traffic. */
   readonly cards: readonly Card[];
   readonly arrows: readonly Arrow[];
-  readonly omittedArrows: number;
 }
 
-/** A larger graph is unreadable. */
-export const MAX_CARDS = 20;
-export const MAX_ARROWS = 30;
+export function isVisitors({ kind, name }: TrafficParty): boolean {
+  return kind === "external" && name === VISITORS;
+}
 
-/** Selects the arrows with problems and then the busiest ones. */
-export function buildGraph(pairs: readonly PairTraffic[], maxCards = MAX_CARDS): ServiceGraph {
-  const all = new Map<string, Arrow>();
+/** Traffic within one service counts toward its card, and has no arrow. */
+export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs" | "services">): ServiceGraph {
+  const known = new Map(services.map((service) => [service.name, service]));
+  const cards = new Map<string, Card>();
+  const arrows = new Map<string, Arrow>();
+  const addCard = (party: TrafficParty): Card => {
+    const key = trafficPartyKey(party);
+    const card = cards.get(key) ?? { key, party, ...nameParty(party, known), ports: [], incoming: zeroCounts() };
+    cards.set(key, card);
+    return card;
+  };
   for (const pair of pairs) {
-    const { client, server } = pair;
-    const key = JSON.stringify([trafficPartyKey(client), trafficPartyKey(server)]);
-    all.set(key, addCounts(all.get(key) ?? { key, client, server, ...zeroCounts() }, pair));
+    const [{ key: from }, { key: to, ports, incoming }] = [addCard(pair.client), addCard(pair.server)];
+    addCounts(incoming, pair);
+    if (!ports.includes(formatPairPort(pair))) ports.push(formatPairPort(pair));
+    const key = JSON.stringify([from, to]);
+    if (from !== to) arrows.set(key, addCounts(arrows.get(key) ?? { key, from, to, ...zeroCounts() }, pair));
   }
-  const parties = new Map<string, TrafficParty>();
-  const arrows: Arrow[] = [];
-  for (const arrow of [...all.values()].sort(compareTraffic)) {
-    const ends = new Map([arrow.client, arrow.server].map((party) => [trafficPartyKey(party), party]));
-    const added = [...ends].filter(([key]) => !parties.has(key));
-    if (arrows.length >= MAX_ARROWS || parties.size + added.length > maxCards) continue;
-    for (const [key, party] of added) parties.set(key, party);
-    arrows.push(arrow);
-  }
-  const cards = [...parties].map(([key, party]): Card => {
-    const served = pairs.filter(({ server }) => trafficPartyKey(server) === key);
-    const ports = [...new Set(served.map(formatPairPort))].sort();
-    return { key, party, ports, incoming: served.reduce<Counts>(addCounts, zeroCounts()) };
-  });
-  return { cards: cards.sort(compareKeys), arrows: arrows.sort(compareKeys), omittedArrows: all.size - arrows.length };
+  for (const { ports } of cards.values()) ports.sort();
+  return { cards: [...cards.values()].sort(compareKeys), arrows: [...arrows.values()].sort(compareKeys) };
+}
+
+function nameParty(party: TrafficParty, known: ReadonlyMap<string, TrafficService>): Pick<Card, "name" | "group"> {
+  const { kind, name } = party;
+  if (isVisitors(party)) return { name: "Visitors", group: undefined };
+  if (kind !== "service" || !name.includes(".")) return { name, group: undefined };
+  // Only the name remains of a service that has ended.
+  const { framework = name.slice(name.lastIndexOf(".") + 1), project } = known.get(name) ?? {};
+  return { name: name.slice(0, -framework.length - 1), group: project ?? framework };
+}
+
+/** Keeps the selected cards, their arrows and their neighbors. */
+export function selectNeighborhood({ cards, arrows }: ServiceGraph, isSelected: (card: Card) => boolean): ServiceGraph {
+  const selected = new Set(cards.filter(isSelected).map(({ key }) => key));
+  const kept = arrows.filter(({ from, to }) => selected.has(from) || selected.has(to));
+  const ends = new Set(kept.flatMap(({ from, to }) => [from, to]));
+  return { cards: cards.filter(({ key }) => selected.has(key) || ends.has(key)), arrows: kept };
 }
 
 function compareKeys(a: { readonly key: string }, b: { readonly key: string }): number {

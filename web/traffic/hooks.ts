@@ -1,18 +1,20 @@
 import type { RefObject } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import type { Size } from "./geometry.ts";
 
-/** Returns the element's inner width, or 0 before the first layout. */
-export function useWidth(element: RefObject<HTMLElement | null>): number {
-  const [width, setWidth] = useState(0);
+/** Returns the element's inner size, or zeros before the first layout. */
+export function useSize(element: RefObject<HTMLElement | null>): Size {
+  const [size, setSize] = useState<Size>({ width: 0, height: 0 });
   useLayoutEffect(() => {
     const target = element.current;
     if (target === null) return;
-    const observer = new ResizeObserver(() => requestAnimationFrame(() => setWidth(target.clientWidth)));
+    const measure = (): void => setSize({ width: target.clientWidth, height: target.clientHeight });
+    const observer = new ResizeObserver(() => requestAnimationFrame(measure));
     observer.observe(target);
-    setWidth(target.clientWidth);
+    measure();
     return () => observer.disconnect();
   }, [element]);
-  return width;
+  return size;
 }
 
 /** A canvas does not follow the style sheet, so it must be redrawn when the theme changes. */

@@ -1,96 +1,127 @@
-import dagre from "@dagrejs/dagre";
-import { trafficPartyKey } from "../../diagnosis/traffic/pairs.ts";
-import type { ServiceGraph } from "./graph.ts";
+import type { Box, Point, Size } from "./geometry.ts";
+import type { Arrow, ServiceGraph } from "./graph.ts";
+import { arrangeInGroups, type GroupBox } from "./groups.ts";
+import { arrange } from "./layers.ts";
+import { CARD, COLUMN_GAP } from "./placement.ts";
 
-export interface Point {
-  readonly x: number;
-  readonly y: number;
+export interface Route {
+  /** An SVG path. */
+  readonly path: string;
+  /** The possible centers of a label, best first. */
+  readonly anchors: readonly Point[];
+  /** True if the arrow is one curve, which can pass behind other cards. */
+  readonly isDirect: boolean;
 }
 
-export interface Layout {
-  readonly width: number;
-  readonly height: number;
-  readonly card: { readonly width: number; readonly height: number };
-  /** The centers of the cards, by key. */
-  readonly cards: ReadonlyMap<string, Point>;
-  /** An SVG path and the center of the label, by key. */
-  readonly arrows: ReadonlyMap<string, { readonly path: string; readonly label: Point }>;
+export interface Layout extends Size {
+  readonly cards: ReadonlyMap<string, Box>;
+  readonly routes: ReadonlyMap<string, Route>;
+  readonly groups: readonly GroupBox[];
 }
 
-const HORIZONTAL = {
-  card: { width: 160, height: 70 },
-  graph: { rankdir: "LR", nodesep: 20, ranksep: 60, edgesep: 10 },
-} as const;
-const VERTICAL = {
-  card: { width: 124, height: 70 },
-  graph: { rankdir: "TB", nodesep: 10, ranksep: 64, edgesep: 6 },
-} as const;
-const LABEL = { width: 78, height: 36, labelpos: "c" } as const;
-const MARGIN = 16;
+/** An ungrouped graph is not squeezed below this height. */
+const MIN_HEIGHT = 480;
 /** Arrows that share a side of a card are at most this far apart. */
-const ARROW_GAP = 14;
+const END_GAP = 10;
+const LABEL: Size = { width: 80, height: 20 };
 
-/** Places clients before their servers: from left to right, or from top to bottom. */
-export function layOut({ cards, arrows }: ServiceGraph, isVertical: boolean): Layout {
-  const { card, graph: options } = isVertical ? VERTICAL : HORIZONTAL;
-  const graph = new dagre.graphlib.Graph();
-  graph.setGraph({ ...options, marginx: MARGIN, marginy: MARGIN });
-  // Names are user input, so the library receives only indexes.
-  const ids = new Map(cards.map(({ key }, index) => [key, `card${index}`]));
-  const edges = arrows.map(({ key, client, server }) => {
-    return { key, v: ids.get(trafficPartyKey(client)) ?? "", w: ids.get(trafficPartyKey(server)) ?? "" };
-  });
-  const drawn = edges.filter(({ v, w }) => v !== w);
-  for (const id of ids.values()) graph.setNode(id, { ...card });
-  for (const { v, w } of drawn) graph.setEdge(v, w, { ...LABEL });
-  dagre.layout(graph);
-  const [along, across] = isVertical ? (["y", "x"] as const) : (["x", "y"] as const);
-  const [length, breadth] = isVertical ? [card.height, card.width] : [card.width, card.height];
-  const routes = drawn.map((edge) => ({ ...edge, via: (graph.edge(edge.v, edge.w).points as Point[]).slice(1, -1) }));
-  const ends = routes.flatMap(({ key, v, w, via }) =>
-    [v, w].map((id, index) => {
-      const [center, next]: [Point, Point] = [graph.node(id), via.at(-index) ?? graph.node(id)];
-      return { key, id, center, side: Math.sign(next[along] - center[along]), order: next[across] };
-    }),
-  );
-  /** Dagre aims at the center of a card. Spreading the ends over the facing side keeps the arrowheads apart. */
-  const attach = (end: (typeof ends)[number]): Point => {
-    const sharing = ends.filter(({ id, side }) => id === end.id && side === end.side).sort((a, b) => a.order - b.order);
-    const offset =
-      (sharing.indexOf(end) - (sharing.length - 1) / 2) * Math.min(ARROW_GAP, (breadth - 16) / sharing.length);
-    return { x: 0, y: 0, [along]: end.center[along] + (end.side * length) / 2, [across]: end.center[across] + offset };
+/** The end of an arrow. `side` is 1 for the right side of the card, and -1 for the left side. */
+interface End {
+  readonly center: Point;
+  readonly side: number;
+  readonly toward: Point;
+}
+
+/** Places every card and arrow of the graph. */
+export function layOut(graph: ServiceGraph, isGrouped: boolean): Layout {
+  const { width, height, cards, waypoints, groups } = isGrouped
+    ? arrangeInGroups(graph)
+    : { ...arrange(graph, MIN_HEIGHT), groups: [] };
+  const sides = new Map<string, End[]>();
+  const addEnd = (key: string, toward: Point): (() => Point & End) => {
+    const center = cards.get(key) as Point;
+    const end = { center, side: Math.sign(Math.round(toward.x - center.x)) || 1, toward };
+    const sharing = sides.get(`${end.side} ${key}`) ?? [];
+    sides.set(`${end.side} ${key}`, sharing);
+    sharing.push(end);
+    return () => ({ ...end, ...attach(end, sharing) });
   };
-  const { width = 0, height = 0 } = graph.graph();
+  const drafts = graph.arrows.map(({ key, from, to }) => {
+    const via = waypoints.get(key) ?? [];
+    const start = addEnd(from, via[0] ?? (cards.get(to) as Point));
+    return { key, via, start, end: addEnd(to, via.at(-1) ?? (cards.get(from) as Point)) };
+  });
+  for (const sharing of sides.values()) sharing.sort((a, b) => a.toward.y - b.toward.y);
+  const toBox = ({ x, y }: Point): Box => ({ x: x - CARD.width / 2, y: y - CARD.height / 2, ...CARD });
   return {
     width,
     height,
-    card,
-    cards: new Map([...ids].map(([key, id]) => [key, graph.node(id)])),
-    arrows: new Map(
-      routes.map(({ key, v, w, via }) => {
-        const [from, to] = ends.filter((end) => end.key === key).map(attach) as [Point, Point];
-        return [key, { path: drawCurve(from, [...via, to], isVertical), label: graph.edge(v, w) }];
-      }),
+    groups,
+    cards: new Map([...cards].map(([key, center]) => [key, toBox(center)])),
+    routes: new Map(
+      drafts.map(({ key, via, start, end }) => [
+        key,
+        via.length > 0 ? drawRouted(start(), via, end()) : drawDirect(start(), end()),
+      ]),
     ),
   };
 }
 
-/** Lays out the first graph that fits `maxWidth` in either direction, or else the last graph. */
-export function fitLayout(graphs: readonly ServiceGraph[], maxWidth: number, index = 0): Layout & { index: number } {
-  const graph = graphs[index] as ServiceGraph;
-  const horizontal = layOut(graph, false);
-  const layout = horizontal.width <= maxWidth ? horizontal : layOut(graph, true);
-  const isFinal = layout.width <= maxWidth || index === graphs.length - 1;
-  return isFinal ? { ...layout, index } : fitLayout(graphs, maxWidth, index + 1);
+/** Spreads the ends over the side of a card, which keeps the arrowheads apart. */
+function attach(end: End, sharing: readonly End[]): Point {
+  const gap = Math.min(END_GAP, (CARD.height - 10) / sharing.length);
+  const offset = (sharing.indexOf(end) - (sharing.length - 1) / 2) * gap;
+  return { x: end.center.x + (end.side * CARD.width) / 2, y: end.center.y + offset };
 }
 
-/** Returns a path that passes each point in the direction of the layout. */
-function drawCurve(start: Point, points: readonly Point[], isVertical: boolean): string {
-  const segments = points.map((to, index) => {
-    const from = points[index - 1] ?? start;
-    const [x, y] = [(from.x + to.x) / 2, (from.y + to.y) / 2];
-    const controls = isVertical ? [from.x, y, to.x, y] : [x, from.y, x, to.y];
-    return `C${controls.join(" ")} ${to.x} ${to.y}`;
+/** Every second waypoint is in a column of cards. The arrow passes each column horizontally, and bends in the gaps. */
+function drawRouted(start: Point & End, via: readonly Point[], end: Point): Route {
+  const half = (start.side * CARD.width) / 2;
+  const passes = via
+    .filter((_, index) => index % 2 === 1)
+    .flatMap(({ x, y }) => [
+      { x: x - half, y },
+      { x: x + half, y },
+    ]);
+  const points = [start, ...passes, end];
+  const segments = points.slice(1).map((to, index) => {
+    const from = points[index] as Point;
+    const middle = { x: (from.x + to.x) / 2, y: (from.y + to.y) / 2 };
+    return { middle, curve: `C${middle.x} ${from.y} ${middle.x} ${to.y} ${to.x} ${to.y}` };
   });
-  return `M${start.x} ${start.y}${segments.join("")}`;
+  const path = `M${start.x} ${start.y}${segments.map(({ curve }) => curve).join("")}`;
+  return { path, anchors: segments.map(({ middle }) => middle).reverse(), isDirect: false };
+}
+
+function drawDirect(start: Point & End, end: Point & End): Route {
+  const reach = Math.max(COLUMN_GAP / 2, Math.abs(end.x - start.x) / 2);
+  const [first, second] = [start.x + start.side * reach, end.x + end.side * reach];
+  const anchors = [0.5, 0.6, 0.4, 0.7, 0.3, 0.8, 0.2].map((t) => {
+    const [a, b, c, d] = [(1 - t) ** 3, 3 * t * (1 - t) ** 2, 3 * t ** 2 * (1 - t), t ** 3];
+    return { x: a * start.x + b * first + c * second + d * end.x, y: (a + b) * start.y + (c + d) * end.y };
+  });
+  return {
+    path: `M${start.x} ${start.y}C${first} ${start.y} ${second} ${end.y} ${end.x} ${end.y}`,
+    anchors,
+    isDirect: true,
+  };
+}
+
+/** Returns the center of each arrow's label. If possible, a label covers no card and no other label. */
+export function placeLabels({ routes, cards }: Layout, arrows: readonly Arrow[]): Map<string, Point> {
+  const taken = [...cards.values()];
+  const toBox = ({ x, y }: Point): Box => ({ x: x - LABEL.width / 2, y: y - LABEL.height / 2, ...LABEL });
+  return new Map(
+    arrows.map(({ key }) => {
+      const anchors = routes.get(key)?.anchors ?? [];
+      const shifted = [0, -1, 1].flatMap((rows) => anchors.map(({ x, y }) => ({ x, y: y + rows * LABEL.height })));
+      const at = shifted.find((anchor) => !taken.some((box) => overlap(box, toBox(anchor)))) ?? (anchors[0] as Point);
+      taken.push(toBox(at));
+      return [key, at];
+    }),
+  );
+}
+
+export function overlap(a: Box, b: Box): boolean {
+  return a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
 }

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
+import { MAX_PAIRS, type TrafficReport } from "../../diagnosis/traffic/report.ts";
 import type { ApiError } from "../stream.ts";
 import { browserNow } from "../time.tsx";
 
@@ -22,7 +22,7 @@ const TIMEOUT_MS = 20_000;
 /** Polls the report while the tab is visible. The event stream cannot carry it, because other nodes can be slow. */
 export function useTraffic(filter: Filter): Polled {
   const entries = Object.entries(filter).filter((entry): entry is [string, string] => entry[1] !== undefined);
-  const url = `../v1/traffic?${new URLSearchParams(entries)}`;
+  const url = `../v1/traffic?${new URLSearchParams([...entries, ["limit", `${MAX_PAIRS}`]])}`;
   const [polled, setPolled] = useState<Polled & { readonly url?: string }>({});
   useEffect(() => {
     const leaving = new AbortController();

@@ -1,9 +1,12 @@
+import { useState } from "preact/hooks";
 import {
   formatByteRate,
   formatBytes,
   formatPairPort,
   formatRate,
+  formatSampledBytes,
   formatTrafficParty,
+  MIN_SAMPLED_BYTES,
 } from "../../diagnosis/traffic/format.ts";
 import { pairKey, weigh } from "../../diagnosis/traffic/pairs.ts";
 import type { Counts, NodeTraffic, PairTraffic, TrafficParty, TrafficReport } from "../../diagnosis/traffic/report.ts";
@@ -20,6 +23,13 @@ export interface ReportProps {
 
 export function linkToParty({ name }: TrafficParty, { minutes, node }: Filter): string {
   return linkTo(["traffic"], { service: name, node, minutes });
+}
+
+const SAMPLING_NOTE = `Packets are sampled, so amounts below ${formatBytes(MIN_SAMPLED_BYTES)} are omitted.`;
+const MAX_PAIRS_SHOWN = 100;
+
+function Dash() {
+  return <span class="none">–</span>;
 }
 
 function Problems({ count, is }: { readonly count: number; readonly is: "failing" | "degraded" }) {
@@ -49,9 +59,9 @@ export function listCountColumns(rows: readonly Counts[], { vip }: Filter, secon
     },
     {
       head: "Bytes",
-      cell: ({ sentBytes, receivedBytes }) => formatBytes(sentBytes + receivedBytes),
+      cell: ({ sentBytes, receivedBytes }) => formatSampledBytes(sentBytes + receivedBytes) ?? <Dash />,
       kind: "number",
-      meaning: "The estimated bytes in both directions, including IP headers.",
+      meaning: `The estimated bytes in both directions, including IP headers. ${SAMPLING_NOTE}`,
     },
   ];
   if (seconds !== undefined)
@@ -64,9 +74,9 @@ export function listCountColumns(rows: readonly Counts[], { vip }: Filter, secon
       },
       {
         head: "Throughput",
-        cell: (counts) => formatByteRate(counts, seconds),
+        cell: (counts) => formatByteRate(counts, seconds) ?? <Dash />,
         kind: "extra number",
-        meaning: "The average bytes per second in both directions.",
+        meaning: `The average bytes per second in both directions. ${SAMPLING_NOTE}`,
       },
     );
   if (rows.some(({ requests }) => requests > 0))
@@ -90,6 +100,8 @@ export function listCountColumns(rows: readonly Counts[], { vip }: Filter, secon
 
 /** The text equivalent of the service map. */
 export function PairTable({ report: { pairs, other, seconds }, filter }: ReportProps) {
+  const [showsAll, setShowsAll] = useState(false);
+  const rows = showsAll ? pairs : pairs.slice(0, MAX_PAIRS_SHOWN);
   const columns: readonly Column<PairTraffic>[] = [
     {
       head: "Client",
@@ -105,7 +117,7 @@ export function PairTable({ report: { pairs, other, seconds }, filter }: ReportP
     { head: "Port", cell: formatPairPort, kind: "extra code", meaning: "The protocol and the server's own port." },
     {
       head: "Virtual IP",
-      cell: ({ vip }) => (vip === undefined ? <span class="none">–</span> : <UserText text={vip} />),
+      cell: ({ vip }) => (vip === undefined ? <Dash /> : <UserText text={vip} />),
       kind: "extra",
       meaning: "The virtual IP that the client used.",
     },
@@ -115,7 +127,7 @@ export function PairTable({ report: { pairs, other, seconds }, filter }: ReportP
     <div>
       <Table
         caption="Clients and servers, problems first"
-        rows={pairs}
+        rows={rows}
         columns={columns}
         keyOf={pairKey}
         nameOf={({ client, server }) => `${client.name} to ${server.name}`}
@@ -123,10 +135,15 @@ export function PairTable({ report: { pairs, other, seconds }, filter }: ReportP
         commandOf={() => formatTrafficCommand(filter)}
         empty="No matching traffic in this time. New traffic appears within 20 seconds."
       />
+      {rows.length < pairs.length && (
+        <button type="button" class="traffic-button" onClick={() => setShowsAll(true)}>
+          Show all {pairs.length.toLocaleString()} pairs
+        </button>
+      )}
       {weigh(other) > 0 && (
         <p class="empty">
           Other pairs: {other.successes.toLocaleString()} successes, {other.failures.toLocaleString()} failures,{" "}
-          {other.denied.toLocaleString()} denied, {formatBytes(other.sentBytes + other.receivedBytes)}.
+          {other.denied.toLocaleString()} denied.
         </p>
       )}
     </div>

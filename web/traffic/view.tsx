@@ -25,6 +25,7 @@ const DIRECTIONS = [
 
 function Body({ address }: ViewProps) {
   const filter: Filter = Object.fromEntries(PARAMETERS.map((name) => [name, address.query.get(name) || undefined]));
+  const group = address.query.get("group") || undefined;
   const polled = useTraffic(filter);
   const { report } = polled;
   const { service, vip, node, minutes } = filter;
@@ -40,13 +41,13 @@ function Body({ address }: ViewProps) {
       <div class="traffic-controls">
         <ServicePicker report={report} filter={filter} />
         {service !== undefined && <Choice label="Direction" name="direction" options={DIRECTIONS} filter={filter} />}
-        <Choice label="Period" name="minutes" options={PERIODS} filter={filter} />
+        <Choice label="Period" name="minutes" options={PERIODS} filter={filter} group={group} />
         {report !== undefined && report.nodes.length > 0 && <Totals report={report} />}
       </div>
       <Gaps {...polled} />
       {report !== undefined && (
         <>
-          {report.pairs.length > 0 && <ServiceMap report={report} filter={filter} />}
+          {report.pairs.length > 0 && <ServiceMap report={report} filter={filter} group={group} />}
           <section class="traffic">
             <Charts report={report} filter={filter} />
           </section>
@@ -88,15 +89,16 @@ interface ChoiceProps {
   readonly name: keyof Filter;
   readonly options: readonly (readonly [text: string, value: string | undefined])[];
   readonly filter: Filter;
+  readonly group?: string | undefined;
 }
 
-function Choice({ label, name, options, filter }: ChoiceProps) {
+function Choice({ label, name, options, filter, group }: ChoiceProps) {
   return (
     <ul class="choice" aria-label={label}>
       {options.map(([text, value]) => (
         <li key={text}>
           <a
-            href={linkTo(["traffic"], { ...filter, [name]: value })}
+            href={linkTo(["traffic"], { ...filter, group, [name]: value })}
             aria-current={filter[name] === value ? "true" : undefined}
           >
             {text}
@@ -108,6 +110,7 @@ function Choice({ label, name, options, filter }: ChoiceProps) {
 }
 
 function Totals({ report: { total, seconds, nodes } }: { readonly report: TrafficReport }) {
+  const throughput = formatByteRate(total, seconds);
   const source = nodes.length === 1 ? "1 node" : `${nodes.length} nodes`;
   return (
     <p class="totals">
@@ -117,7 +120,7 @@ function Totals({ report: { total, seconds, nodes } }: { readonly report: Traffi
       <span>
         <b>{formatRate(total.failures, seconds)}</b> failures
       </span>
-      <b>{formatByteRate(total, seconds)}</b>
+      {throughput !== undefined && <b>{throughput}</b>}
       <span class="faint">
         last {formatAge(seconds * 1000)}, {source}
       </span>

@@ -4,10 +4,10 @@ import { formatAge, formatCount, show, table } from "../../../agent/cli/output.t
 import type { App } from "../../../agent/feature.ts";
 import {
   formatByteRate,
-  formatBytes,
   formatMissingNodes,
   formatPairPort,
   formatRate,
+  formatSampledBytes,
   formatTrafficParty,
 } from "../format.ts";
 import { weigh } from "../pairs.ts";
@@ -64,13 +64,13 @@ function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: nu
     ["SUCCESSES", ({ successes }) => successes],
     ["FAILURES", ({ failures }) => failures],
     ["DENIED", ({ denied }) => denied],
-    ["SENT", ({ sentBytes }) => formatBytes(sentBytes)],
-    ["RECEIVED", ({ receivedBytes }) => formatBytes(receivedBytes)],
+    ["SENT", ({ sentBytes }) => formatSampledBytes(sentBytes) ?? "-"],
+    ["RECEIVED", ({ receivedBytes }) => formatSampledBytes(receivedBytes) ?? "-"],
   ];
   if (seconds !== undefined)
     columns.push(
       ["RATE", ({ successes, failures }) => formatRate(successes + failures, seconds)],
-      ["THROUGHPUT", (counts) => formatByteRate(counts, seconds)],
+      ["THROUGHPUT", (counts) => formatByteRate(counts, seconds) ?? "-"],
     );
   if (rows.some(([, { requests }]) => requests > 0))
     columns.push(["REQUESTS", ({ requests }) => requests], ["5XX", ({ errors }) => errors]);
