@@ -20,6 +20,8 @@ const LAYER7_LABELS = { HAPROXY_GROUP: "external", HAPROXY_0_PORT: String(PORTS.
 
 /** A container that is registered as a task. */
 export interface TaskContainer {
+  /** The task's ID. */
+  readonly id: string;
   readonly netns: string;
   /** The IPv4 and the IPv6 address. */
   readonly addresses: readonly string[];
@@ -38,13 +40,14 @@ export function startContainer(
   return (runtime === "cni" ? startWithCni : startWithDocker)(lab, name, addresses);
 }
 
-/** Waits until both nodes list tasks with exactly these IPv4 addresses. */
+/** Waits until both nodes list these tasks, and no task with another IPv4 address. */
 export function waitForTasks(lab: ClusterLab, containers: readonly TaskContainer[]): Promise<void> {
   return retry(async () => {
     for (const node of NODES) {
       const text = JSON.stringify(await lab.api(node, "/v1/tasks?all=true"));
       const listed = new Set(text.match(/(?<=")(?:9|10\.91)\.[\d.]+(?=")/g));
       expect([...listed], `the tasks on n${node}`).to.have.members(containers.map(({ addresses }) => addresses[0]));
+      for (const { id } of containers) expect(text, `the tasks on n${node}`).to.include(`"${id}"`);
     }
   });
 }
@@ -72,7 +75,7 @@ async function startWithCni(lab: ClusterLab, name: ContainerName, wanted: readon
     lab.setTask(node, name);
     return detach();
   };
-  return { netns, addresses, remove };
+  return { id: task.id, netns, addresses, remove };
 }
 
 async function startWithDocker(
@@ -90,7 +93,8 @@ async function startWithDocker(
   );
   const links = await Bun.$`nsenter --net=${netns} ip -brief address show dev eth0 scope global`.text();
   const remove = async () => void (await lab.onHost(node, "docker", "rm", "--force", name));
-  return { netns, addresses: links.match(/\S+(?=\/\d)/g) ?? [], remove };
+  const id = (await lab.onHost(node, "docker", "inspect", "--format", "{{.Id}}", name)).trim();
+  return { id, netns, addresses: links.match(/\S+(?=\/\d)/g) ?? [], remove };
 }
 
 function listServiceOptions(): string[] {

@@ -1,10 +1,11 @@
+import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import type { ClusterLab } from "../cluster-lab.ts";
 import { until } from "../wait.ts";
 import { buildSettings, setEncryption, setIsolation, setPolicy, waitForRules } from "./cluster.ts";
 import type { Combination, Step } from "./draw.ts";
 import type { Flows } from "./flows.ts";
 import { buildFirewallScript, buildQdiscScript, buildUplinkRestartScript } from "./host-scripts.ts";
-import { isRefusedByIsolation, suspendsRules } from "./model.ts";
+import { isRefusedByIsolation, suspendsMasquerading, suspendsRules } from "./model.ts";
 import type { Places } from "./places.ts";
 import type { NodeNumber } from "./topology.ts";
 
@@ -30,8 +31,7 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
     case "replace container":
       return places.replace(event.name);
     case "reload firewall":
-      await lab.shell(event.node, buildFirewallScript(state.nodes[event.node].firewall));
-      return suspendsRules(event) && waitForRules(lab, event.node, state);
+      return reloadFirewall(scene, event.node, { event, state });
     case "reload settings":
       return lab.reload(event.node, state.nodes[event.node].switches);
     case "switch data plane":
@@ -56,6 +56,21 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
     case "add qdiscs":
       return lab.shell(event.node, buildQdiscScript(combination.uplink, state.encryption));
   }
+}
+
+/** Waits only for the rules that a refusal needs, so that new flows start while the other rules are still missing. */
+async function reloadFirewall({ lab, combination }: Scene, node: NodeNumber, step: Step): Promise<void> {
+  const masqueraded = countMasqueraded(lab, node);
+  await lab.shell(node, buildFirewallScript(step.state.nodes[node].firewall));
+  if (suspendsRules(step.event)) await waitForRules(lab, node, step.state);
+  if (combination.paths.some((path) => suspendsMasquerading(path, step)))
+    await until(() => countMasqueraded(lab, node) >= masqueraded, `the masquerading of n${node}`);
+}
+
+function countMasqueraded(lab: ClusterLab, node: NodeNumber): number {
+  const { nftables } = lab.host(node);
+  return Object.values(MASQUERADE).flatMap(({ family, name }) => nftables.rawElements(family, name, "containers") ?? [])
+    .length;
 }
 
 /** Checks the flows after the other node has reacted to the agent's absence. */

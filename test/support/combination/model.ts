@@ -79,6 +79,16 @@ export function suspendsRules({ type }: Event): boolean {
   return type === "reload firewall" && !hasProtectedTables();
 }
 
+/**
+ * See "Ruleset flushes" in docs/reference/guards.md. Until the agent restores masquerading, the server's rules see the
+ * real client, and admit it if the policy allows that client.
+ */
+export function suspendsMasquerading(route: Route, { event, state }: Step): boolean {
+  if (event.type !== "reload firewall" || findNode(route.from) !== event.node) return false;
+  const { isSecondAddress: _, ...unmasqueraded } = route;
+  return !isAllowed(route, state) && isAllowed(unmasqueraded, state);
+}
+
 function usesVip({ via }: Pick<Route, "via">): boolean {
   return via === "vip" || via === "vip with host port";
 }

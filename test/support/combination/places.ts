@@ -55,6 +55,8 @@ export class Places {
     await previous?.remove();
     const { addresses } = await this.#startContainer(name, previous?.addresses);
     expect(addresses).to.deep.equal(previous?.addresses);
+    // A node that has yet to learn of the removal admits a new connection, and resets it until it knows the new task.
+    await waitForTasks(this.#lab, [...this.#containers.values()]);
   }
 
   pace(gapSeconds: number): void {

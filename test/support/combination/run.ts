@@ -11,7 +11,7 @@ import {
 import type { Combination, State, Step } from "./draw.ts";
 import { applyEvent, type Scene } from "./events.ts";
 import { Flows } from "./flows.ts";
-import { isAllowed, mayEnd, suspendsRules } from "./model.ts";
+import { isAllowed, mayEnd, suspendsMasquerading, suspendsRules } from "./model.ts";
 import { Places } from "./places.ts";
 
 /**
@@ -66,6 +66,7 @@ async function runStep(scene: Scene, before: State, step: Step): Promise<void> {
   const { event, state } = step;
   if (state.encryption !== "required") flows.allowPlaintext();
   flows.close((path, wasAllowed) => !wasAllowed && (isAllowed(path, state) || suspendsRules(event)));
+  flows.close((path) => suspendsMasquerading(path, step));
   flows.close((path, wasAllowed) => wasAllowed && mayEnd(path, before, step));
   // A replaced container's own attempts end with it, but the forbidden attempts to its address continue.
   if (event.type === "replace container") flows.close(({ from }) => from === event.name);

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { Event, NodeState, Path, State } from "../../../../support/combination/draw.ts";
-import { isAllowed, mayEnd } from "../../../../support/combination/model.ts";
+import type { Event, Grant, NodeState, Path, State } from "../../../../support/combination/draw.ts";
+import { isAllowed, mayEnd, suspendsMasquerading } from "../../../../support/combination/model.ts";
 
 const SWITCHES = { flow_cache: "off", direct_routing: "off", traffic_counters: "off" };
 const NODE: NodeState = { dataPlane: "nftables", firewall: "none", switches: SWITCHES };
@@ -32,5 +32,18 @@ describe("the combination test's expectations for a node's second address", () =
       );
     expect(listRefused(OFF)).to.deep.equal([SECOND]);
     expect(listRefused(PREFERRED)).to.deep.equal([]);
+  });
+
+  it("lets a firewall reload on the client's node admit only a client that the policy allows", () => {
+    const listAdmitted = (node: 1 | 2, ...revoked: Grant[]) =>
+      [FIRST, SECOND, FROM_OUTSIDE].filter((path) =>
+        suspendsMasquerading(path, {
+          event: { type: "reload firewall", node },
+          state: { ...OFF, policy: { revoked } },
+        }),
+      );
+    expect(listAdmitted(1, "nodes to db")).to.deep.equal([SECOND]);
+    expect(listAdmitted(2, "nodes to db")).to.deep.equal([]);
+    expect(listAdmitted(1, "nodes to db", "web to db")).to.deep.equal([]);
   });
 });
