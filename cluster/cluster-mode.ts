@@ -176,6 +176,7 @@ export class ClusterMode implements ClusterSource {
     this.#host = new HostWatch({
       kernel: options.kernel,
       files,
+      clock: this.#clock,
       facts: { name, addresses },
       previousAddress: prepared.previousAddress,
       hasLivePeer: () => member.hasLivePeer(),

@@ -1,5 +1,6 @@
 import type { Kernel, LinkAddress } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip } from "../lib/address.ts";
+import type { Clock } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoUntilChange } from "../lib/memo.ts";
@@ -14,6 +15,8 @@ import {
 const HOSTNAME_PATH = "/proc/sys/kernel/hostname";
 /** Bounds the route lookups of one poll in a large cluster. */
 const MAX_PEERS = 16;
+/** Covers a link's restart, with router discovery and duplicate address detection. */
+export const IPV6_GRACE_MS = 10_000;
 
 export interface HostFacts {
   readonly name: string;
@@ -23,6 +26,7 @@ export interface HostFacts {
 export interface HostWatchOptions {
   readonly kernel: Kernel;
   readonly files: Files;
+  readonly clock: Pick<Clock, "monotonic">;
   /** The name and addresses at startup. */
   readonly facts: HostFacts;
   /**
@@ -49,6 +53,9 @@ export class HostWatch {
   /** The hostname, if the node uses it as its name. */
   #hostName: string | undefined;
   #facts: HostFacts;
+  /** Differs from `#facts` while the IPv6 address is missing and may still return. */
+  #reported: HostFacts;
+  #ipv6MissingSince: number | undefined;
   #preferred: OwnAddresses;
   /** False while the preferred address is a guess that no route to a live peer has confirmed. */
   #isConfirmed = false;
@@ -63,6 +70,7 @@ export class HostWatch {
   constructor(options: HostWatchOptions) {
     this.#options = options;
     this.#facts = options.facts;
+    this.#reported = options.facts;
     const { previousAddress: previous, kernel } = options;
     this.#listAddresses = memoUntilChange(kernel, () => kernel.addresses());
     const isMissing = previous !== undefined && findLink(kernel.addresses(), previous) === undefined;
@@ -85,9 +93,10 @@ export class HostWatch {
       const addresses = await this.#selectAddresses();
       this.#problem = undefined;
       const name = this.#hostName === undefined ? this.#facts.name : this.#readName();
-      const facts = { name, addresses };
-      if (Bun.deepEquals(facts, this.#facts)) return;
-      this.#facts = facts;
+      this.#facts = { name, addresses };
+      const facts = { name, addresses: this.#keepIpv6(addresses) };
+      if (Bun.deepEquals(facts, this.#reported)) return;
+      this.#reported = facts;
       if (this.#hostName !== undefined) this.#hostName = name;
       this.#options.onChange(facts);
     } catch (error) {
@@ -95,6 +104,23 @@ export class HostWatch {
     } finally {
       this.#isPolling = false;
     }
+  }
+
+  /**
+   * A link that goes down loses its IPv6 addresses, but not its IPv4 addresses. If the node withdrew the address at
+   * once, the policies of other nodes would no longer know its connections, and would reset them.
+   */
+  #keepIpv6(selected: OwnAddresses): OwnAddresses {
+    const reported = this.#reported.addresses;
+    const isMissing =
+      reported.address6 !== undefined && findLink(this.#listAddresses(), reported.address6) === undefined;
+    if (!isMissing || !equalIp(selected.address, reported.address)) {
+      this.#ipv6MissingSince = undefined;
+      return selected;
+    }
+    const now = this.#options.clock.monotonic();
+    this.#ipv6MissingSince ??= now;
+    return now - this.#ipv6MissingSince < IPV6_GRACE_MS ? reported : selected;
   }
 
   async #selectAddresses(): Promise<OwnAddresses> {

@@ -1,9 +1,10 @@
 import { expect } from "chai";
-import { type HostFacts, HostWatch } from "../../../cluster/host-watch.ts";
+import { type HostFacts, HostWatch, IPV6_GRACE_MS } from "../../../cluster/host-watch.ts";
 import { selectOwnAddresses } from "../../../cluster/own-address.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
+import { fakeClock } from "../../support/fake-clock.ts";
 
 const HOST_NAME = "/proc/sys/kernel/hostname";
 
@@ -22,7 +23,9 @@ describe("HostWatch", () => {
     const route: { source: string | undefined } = { source: undefined };
     const reported: HostFacts[] = [];
     const addresses = await selectOwnAddresses(kernel, criteria);
+    const clock = fakeClock();
     const watch = new HostWatch({
+      clock,
       kernel,
       files,
       facts: { name, addresses },
@@ -34,7 +37,7 @@ describe("HostWatch", () => {
       onChange: (facts) => void reported.push(facts),
     });
     const last = () => reported.map((facts) => `${facts.name} ${formatIp(facts.addresses.address)}`).at(-1);
-    return { address, watch, last, files, criteria, kernel, route, peer, remoteFindings: reported };
+    return { address, clock, watch, last, files, criteria, kernel, route, peer, remoteFindings: reported };
   }
 
   it("reports an address change, and a problem while the host has no address", async () => {
@@ -147,10 +150,23 @@ describe("HostWatch", () => {
     expect(last()).to.equal("web01 10.1.0.1");
   });
 
-  it("restores an IPv6 address that returns after the IPv4 address", async () => {
-    const { address, remoteFindings: reported, poll } = await startJoined(["fd00::1/64"]);
+  it("keeps an IPv6 address through each restart of its link", async () => {
+    const { address, clock, remoteFindings: reported, poll } = await startJoined(["fd00::1/64"]);
+    for (const action of ["delete", "add", "delete", "add"] as const) {
+      address(action, "fd00::1/64");
+      await poll("10.0.0.1");
+      await clock.advance(IPV6_GRACE_MS - 1);
+      await poll("10.0.0.1");
+    }
+    expect(reported).to.deep.equal([]);
+  });
+
+  it("withdraws an IPv6 address that stays away, and restores it when it returns", async () => {
+    const { address, clock, remoteFindings: reported, poll } = await startJoined(["fd00::1/64"]);
     for (const action of ["delete", "add"] as const) {
       address(action, "fd00::1/64");
+      await poll("10.0.0.1");
+      await clock.advance(IPV6_GRACE_MS);
       await poll("10.0.0.1");
     }
     expect(reported.map(({ addresses: { address6 } }) => address6 && formatIp(address6))).to.deep.equal([
