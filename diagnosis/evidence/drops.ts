@@ -130,7 +130,7 @@ export function explainDrop(at: Located<DropEvent>, protocol: TracedProtocol): C
     kind: "drop",
     reason: known.reason,
     cause,
-    ...(suggestFix(at, known.reason) ?? suggestInspection(at, known)),
+    ...((known.reason === "qdisc" ? suggestFix(at) : undefined) ?? suggestInspection(at, known)),
   };
 }
 
@@ -147,25 +147,12 @@ function suggestInspection(at: Located<DropEvent>, { inspect }: KnownReason): Pi
 }
 
 /** A tc filter or an IPsec policy can be a security measure, so only a queueing discipline gets a command. */
-function suggestFix(at: Located<DropEvent>, reason: string): Pick<Conclusion, "remedy" | "command"> | undefined {
+function suggestFix(at: Located<DropEvent>): Pick<Conclusion, "remedy" | "command"> | undefined {
   const { event } = at;
   const source = at.namespace.events.find(
     (each): each is ConditionEvent =>
-      each.type === "condition" && each.condition === reason && (each.device ?? event.device) === event.device,
+      each.type === "condition" && each.condition === "qdisc" && each.device === event.device,
   );
-  const review = (object: string) => ({
-    remedy: `if this traffic should pass, correct ${object} ${describePlace(at)}`,
-  });
-  switch (source?.condition) {
-    case "tc-filter":
-      return review(`the ${tcSide(event)} filter of ${device(event)} with priority ${Number(source.value)}`);
-    case "ipsec-policy":
-      return review(`the IPsec policy for ${source.value} (${source.policy?.join(" ")})`);
-    case "qdisc":
-      return suggest(at, `if the ${source.value} discipline is not intended, remove it`, [
-        `tc qdisc del dev ${device(event)} root`,
-      ]);
-    default:
-      return undefined;
-  }
+  const command = `tc qdisc del dev ${device(event)} root`;
+  return source && suggest(at, `if the ${source.value} discipline is not intended, remove it`, [command]);
 }

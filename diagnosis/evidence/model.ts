@@ -65,11 +65,12 @@ const CIRCUMSTANCES = [
   "static-neighbor",
   "old-conntrack",
   "foreign-source",
-  "tc-filter",
   "qdisc",
-  "ipsec-policy",
   "xdp",
   "tc-ingress",
+  // Only release 0.3.0 reports these.
+  "tc-filter",
+  "ipsec-policy",
 ] as const;
 export const CONDITIONS = [...FAULTS, ...CIRCUMSTANCES] as const;
 
@@ -91,7 +92,7 @@ export interface ConditionEvent {
   readonly route?: readonly string[] | undefined;
   /** The next hop of the route that the deciding route hides, as arguments of `ip route`. */
   readonly hiddenHop?: readonly string[] | undefined;
-  /** The deciding policy rule, as arguments of `ip rule`, if another program has added it. Or an IPsec policy. */
+  /** The deciding policy rule, as arguments of `ip rule`, if another program has added it. */
   readonly policy?: readonly string[] | undefined;
   /** Removing only the route would not change the path. */
   readonly isPolicyAtFault?: boolean | undefined;

@@ -68,7 +68,9 @@ export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
       const byCause = Map.groupBy(
         relevant.toSorted((a, b) => Number(hasEvidence(b.explanation)) - Number(hasEvidence(a.explanation))),
         ({ kind, name, node, explanation }) =>
-          explanation?.command ?? (isConclusive(explanation) || kind === "backend" ? name : node),
+          explanation?.command ??
+          identifyRule(explanation) ??
+          (isConclusive(explanation) || kind === "backend" ? name : node),
       );
       for (const [first, ...others] of byCause.values()) if (first) yield describeFailure(first, others, self);
     },
@@ -103,6 +105,10 @@ export function markContradictions(report: CanaryReport, findings: readonly Find
 function implies(cause: CanaryFailure, effect: CanaryFailure): boolean {
   if (cause.kind !== "peer" || effect.kind === "peer" || cause.node !== effect.node) return false;
   return !isConclusive(effect.explanation) || isConclusive(cause.explanation);
+}
+
+function identifyRule({ rule, node, container }: Partial<Explanation> = {}): string | undefined {
+  return rule && [node, container, rule.family, rule.table, rule.chain, rule.handle].join(" ");
 }
 
 function hasEvidence(explanation: Explanation | undefined): boolean {

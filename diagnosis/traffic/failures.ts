@@ -92,11 +92,13 @@ export class FailureTracker {
     const counted = [...byPath.values()].flatMap(summarize);
     // A drop has the addresses from before or after the translation.
     const covered = new Set(
-      counted.flatMap(({ client, destination, backends }) => [destination, ...backends].map((to) => `${client} ${to}`)),
+      counted.flatMap((path) =>
+        [path.destination, ...path.backends].map((destination) => pathKey({ ...path, destination })),
+      ),
     );
     const dropped = [...this.#drops.values()]
       .filter((entry) => isRecent(entry) && entry.lastAt - entry.firstAt >= MIN_DURATION_MS)
-      .filter(({ value }) => !covered.has(`${value.client} ${value.destination}`))
+      .filter(({ value }) => !covered.has(pathKey(value)))
       .map(({ value, firstAt }) => ({ ...value, since: firstAt, backends: [], attempts: 0, resets: 0 }));
     return [...counted.sort((a, b) => b.attempts - a.attempts), ...dropped];
   }

@@ -202,8 +202,9 @@ describeLab("failures of real clients", () => {
       await retry(() => expect(lab.findings(1).map((each) => each.kind)).to.include("node-missing"));
       const trace = await retry(
         () =>
-          listCommands(lab.findings(1)[0]?.remedy ?? "").find((each) => each.startsWith("dcos-net trace")) ??
-          expect.fail("no trace"),
+          listCommands(lab.findings(1).find((each) => each.kind === "node-missing")?.remedy ?? "").find((each) =>
+            each.startsWith("dcos-net trace"),
+          ) ?? expect.fail("no trace"),
       );
       expect(await lab.shell(1, `${trace} || true`)).to.include("first broken hop");
       const finding = await retry(() => {

@@ -159,12 +159,11 @@ describeLab("faults that only the canary's traffic shows", () => {
       const brokenAt = performance.now();
       const finding = await retry(() => {
         expect(readCheck(lab, 1, check)).to.include({ state: "failing" });
-        const found = lab.findings(1).find((each) => cause.test(each.cause));
+        const found = lab.findings(1).find((each) => cause.test(each.cause) && each.severity === severity);
         if (found === undefined) throw new Error(JSON.stringify(lab.findings(1)));
         return found;
       });
       console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
-      expect(finding.severity).to.equal(severity);
       const printed = listCommands(finding.remedy)[0] ?? "nft delete table inet site";
       await lab.shell(on, `${variables}; ${fix ?? printed}`);
       await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);

@@ -4,6 +4,9 @@ import { SCHEMA } from "../../bin/features.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
+/** These events reported a failure of work that the agent no longer does, so no reader of the log can miss them. */
+const IMPOSSIBLE_LOG_EVENTS = ["routes not recorded"];
+
 /** Placeholder names such as `<file>` are help text. Whether a value is required or variadic is not. */
 function listUsages({ commands }: Surface): string[] {
   return Object.entries(commands).flatMap(([command, words]) => [
@@ -47,7 +50,7 @@ for (const recording of Recording.containing("surface.json")) {
       ["logEvents", "log event name"],
       ["rpcMethods", "peer RPC method"],
     ] as const) {
-      const entries = released[list];
+      const entries = released[list]?.filter((each) => list !== "logEvents" || !IMPOSSIBLE_LOG_EVENTS.includes(each));
       if (entries !== undefined) it(`keeps every ${title}`, () => expectNoneMissing(current[list], entries));
     }
   });

@@ -52,8 +52,10 @@ export class ContainerDrops {
       if (own.length > 0) clock.rest?.stir();
       get(trafficFeature).feed.failures.addDrops(own, clock.now());
     } catch (error) {
-      if (this.#watch === undefined) this.#watch = null;
-      log.info("the canary cannot watch the kernel's drops", { problem: messageOf(error) });
+      const problem = messageOf(error);
+      if (this.#watch === undefined) log.info("the canary cannot watch the kernel's drops", { problem });
+      else log.debug("clients not checked", { problem });
+      this.#watch ??= null;
     } finally {
       this.#isPolling = false;
     }

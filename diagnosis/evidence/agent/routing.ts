@@ -103,7 +103,7 @@ export function findNextHop(scene: Scene, site: Site, packet: Packet, device: st
   return route?.device === device && route.type === "unicast" ? (route.gateway ?? packet.destination) : undefined;
 }
 
-export function toQuery({ flow }: Scene, packet: Packet): RoutedPacket {
+function toQuery({ flow }: Scene, packet: Packet): RoutedPacket {
   const { source, destination, sourcePort, destinationPort, mark, isTunnel } = packet;
   const protocol = isTunnel ? UDP : { tcp: TCP, udp: UDP, icmp: undefined }[flow.protocol];
   const transport = protocol === undefined ? undefined : { protocol, sourcePort, destinationPort };

@@ -173,7 +173,7 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { n1: `tc qdisc replace dev eth0 clsact; tc filter add dev eth0 egress pref 7 ${SHOT}` },
     expected: {
       reason: "tc-filter",
-      remedy: "if this traffic should pass, correct the egress filter of eth0 with priority 7 on node n1",
+      remedy: "list the filters on node n1: `tc filter show dev eth0 egress`",
     },
     cause: /VXLAN packet .* on the egress of eth0/,
     needs: "drop reasons",
