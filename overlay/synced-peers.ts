@@ -27,12 +27,12 @@ export class SyncedPeers {
     this.hostRoutes = host.routes.filter((route) => !isOwnRoute(route, desired));
     this.desired = desired;
     this.version = version;
-    this.#links = describeRoutedLinks(host);
+    this.#links = describeRoutedLinks(host, this.hostRoutes);
     this.#result = { peers, routeConflicts };
   }
 
   holds(version: string, host: HostLinks): boolean {
-    return version === this.version && describeRoutedLinks(host) === this.#links;
+    return version === this.version && describeRoutedLinks(host, this.hostRoutes) === this.#links;
   }
 
   /** Plans everything except the peers. Returns undefined if the peers may need a change too. */
@@ -48,7 +48,9 @@ export function readRouteVersion(kernel: Kernel, monotonicMs: number): string {
 }
 
 /** A link that goes down loses its IPv4 routes without a notification. */
-function describeRoutedLinks({ links, addresses }: HostLinks): string {
+function describeRoutedLinks({ links, addresses }: HostLinks, hostRoutes: readonly Route[]): string {
   const routed = new Set(addresses.flatMap(({ dev, scope }) => (scope === "global" ? dev : [])));
+  // A VPN's link can have routes without an address.
+  for (const { dst, dev } of hostRoutes) if (dst.ip.family === 4 && dev !== undefined) routed.add(dev);
   return links.flatMap(({ name, index, up }) => (routed.has(name) ? `${name} ${index} ${up}` : [])).join();
 }

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { OverlayReconciler } from "../../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
@@ -68,6 +69,24 @@ describe("overlay reconciler with kernel errors", () => {
       expect(isEmpty(reconciler.reconcile(cluster, "n1").plan)).to.equal(true);
     });
   }
+
+  it("forgets a conflicting route when its link, which has no address, is deleted", () => {
+    const { kernel, reconciler } = setUp();
+    const cluster = testCluster(3);
+    reconciler.reconcile(cluster, "n1");
+    kernel.apply([
+      { do: "link.add", link: { name: "vpn0", kind: "bridge" } },
+      { do: "link.set", dev: "vpn0", set: { up: true } },
+      { do: "route.add", route: { dst: parsePrefix("9.0.1.64/26"), dev: "vpn0" } },
+    ]);
+    expect(reconciler.reconcile(cluster, "n1").plan.routeConflicts).to.have.length(1);
+    reconciler.reconcile(cluster, "n1");
+    const notifications = kernel.notifications();
+    kernel.apply([{ do: "link.delete", dev: "vpn0" }]);
+    // Linux does not announce the IPv4 routes that go with a link.
+    kernel.notifications = () => notifications;
+    expect(reconciler.reconcile(cluster, "n1").plan.routeConflicts).to.deep.equal([]);
+  });
 
   it("writes no CNI configuration until the local overlay is ready", () => {
     const { kernel, reconciler, dir } = setUp();
