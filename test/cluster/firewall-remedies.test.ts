@@ -38,6 +38,7 @@ describeLab("firewalls of other programs", function () {
     ...options,
   ];
   const fetches = async (url: string, from = "client") => succeeds(from, "curl", "-fsSo", "/dev/null", "-m", "5", url);
+  const pingsOutside = (from: string) => succeeds(from, "ping", "-c1", `-W${PROBE_SECONDS}`, "10.77.0.254");
   const works = async () =>
     (await succeeds("client", ...dig())) &&
     (await succeeds("client", ...dig("+tcp"))) &&
@@ -75,6 +76,8 @@ describeLab("firewalls of other programs", function () {
       ...serve,
     );
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1d");
+    const outside = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
+    await lab.onHost(2, ...outside, "ip", "address", "add", "10.77.0.254/24", "dev", "underlay");
   });
   beforeEach(awaitHealthy);
   afterEach(() => Promise.all([1, 2].map((host) => shell(host, "nft 'add table inet site; delete table inet site'"))));
@@ -95,6 +98,7 @@ describeLab("firewalls of other programs", function () {
     expect(await succeeds("client", ...dig())).to.equal(false);
     await apply(1, await awaitFinding(1, /drops DNS responses to local containers, because dns_notrack/));
     await apply(1, await awaitFinding(1, /drops DNS queries from this host .*, because dns_notrack/));
+    await apply(1, await awaitFinding(1, /drops DNS responses to this host .*, because dns_notrack/));
     await awaitHealthy();
     await lab.onHost(1, ...dig());
   });
@@ -116,11 +120,12 @@ describeLab("firewalls of other programs", function () {
   });
 
   it("restores container traffic with the fix for a default-deny forward chain", async () => {
+    await eventually(HANG_MS, () => pingsOutside("client"), Boolean);
     await filter(1, "forward", "policy drop");
     expect(await works()).to.equal(false);
     await apply(1, await awaitFinding(1, /drops container traffic/));
     await awaitHealthy();
-    expect(await fetches("http://10.77.0.2:8080/"), "a container's request through the uplink").to.equal(false);
+    expect(await pingsOutside("client"), "a container's ping through the uplink").to.equal(false);
   });
 
   it("raises no alarm for an allow list or an egress firewall", async () => {
@@ -168,10 +173,8 @@ describeLab("firewalls of other programs", function () {
   }
 
   it("restores masquerading, host ports and hairpin mode", async () => {
-    const outside = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
-    await lab.onHost(2, ...outside, "ip", "address", "add", "10.77.0.254/24", "dev", "underlay");
     const isIntact = async () =>
-      (await succeeds("web", "ping", "-c1", `-W${PROBE_SECONDS}`, "10.77.0.254")) &&
+      (await pingsOutside("web")) &&
       (await fetches("http://10.77.0.2:8080/")) &&
       (await fetches("http://10.77.0.2:8080/", "web")) &&
       !(await shell(2, "bridge -d link show | grep -A1 'master m-dcos'")).includes("hairpin off");
