@@ -200,7 +200,7 @@ const WORDINGS: Readonly<Record<(typeof FAULTS)[number], Describe>> = {
   ...ADDRESSING,
   "accept-queue-full": ({ place, packet, value }) => ({
     cause: `the listener ${place} ignores ${packet} because its accept queue is full (${value} waiting)`,
-    remedy: "check why the program does not accept connections, or raise its listen backlog",
+    remedy: "check whether the program is hung or its container is paused; otherwise, raise its listen backlog",
   }),
   "conntrack-full": ({ at, place, packet, value }) => {
     // Only the host's namespace can change the limit.

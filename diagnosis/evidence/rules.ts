@@ -83,6 +83,9 @@ export function explainLegacy(input: Case, at: Located<SeenEvent>): Conclusion {
 }
 
 function suggestReview(at: Located, { chain, handle }: RuleReference): string {
+  // ufw would overwrite a direct change of its chains.
+  if (/^ufw6?-/.test(chain))
+    return `if this traffic should pass, correct ufw's rules ${describePlace(at)} (see ufw status numbered)`;
   const change = handle === undefined ? "allow it in" : `correct the rule with handle ${handle} in`;
   return `if this traffic should pass, ${change} chain ${chain} ${describePlace(at)}`;
 }

@@ -141,8 +141,10 @@ function buildOwnerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): 
     };
   }
   if (node?.addresses.includes(address)) return { hop: "node", ok: true, text: `${address} is node ${node.hostname}` };
-  if (node !== undefined)
-    return { hop: "address", ok: true, text: `${address} is in the overlay${on}; no task uses this address` };
+  if (node !== undefined) {
+    const text = `${address} is in the overlay${on}; no task has it, so it is free or belongs to an unlabeled container`;
+    return { hop: "address", ok: true, text };
+  }
   const route = findRoute({ kernel }, ip);
   const foreign = foreignNetworkOf((route && kernel.linkAt(route.link)?.name) ?? "");
   const where = foreign === undefined ? "" : `, in a network managed by ${foreign}`;
