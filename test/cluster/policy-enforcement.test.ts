@@ -195,7 +195,8 @@ describeLab("network policy with real agents", function () {
     await expectRefusal();
     await (await attachContainer(lab, node)).detach();
     await lab.start(node);
-    await waitForRevision(lab);
+    // The other node can still report the previous run's revision, so query the restarted node.
+    await waitForRevision(lab, undefined, [node]);
     await (await attachContainer(lab, node, [address])).detach();
   });
 
