@@ -101,14 +101,17 @@ export function buildBaseChains(
     name: "note_pickup",
     rules: [INPUT_LINK, OUTPUT_LINK].map((link) => [inSet([link], BRIDGES), count([PROTOCOL], PICKED_UP)]),
   };
+  // Either forward chain can run first and drop the packet.
+  const pickup = [hasState("new"), ...isSyn(false), jump(notePickup)];
   return [
     hooked("forward_egress", "forward", FILTER_PRIORITY, [
-      [hasState("new"), ...isSyn(false), jump(notePickup)],
+      pickup,
       ...acceptTunnel("reply", OUTPUT_LINK),
       ...acceptTunnel("original", INPUT_LINK),
       ...egress.rules,
     ]),
     hooked("forward_ingress", "forward", FILTER_PRIORITY, [
+      pickup,
       ...acceptTunnel("original", OUTPUT_LINK),
       // The server of a connection to a previous holder of the address must not open a connection as its reply.
       [hasDirection("reply"), ...isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
