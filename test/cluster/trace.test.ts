@@ -230,7 +230,7 @@ describeLab("trace", () => {
     await lab.inContainer("resolver", "nft", rule);
     const { broken } = await trace(1, "--from $OWN big.site.test:80");
     expect(broken?.text).to.match(/UDP response is truncated, .* over TCP does not respond: .*inet site/);
-    await applyRemedy(broken?.remedy, 1);
+    await followRemedy(broken as Hop, 1, false);
     await expectVerified(1, "--from $OWN big.site.test:80");
   });
 

@@ -133,11 +133,11 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     after: "nsenter --net=$WEB_NS ip route replace default via $WEB_NET.1",
   },
   {
-    name: "a firewall in a container blocks the host port of a backend",
+    name: "a firewall in a container blocks a backend that also has a host port",
     on: 2,
     breaks: `nsenter --net=$SHOP_NS ${site("input", "tcp dport 80 drop")}`,
     trace: "shop.lab",
-    cause: /^backend: backend 10\.77\.0\.2:8080 .*(?=.*inet site).*in container/,
+    cause: /^backend: backend 9\.[\d.]+:80 \(shop\) .*(?=.*inet site).*in container/,
     traffic: `${GET} http://10.77.0.2:8080/`,
     after: `nsenter --net=$SHOP_NS ${NO_SITE}`,
   },
