@@ -120,12 +120,12 @@ restAtFullLevel();
 
 describeLab("failures of real clients", () => {
   const lab = useClusterLab();
-  const listFindings = () => [1, 2].flatMap((host) => lab.agentStatus(host).findings ?? []);
+  const listFindings = () => [1, 2].flatMap((host) => lab.findings(host));
   const works = (request: string) => retry(() => runScript(lab, 1, request));
   const awaitFinding = (host: number, text: RegExp): Promise<Finding> =>
     retry(
       () =>
-        lab.agentStatus(host).findings?.find(({ object, cause }) => text.test(`${object}: ${cause}`)) ??
+        lab.findings(host).find(({ object, cause }) => text.test(`${object}: ${cause}`)) ??
         expect.fail(`${text} is not in ${JSON.stringify(listFindings())}`),
     );
 

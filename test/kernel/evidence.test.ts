@@ -97,7 +97,7 @@ describe("kernel evidence", () => {
       expect(explanation, explanation.cause).to.include(fault.expected);
       expect(explanation.cause, explanation.cause).to.match(fault.cause);
       expect(explanation.command !== undefined, "has a command").to.equal(fault.isFixed === true);
-      expect(explanation.remedy ?? "").to.include(explanation.command ?? "");
+      if (explanation.command !== undefined) expect(explanation.remedy).to.include(`\`${explanation.command}\``);
       // Without a command, removing the named rule shows that it is the cause.
       const fix = explanation.command ?? buildRuleRemoval({ explanation, evidence });
       if (fix === undefined) return;

@@ -140,9 +140,8 @@ export class ClusterLab {
     return JSON.parse(readFileSync(statusPath(this.path(number, "run")), "utf8")) as AgentStatus;
   }
 
-  /** Omits the notices about failing clients, which a test's own probes of closed paths cause at varying times. */
   findings(number: number): readonly Finding[] {
-    return (this.agentStatus(number).findings ?? []).filter(({ kind }) => kind !== "client-fails");
+    return this.agentStatus(number).findings ?? [];
   }
 
   path(number: number, name: string): string {

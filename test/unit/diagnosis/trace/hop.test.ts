@@ -19,7 +19,10 @@ describe("the verdict of a trace", () => {
   it("names the first warning, unless a hop is broken", () => {
     const warning: Hop = { hop: "connect", ok: true, warning: true, text: "refused" };
     expect(verdict([CONNECT, warning])).to.deep.equal(["first warning: connect: refused"]);
-    expect(verdict([warning, { ...ROUTE, ok: false }])).to.include("first broken hop: route: exists");
+    expect(verdict([warning, { ...ROUTE, ok: false }])).to.deep.equal([
+      "first broken hop: route: exists",
+      "suggested fix: compare the routes of the origin with its network configuration",
+    ]);
   });
 
   const PING: Hop = { hop: "ping", ok: true, text: "", verified: true };
