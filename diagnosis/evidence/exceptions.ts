@@ -1,7 +1,9 @@
 import {
   buildAllowCommands,
   type FirewallProgram,
+  formatSaveHint,
   mayOverride,
+  placeBefore,
   type RequiredTraffic,
 } from "../../firewall/host/allow.ts";
 import type { RuleEvent, SeenEvent } from "../../kernel/trace/events.ts";
@@ -12,7 +14,6 @@ import { type Suggestion, suggest } from "./wording.ts";
 
 // Suggests an exception in the host's firewall if the dropped packet belongs to the traffic that dcos-net needs.
 
-const SAVE_HINT = "; also update the firewall's configuration file";
 const IPTABLES_TABLES = ["filter", "raw", "mangle", "security", "nat"];
 
 export function suggestException(input: Case, at: Located<RuleEvent>): Suggestion | undefined {
@@ -20,10 +21,10 @@ export function suggestException(input: Case, at: Located<RuleEvent>): Suggestio
   const traffic = classifyPacket(input, at);
   if (traffic === undefined || event.verdict !== "drop" || !mayOverride(traffic, event)) return undefined;
   const program = identifyProgram(event);
-  const position = event.handle === undefined ? "end" : { beforeHandle: event.handle };
+  const position = placeBefore(event.handle);
   const commands = buildAllowCommands({ ...event, program, isOutgoing: event.hook === "output", position }, traffic);
   if (commands.length === 0) return undefined;
-  return suggest(at, "allow only the traffic that dcos-net needs", commands, program === "firewalld" ? "" : SAVE_HINT);
+  return suggest(at, "allow only the traffic that dcos-net needs", commands, formatSaveHint(program));
 }
 
 /** The kernel does not name a legacy rule. An appended rule overrides nothing but the chain's policy. */

@@ -1,5 +1,11 @@
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
-import { buildAllowCommands, mayOverride, type RequiredTraffic } from "../../firewall/host/allow.ts";
+import {
+  buildAllowCommands,
+  formatSaveHint,
+  mayOverride,
+  placeBefore,
+  type RequiredTraffic,
+} from "../../firewall/host/allow.ts";
 import { HOST_LINK } from "../firewall/dns.ts";
 import type { DropRule } from "../firewall/ruleset.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
@@ -126,16 +132,13 @@ function suggestException(
   rule: DropRule & Pick<BlockingRule, "program">,
   isOutgoing: boolean,
   traffic: RequiredTraffic,
-) {
+): string {
   const { program, handle } = rule;
   if (!mayOverride(traffic, rule)) return "correct the rule, unless it blocks this traffic on purpose";
-  const position = handle === undefined ? "end" : { beforeHandle: handle };
-  const commands = buildAllowCommands({ ...rule, isOutgoing, position }, traffic);
+  const commands = buildAllowCommands({ ...rule, isOutgoing, position: placeBefore(handle) }, traffic);
   if (commands.length === 0) {
     const automatic = program === "firewalld" && !isOutgoing ? ", or let the agent do so: set host_firewall to on" : "";
     return `allow the traffic in that firewall${automatic}`;
   }
-  // Only firewalld and ufw save their changes.
-  const hint = program === "firewalld" || program === "ufw" ? "" : "; also update the firewall's configuration file";
-  return `allow only this traffic: \`${commands.join(" && ")}\`${hint}`;
+  return `allow only this traffic: \`${commands.join(" && ")}\`${formatSaveHint(program)}`;
 }

@@ -8,17 +8,17 @@ import {
   edgeKey,
   NO_COUNTS,
   type TrafficReading,
-  type TrafficSource,
 } from "./edge.ts";
 import { FailureTracker } from "./failures.ts";
 import { MAX_COUNTERS } from "./table.ts";
 
-type Listener = Parameters<TrafficSource["subscribe"]>[0];
+/** Receives each reading, including empty ones. A listener must slice work that grows with the edges. */
+type Listener = (reading: TrafficReading) => void | Promise<void>;
 
 const COUNT_NAMES = Object.keys(NO_COUNTS) as (keyof typeof NO_COUNTS)[];
 
 /** Delivers readings to listeners and to the failure tracker. */
-export class TrafficFeed implements TrafficSource {
+export class TrafficFeed {
   readonly failures = new FailureTracker();
   readonly #listeners = new Set<Listener>();
   readonly #bypassed = new Map<string, Edge & Record<keyof typeof NO_COUNTS, number>>();

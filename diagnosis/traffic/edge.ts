@@ -1,4 +1,3 @@
-import type { Cancel } from "../../lib/clock.ts";
 import type { Edge } from "../../lib/edge.ts";
 
 export interface EdgeCounts {
@@ -35,13 +34,6 @@ export interface FailingEdge extends Edge, Pick<EdgeCounts, "attempts" | "resets
 
 /** `off`: the setting or the DC/OS mode disables counting. `failed`: the table cannot be installed or read. */
 export type CountingStatus = { readonly state: "on" | "off" } | { readonly state: "failed"; readonly problem: string };
-
-/** The traffic of this node's clients. Subscriptions stay valid while `traffic_counters` is turned off and on. */
-export interface TrafficSource {
-  /** Calls `listener` after each reading, including empty ones. A listener must slice work that grows with the edges. */
-  subscribe(listener: (reading: TrafficReading) => void | Promise<void>): Cancel;
-  status(): CountingStatus;
-}
 
 /** The state of the counting itself. The totals cover the time since the agent started. */
 export interface CountingReport {

@@ -54,6 +54,16 @@ export function mayOverride(
   return type === "dns" && text !== "" && !/\b[sd]addr\b/.test(text);
 }
 
+/** `handle` is undefined for a chain's policy. */
+export function placeBefore(handle: number | undefined): Obstacle["position"] {
+  return handle === undefined ? "end" : { beforeHandle: handle };
+}
+
+/** Returns the end of a remedy. Only firewalld and ufw save their changes. */
+export function formatSaveHint(program: FirewallProgram): string {
+  return program === "firewalld" || program === "ufw" ? "" : "; also update the firewall's configuration file";
+}
+
 /** Returns no command if the firewall cannot allow the traffic without allowing more. */
 export function buildAllowCommands(obstacle: Obstacle, traffic: RequiredTraffic): string[] {
   const { program, isOutgoing, position } = obstacle;

@@ -4,7 +4,6 @@ import type { Feature } from "../../../agent/feature.ts";
 import { TRAFFIC_TABLE } from "../table.ts";
 import { trafficFeature } from "./feature.ts";
 import { listTrafficResources } from "./resources.ts";
-import type { TrafficCounting } from "./start.ts";
 
 const SETTINGS = {
   ...since("0.3.0", {
@@ -29,7 +28,7 @@ declare module "../../../agent/config/schema.ts" {
 }
 
 /** The kernel's traffic counters. */
-export const trafficCountersFeature: Feature<TrafficCounting> = {
+export const trafficCountersFeature: Feature = {
   name: "traffic-counters",
   since: "0.3.0",
   needs: [clusterFeature, trafficFeature],
