@@ -65,9 +65,12 @@ describeLab("the canary", () => {
   restAtFullLevel();
 
   it("keeps its last probes out of the service map after it is turned off", async () => {
+    await lab.reload(2, { canary: "off", traffic_host_clients: "all" });
     // The counters have been read since the canary stopped once they show this later connection.
-    await lab.shell(2, `curl --silent --max-time ${PROBE_SECONDS} http://9.0.0.77:4321 http://9.0.1.77:4321 || true`);
-    await retry(async () => expect(await lab.run(2, "traffic --node n2")).to.include("4321"));
+    await retry(async () => {
+      await lab.shell(2, `curl --silent --max-time ${PROBE_SECONDS} http://9.0.0.77:4321 http://9.0.1.77:4321 || true`);
+      expect(await lab.run(2, "traffic --node n2")).to.include("4321");
+    });
     expect(await lab.run(2, "traffic --node n2")).not.to.include("62510");
   });
 

@@ -229,7 +229,9 @@ s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
       expect(each.cause).to.match(cause);
       expect(each.area).to.equal("application");
     }
-    await apply(2, finding.remedy);
+    // Deleting a VPN's route would release its other traffic.
+    expect(finding.remedy).to.include("VPN client").and.not.include("`");
+    await runScript(lab, 2, `nsenter --net=${await lab.netnsOf("vpn")} ip route delete 0.0.0.0/1`);
     await works(request);
     await awaitNoFindings();
   });
