@@ -12,6 +12,9 @@ import { PROTOCOL_NUMBER } from "./table/keys.ts";
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
 
+/** The start of the default net.ipv4.ip_local_port_range, which each container has for itself. */
+const FIRST_EPHEMERAL_PORT = 32_768;
+
 /**
  * Tracks the connections on `bridges` that are older than the first policy, and returns their number. Conntrack has not
  * seen those within a bridge, and may have picked up the others in the wrong direction.
@@ -27,7 +30,8 @@ export function* adoptOpenConnections(
     subnets.some((subnet) => isContainer(subnet, client) && isContainer(subnet, server)),
   );
   const adopted = bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
-  return adopted + (yield* correctEntries(kernel, connections, overlays));
+  const directed = connections.filter((each) => each.protocol === "tcp" || hasEvidentClient(each, overlays));
+  return adopted + (yield* correctEntries(kernel, directed, overlays));
 }
 
 /**
@@ -41,7 +45,22 @@ export function* restoreDirections(
   bridges: readonly string[],
   overlays: readonly Prefix[],
 ): Generator<void, number> {
-  return yield* correctEntries(kernel, yield* listConnections(listSubnets(kernel, bridges)), overlays);
+  const connections = yield* listConnections(listSubnets(kernel, bridges));
+  const streams = connections.filter(({ protocol }) => protocol === "tcp");
+  return yield* correctEntries(kernel, streams, overlays);
+}
+
+/**
+ * A UDP entry does not show whether conntrack has seen the flow's start, and a server can connect its socket too. The
+ * sockets therefore overrule an entry only if the ports agree with them. Flows that may need NAT are left unchanged.
+ */
+function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly Prefix[]): boolean {
+  const hasTypicalPorts = client.port >= FIRST_EPHEMERAL_PORT && server.port < FIRST_EPHEMERAL_PORT;
+  return hasTypicalPorts && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
+}
+
+function isOnOverlay({ ip }: Destination, overlays: readonly Prefix[]): boolean {
+  return overlays.some((range) => contains(range, ip));
 }
 
 function* correctEntries(
@@ -49,17 +68,20 @@ function* correctEntries(
   connections: readonly OpenConnection[],
   overlays: readonly Prefix[],
 ): Generator<void, number> {
-  const isOnOverlay = ({ ip }: Destination) => overlays.some((range) => contains(range, ip));
   const [reversed, wrong] = [new Set<string>(), [] as OpenConnection[]];
   const entries = openConntrackEntries((action) => kernel.enter(action));
   try {
-    for (const connection of connections.filter(({ protocol }) => protocol === "tcp")) {
-      const { client, server } = connection;
-      const reply = toTuple(server, client);
-      const entry = entries.get(reply) ?? entries.get(toTuple(client, server));
-      const isReversed = entry !== undefined && isPickedUp(entry) && tupleKey(entry.original) === tupleKey(reply);
+    for (const connection of connections) {
+      const { protocol, client, server } = connection;
+      const reply = toTuple(protocol, server, client);
+      const entry = entries.get(reply) ?? entries.get(toTuple(protocol, client, server));
+      const isReversed =
+        entry !== undefined &&
+        (protocol === "udp" || isPickedUp(entry)) &&
+        tupleKey(entry.original) === tupleKey(reply);
       if (isReversed) reversed.add(tupleKey(reply));
-      if (isReversed || (entry === undefined && isOnOverlay(client) && isOnOverlay(server))) wrong.push(connection);
+      const isMissing = entry === undefined && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
+      if (isReversed || isMissing) wrong.push(connection);
       yield;
     }
   } finally {
@@ -76,9 +98,9 @@ function isPickedUp({ tcp }: ConntrackEntry): boolean {
   return ((tcp?.flags[0] ?? 0) & (TCP_FLAG.liberal | TCP_FLAG.windowScale)) === TCP_FLAG.liberal;
 }
 
-function toTuple(from: Destination, to: Destination): Tuple {
+function toTuple(name: OpenConnection["protocol"], from: Destination, to: Destination): Tuple {
   const [source, destination] = [from.ip, to.ip];
-  return { protocol: PROTOCOL_NUMBER.tcp, source, destination, sourcePort: from.port, destinationPort: to.port };
+  return { protocol: PROTOCOL_NUMBER[name], source, destination, sourcePort: from.port, destinationPort: to.port };
 }
 
 function tupleKey({ protocol, source, sourcePort, destination, destinationPort }: Tuple): string {

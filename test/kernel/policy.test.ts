@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../l4lb/plan.ts";
-import { formatIp, parsePrefix } from "../../lib/address.ts";
+import { FAMILIES, formatIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { runSliced } from "../../lib/time-slice.ts";
@@ -377,6 +377,19 @@ describe("the policy table", () => {
       expect(adopted).to.equal((kept.length + revoked.length) / 2);
       await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
       await Promise.all([expectAlive(kept), expectEnded(revoked)]);
+    });
+
+    it("turns around the entries that a server's packet has created after a conntrack flush", async () => {
+      await enforceDocuments(network, [FROM_WEB], all);
+      const kept = await converseAll(webs.slice(0, 1), db);
+      const { kernel } = getNode(network, 1);
+      for (const family of FAMILIES) kernel.conntrack.delete(family, () => true);
+      for (const { name, conversation } of kept)
+        expect(await conversation.carries("server", true), name).to.equal(true);
+      const overlays = ["0.0.0.0/0", "::/0"].map(parsePrefix);
+      await runSliced(adoptOpenConnections(kernel, ["m-open"], overlays), systemClock);
+      await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
+      await expectAlive(kept);
     });
 
     it("follows a change of the overlays and the data plane without a rebuild", async () => {
