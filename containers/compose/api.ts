@@ -23,6 +23,8 @@ const RECORD_FIELDS = {
   options: listOf(text),
   /** The services that this node runs. Absent if the project has no placement on this node. */
   here: v.optional(listOf(name)),
+  /** All services of the project when it was prepared. */
+  defined: v.optional(listOf(name)),
   /** Docker's names of the networks that are meant to stay on each host. */
   localNetworks: listOf(text),
 };
@@ -43,6 +45,7 @@ export const PROJECT_STATE = v.object({
   /** Absent if the node runs containers of the project, but has no record of `prepare`. */
   directory: v.optional(text),
   here: v.optional(listOf(text)),
+  defined: v.optional(listOf(text)),
   /** The numbers of running containers. */
   services: listOf(v.object({ name: text, running: v.number() })),
   /** `digest` is absent if the file cannot be read. */

@@ -10,7 +10,7 @@ import { createDockerEngine } from "../../cnm-driver/engine.ts";
 import { NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/shell.ts";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
-import { PROJECTS_PATH, type ProjectsReport } from "./api.ts";
+import { PROJECTS_PATH, type ProjectState, type ProjectsReport } from "./api.ts";
 import type { LocalEngine } from "./port-limits.ts";
 import {
   type ClusterNetworks,
@@ -71,6 +71,7 @@ export function addCommands(program: Command, app: App): void {
   withApi(compose.command("status"))
     .description("show where each service is placed and running, and whether the hosts' files differ")
     .argument("[directory]", "project directory (default: the current directory's project, or else all projects)")
+    .option("-f, --file <file>", "show only the project with this Compose file (repeatable)", repeatable(String))
     .option("-p, --project-name <name>", "show only this project")
     .addHelpText("after", "\nThe command exits with status 1 if the hosts' Compose files differ.")
     .action((directory: string | undefined, options: ComposeOptions) => showStatus(app, directory, options));
@@ -91,13 +92,18 @@ async function showStatus(app: App, directory: string | undefined, options: Comp
   const toReal = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
   const path = toReal(resolve(directory ?? "."));
   const own = report.nodes.find(({ self }) => self)?.projects ?? [];
-  const inDirectory = own.flatMap((each) => (each.directory && toReal(each.directory) === path ? each.project : []));
-  const isSelected = directory !== undefined || inDirectory.length > 0;
-  const only = projectName === undefined ? (isSelected ? inDirectory : undefined) : [projectName];
+  const files = (options.file ?? []).map((file) => toReal(resolve(file)));
+  const isMatch = (each: ProjectState): boolean =>
+    files.length > 0
+      ? each.files.some((file) => files.includes(toReal(file.path)))
+      : each.directory !== undefined && toReal(each.directory) === path;
+  const matches = own.filter(isMatch).map(({ project }) => project);
+  const isSelected = directory !== undefined || files.length > 0 || matches.length > 0;
+  const only = projectName === undefined ? (isSelected ? matches : undefined) : [projectName];
   const status = summarizeProjects(report, only);
   if (only !== undefined && status.projects.length === 0) {
     throw new NetError("not-found", {
-      tried: `show the project ${projectName ?? `in ${path}`}`,
+      tried: `show the project ${projectName ?? `in ${files[0] ?? path}`}`,
       said: `${projectName === undefined ? "this node has no" : "no node has a"} record of it`,
       remedy: "run `dcos-net compose prepare` for the project, or list all projects with `dcos-net compose status`",
     });

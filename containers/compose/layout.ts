@@ -147,7 +147,7 @@ function inspectGenerated(path: string): Layout["generated"] {
   throw new NetError("conflict", {
     tried: `change ${path}`,
     said: "the file was edited after dcos-net generated it",
-    remedy: "delete the file, or keep your changes by deleting only the generated settings and the first two lines",
+    remedy: "delete the file, or keep your changes by deleting only the generated settings and the comments at its top",
   });
 }
 
@@ -155,6 +155,6 @@ function noProjectError(directory: string): NetError {
   return new NetError("not-found", {
     tried: "find a Compose file",
     said: `${directory} and its parents contain none of ${FILE_NAMES.join(", ")}`,
-    remedy: "specify the project's directory, or select a file with --file",
+    remedy: "specify the project's directory before the options, or select a file with --file",
   });
 }

@@ -1,4 +1,5 @@
 import { isHostPath } from "../../lib/host-path.ts";
+import { formatList } from "../../lib/log.ts";
 import type { ComposeModel, ComposeService } from "./model.ts";
 
 interface Mount {
@@ -74,7 +75,7 @@ function findSharedStorage({ services, volumes }: ComposeModel, here: readonly s
   const mounts = Object.entries(services).flatMap(([name, service]) =>
     listMounts(service).map((mount) => ({ ...mount, name })),
   );
-  return [...Map.groupBy(mounts, ({ source }) => source)].flatMap(([source, users]) => {
+  const shared = [...Map.groupBy(mounts, ({ source }) => source)].flatMap(([source, users]) => {
     const names = [...new Set(users.map(({ name }) => name))];
     if (names.length < 2 || !users.some(({ isWritable }) => isWritable) || isHostPath(source)) return [];
     const local = names.filter((name) => here?.includes(name));
@@ -83,8 +84,12 @@ function findSharedStorage({ services, volumes }: ComposeModel, here: readonly s
     // A volume plugin or a server address, as for NFS, can provide the same data on every host.
     if (driver !== "local" || /\baddr=/.test(String(options?.["o"]))) return [];
     const storage = source.startsWith("/") ? source : `volume ${source}`;
-    return [`services ${names.join(", ")} share ${storage} only if they run on the same host`];
+    return [{ names: names.join(", "), storage }];
   });
+  return [...Map.groupBy(shared, ({ names }) => names)].map(
+    ([names, group]) =>
+      `services ${names} share ${formatList(group.map(({ storage }) => storage))} only if they run on the same host`,
+  );
 }
 
 function listMounts({ volumes = [] }: ComposeService): Mount[] {

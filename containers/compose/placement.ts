@@ -1,5 +1,6 @@
 import { NetError } from "../../lib/error.ts";
-import type { ProjectsReport } from "./api.ts";
+import { quoteWord } from "../../lib/shell.ts";
+import type { ProjectState, ProjectsReport } from "./api.ts";
 import { listCompanions } from "./limits.ts";
 import type { ComposeModel } from "./model.ts";
 
@@ -51,6 +52,23 @@ export function planPlacement(
   const others = names.filter((name) => !here.includes(name));
   const isKept = request.here === undefined && others.length > 0;
   return { here, warnings: isKept ? [`this host keeps its placement, and does not run ${others.join(", ")}`] : [] };
+}
+
+/** Warns about the services that were added or removed since the last `prepare`. `compose` starts Compose. */
+export function listServiceChanges(
+  recorded: ProjectState | undefined,
+  defined: readonly string[],
+  keepsPlacement: boolean,
+  compose: readonly string[],
+): string[] {
+  const isPlaced = keepsPlacement && recorded?.here !== undefined;
+  const added = isPlaced ? defined.filter((name) => recorded.defined?.includes(name) === false) : [];
+  const orphans = (recorded?.services ?? []).flatMap(({ name }) => (defined.includes(name) ? [] : name));
+  const up = `${compose.map(quoteWord).join(" ")} up --detach --remove-orphans`;
+  return [
+    ...added.map((name) => `service ${name} is new, and does not run until you add it after --here on one host`),
+    ...orphans.map((name) => `service ${name} is no longer in the project, but still runs here; \`${up}\` removes it`),
+  ];
 }
 
 /** A service that is placed on two nodes causes no finding, so this is the only warning about a mistake. */

@@ -55,7 +55,7 @@ function findOwnGateway({ model, planned, existing, engine }: PortLimitInput, ke
   if (external === true && engine?.networks.some((each) => each.name === name && each.driver !== "dcos")) return [];
   const shared = external === true ? existing.find((network) => network.name === name) : undefined;
   const isOwnGateway = driver === "dcos" || (shared !== undefined && shared.project === undefined && !shared.internal);
-  return isOwnGateway ? [`network ${key} belongs to no prepared project`] : [];
+  return isOwnGateway ? [`network ${shared?.name ?? key} belongs to no prepared project`] : [];
 }
 
 /** Returns the reason if another driver provides a gateway on the network, but publishes no ports. */

@@ -11,7 +11,7 @@ import { findPlacementLimits } from "./limits.ts";
 import { type ComposeModel, parseModel } from "./model.ts";
 import { toClusterName } from "./names.ts";
 import { formatOverride } from "./override.ts";
-import { listSharedPlacements, type PlacementRequest, planPlacement } from "./placement.ts";
+import { listServiceChanges, listSharedPlacements, type PlacementRequest, planPlacement } from "./placement.ts";
 import { type PlannedNetwork, planNetworks } from "./plan.ts";
 import { findPortLimits, type LocalEngine } from "./port-limits.ts";
 import { type ComposeProgram, findCompose } from "./program.ts";
@@ -64,11 +64,11 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
     if (options.here === undefined && error instanceof NetError && error.code === "unsupported") return undefined;
     throw error;
   });
-  const recorded = report?.nodes.find(({ self }) => self)?.projects.find((each) => each.project === project)?.here;
+  const recorded = report?.nodes.find(({ self }) => self)?.projects.find((each) => each.project === project);
   const placement = planPlacement(
     model,
     options,
-    recorded,
+    recorded?.here,
     layout.generated.some(({ isPlaced }) => isPlaced),
   );
   const { here } = placement;
@@ -92,7 +92,8 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
   const needsUp =
     !needsDown && moved.length > 0 && (await compose.hasContainers(layout.directory, originalArgs, moved));
   const { directory, files, overrideFile } = layout;
-  const record = { project, directory, files, overrideFile, ...listOptions(options), here, localNetworks };
+  const defined = Object.keys(model.services).sort();
+  const record = { project, directory, files, overrideFile, ...listOptions(options), here, defined, localNetworks };
   await ensureAll(true);
   if (!dryRun) {
     await applyEdits(edits, async () => {
@@ -113,6 +114,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...(needsUp ? [describeRequiredUp([...compose.command, ...args])] : []),
       ...warnings,
       ...placement.warnings,
+      ...listServiceChanges(recorded, defined, options.here === undefined, [...compose.command, ...args]),
       ...listSharedPlacements(model, project, options.here ?? [], report),
       ...findPlacementLimits(model, here),
       ...findPortLimits({ model, planned: networks, existing, engine: options.engine, here }),

@@ -28,12 +28,31 @@ export function summarizeProjects({ nodes, unknown }: ProjectsReport, only?: rea
   return { projects: projects.sort((a, b) => (a.project < b.project ? -1 : 1)), unknown };
 }
 
-/** Lists the nodes that run services which their placement omits. */
-function listMisplaced(nodes: ProjectStatus["nodes"]): { node: string; services: string[] }[] {
-  return nodes.flatMap(({ name: node, here, services: running }) => {
-    const services = running.flatMap(({ name }) => (here?.includes(name) === false ? name : []));
-    return services.length === 0 ? [] : { node, services };
-  });
+/** Describes the services that a node runs although its project or its placement omits them. */
+function describeMisplaced({ name: node, here, defined, services }: ProjectStatus["nodes"][number]): string[] {
+  const running = services.map(({ name }) => name);
+  const orphans = running.filter((name) => defined?.includes(name) === false);
+  const misplaced = running.filter((name) => here?.includes(name) === false && !orphans.includes(name));
+  const describe = (names: readonly string[], text: string) =>
+    names.length === 0 ? [] : [`${node} runs ${formatList(names)}${text}`];
+  return [
+    ...describe(misplaced, " outside its placement. Check `dcos-net status` there, and run `compose prepare` again."),
+    ...describe(
+      orphans,
+      ", which the project did not have at its last `compose prepare`. Run that command there, and `docker compose up --detach --remove-orphans`.",
+    ),
+  ];
+}
+
+/** A node without a placement can run every service. */
+function describeUnplaced(nodes: ProjectStatus["nodes"]): string[] {
+  const defined = new Set(nodes.flatMap((node) => node.defined ?? []));
+  const unplaced = [...defined].filter((name) => nodes.every(({ here }) => here?.includes(name) === false)).sort();
+  return unplaced.length === 0
+    ? []
+    : [
+        `Not placed on any of these nodes: ${formatList(unplaced)}. Add each service after \`compose prepare --here\` on one host.`,
+      ];
 }
 
 export function formatComposeStatus({ projects, unknown }: ComposeStatus): string[] {
@@ -58,10 +77,8 @@ function formatProject({ project, filesDiffer, nodes }: ProjectStatus): string[]
     ...(rows.length === 0
       ? ["no service is placed or running"]
       : table(["SERVICE", "NODE", "PLACED", "RUNNING"], rows)),
-    ...listMisplaced(nodes).map(
-      ({ node, services }) =>
-        `${node} runs ${formatList(services)} outside its placement. Check \`dcos-net status\` there, and run \`compose prepare\` again.`,
-    ),
+    ...nodes.flatMap(describeMisplaced),
+    ...describeUnplaced(nodes),
     ...formatFiles(nodes, filesDiffer),
   ];
 }

@@ -96,7 +96,10 @@ function networkResource(
     what: `Docker network ${name}`,
     ...(endpoints.length === 0
       ? {}
-      : { inUse: "containers are still attached; detach them with `docker network disconnect`" }),
+      : {
+          inUse:
+            "containers are still attached; run `docker compose down` in their project, or detach them with `docker network disconnect`",
+        }),
     async remove() {
       const socket = openPluginSocket(socketPath, (method, text) => driver.answer(method, text));
       try {

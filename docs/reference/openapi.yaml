@@ -277,7 +277,7 @@ paths:
     post:
       operationId: changeComposeProject
       summary: Record or forget a Compose project on this node
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, project], properties: { action: { type: string, enum: [record, forget] }, project: { type: string }, directory: { type: string }, overrideFile: { type: string }, files: { type: array, items: { type: string } }, selection: { type: array, items: { type: string } }, options: { type: array, items: { type: string } }, here: { type: array, items: { type: string } }, localNetworks: { type: array, items: { type: string } } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, project], properties: { action: { type: string, enum: [record, forget] }, project: { type: string }, directory: { type: string }, overrideFile: { type: string }, files: { type: array, items: { type: string } }, selection: { type: array, items: { type: string } }, options: { type: array, items: { type: string } }, here: { type: array, items: { type: string } }, defined: { type: array, items: { type: string } }, localNetworks: { type: array, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains/connections:
     get: { operationId: drainConnections, summary: Count the connections to a drained node, parameters: [{ name: node, in: query, required: true, schema: { type: string }, example: n2-92aff8eb199b }], responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }

@@ -133,6 +133,7 @@ function testPlacement(program: string, engine: DockerEngine): void {
           ["node-b", ["web"], [{ name: "web", running: 1 }]],
         ]);
       });
+      expect(await b.must(`dcos-net compose status --file ${DIRECTORY}/compose.yaml`)).to.include("project shop");
       await edit(b, { ...SERVICES, web: WEB });
       expect(await readFailure(a, "dcos-net compose status")).to.include("The Compose files differ");
     });

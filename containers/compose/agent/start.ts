@@ -128,11 +128,12 @@ export class ComposeProjects {
     const names = new Set([...records.keys(), ...running.keys().filter((name) => owners.has(toClusterName(name)))]);
     return Promise.all(
       [...names].sort().map(async (project) => {
-        const { directory, here, files = [] } = records.get(project) ?? {};
+        const { directory, here, defined, files = [] } = records.get(project) ?? {};
         return {
           project,
           directory,
           here,
+          defined,
           services: (running.get(project) ?? []).map(({ name, containers }) => ({ name, running: containers.length })),
           files: withFiles
             ? await Promise.all(files.map(async (path) => ({ path, digest: await this.#digest(path) })))

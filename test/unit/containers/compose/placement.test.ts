@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { parseModel } from "../../../../containers/compose/model.ts";
-import { planPlacement } from "../../../../containers/compose/placement.ts";
+import { listServiceChanges, planPlacement } from "../../../../containers/compose/placement.ts";
 
 const model = parseModel(`services: {web: {}, vpn: {}, job: {network_mode: "service:vpn"}}`);
 const KEEP = { here: undefined, anywhere: false };
@@ -34,5 +34,29 @@ describe("planPlacement", () => {
     expect(() => planPlacement(model, { ...KEEP, here: ["job"] }, undefined, false)).to.throw(
       "service job must run on the same host as vpn, because it uses network_mode",
     );
+  });
+});
+
+describe("the warnings after an edit of a project's services", () => {
+  const recorded = {
+    project: "shop",
+    here: ["db"],
+    defined: ["db", "web"],
+    services: [{ name: "db", running: 1 }],
+    files: [],
+  };
+
+  it("name a new service only if the placement stays", () => {
+    const warn = (keepsPlacement: boolean) => listServiceChanges(recorded, ["cache", "db", "web"], keepsPlacement, []);
+    expect(warn(true)).to.deep.equal([
+      "service cache is new, and does not run until you add it after --here on one host",
+    ]);
+    expect(warn(false)).to.deep.equal([]);
+  });
+
+  it("give the command that removes a renamed service", () => {
+    expect(listServiceChanges(recorded, ["store", "web"], false, ["docker", "compose"])).to.deep.equal([
+      "service db is no longer in the project, but still runs here; `docker compose up --detach --remove-orphans` removes it",
+    ]);
   });
 });
