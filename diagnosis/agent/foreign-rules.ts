@@ -8,6 +8,7 @@ import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/a
 import { memoLast } from "../../lib/memo.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { type DnsRoute, findDnsDrops, HOST_LINK } from "../firewall/dns.ts";
+import { identifyFirewall, isUfwChain } from "../firewall/exception.ts";
 import { readForeignRules } from "../firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../firewall/ruleset.ts";
 import { evaluateRuleset } from "../firewall/verdict.ts";
@@ -28,6 +29,7 @@ export class ForeignRules {
   readonly #kernel: Kernel;
   #generation: number | undefined;
   #ruleset: Ruleset = { chains: [] };
+  #hasUfw = false;
   /** Takes the routes as JSON, so that equal routes reuse the previous result. */
   readonly #findDnsDrops = memoLast((ruleset: Ruleset, routes: string) => findDnsDrops(ruleset, JSON.parse(routes)));
 
@@ -46,7 +48,7 @@ export class ForeignRules {
     for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, needs)) {
       const { dropper } = evaluateRuleset(this.#ruleset, flow);
       if (dropper === undefined || (traffic === "containers" && namesAddress(dropper, [flow.from, flow.to]))) continue;
-      const program = identifyFirewall(this.#ruleset, dropper);
+      const program = identifyFirewall(dropper, this.#hasUfw);
       const key = `${traffic} ${dropper.family} ${dropper.table} ${dropper.chain} ${dropper.handle}`;
       const known = found.get(key) ?? {
         ...dropper,
@@ -84,7 +86,7 @@ export class ForeignRules {
     return drops
       .filter((drop) => !namesAddress(drop, clients))
       .map((drop) => {
-        const found = { ...drop, program: identifyFirewall(this.#ruleset, drop), port: dns.port };
+        const found = { ...drop, program: identifyFirewall(drop, this.#hasUfw), port: dns.port };
         if (drop.clientLinks.includes(HOST_LINK)) return { ...found, isOutage: false, links: [HOST_LINK] };
         const isOutage = drop.protocol === "udp" && drop.server === routes[0]?.server;
         return { ...found, isOutage, links: selectBridges(found.program, bridges) };
@@ -96,6 +98,7 @@ export class ForeignRules {
     if (generation === this.#generation) return;
     const { chains } = this.#kernel.enter(readForeignRules);
     this.#ruleset = { chains: chains.filter(({ table }) => table !== FIREWALLD_RELOAD_TABLE) };
+    this.#hasUfw = chains.some(({ name }) => isUfwChain(name));
     this.#generation = generation;
   }
 }
@@ -213,11 +216,4 @@ function listContainerFlows(
       ].map((flow) => ({ traffic: "containers", flow }));
     });
   });
-}
-
-function identifyFirewall({ chains }: Ruleset, { family, table, chain }: DropRule): BlockingRule["program"] {
-  if (table === "firewalld") return "firewalld";
-  const isIptablesChain = family !== "inet" && table === "filter" && /^(?:[A-Z]|ufw6?-)/.test(chain);
-  if (!isIptablesChain) return "nftables";
-  return chains.some(({ name }) => name.startsWith("ufw-")) ? "ufw" : "iptables";
 }

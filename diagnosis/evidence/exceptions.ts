@@ -1,12 +1,6 @@
-import {
-  buildAllowCommands,
-  type FirewallProgram,
-  formatSaveHint,
-  mayOverride,
-  placeBefore,
-  type RequiredTraffic,
-} from "../../firewall/host/allow.ts";
+import { buildAllowCommands, formatSaveHint, type RequiredTraffic } from "../../firewall/host/allow.ts";
 import type { RuleEvent, SeenEvent } from "../../kernel/trace/events.ts";
+import { buildException, identifyFirewall } from "../firewall/exception.ts";
 import type { Case } from "./case.ts";
 import { CLUSTER_LINK } from "./model.ts";
 import type { Located } from "./route.ts";
@@ -14,15 +8,12 @@ import { type Suggestion, suggest } from "./wording.ts";
 
 // Suggests an exception in the host's firewall if the dropped packet belongs to the traffic that dcos-net needs.
 
-const IPTABLES_TABLES = ["filter", "raw", "mangle", "security", "nat"];
-
 export function suggestException(input: Case, at: Located<RuleEvent>): Suggestion | undefined {
   const { event } = at;
   const traffic = classifyPacket(input, at);
-  if (traffic === undefined || event.verdict !== "drop" || !mayOverride(traffic, event)) return undefined;
-  const program = identifyProgram(event);
-  const position = placeBefore(event.handle);
-  const commands = buildAllowCommands({ ...event, program, isOutgoing: event.hook === "output", position }, traffic);
+  if (traffic === undefined || event.verdict !== "drop") return undefined;
+  const program = identifyFirewall(event);
+  const commands = buildException({ ...event, program, isOutgoing: event.hook === "output" }, traffic) ?? [];
   if (commands.length === 0) return undefined;
   return suggest(at, "allow only the traffic that dcos-net needs", commands, formatSaveHint(program));
 }
@@ -52,10 +43,4 @@ function classifyPacket({ dnsServers }: Case, at: Located<RuleEvent | SeenEvent>
   const isDns = dnsServers.some((each) => each.address === server && each.port === port);
   if (!isDns || hook !== (isResponse ? "output" : "input") || !CLUSTER_LINK.test(link)) return undefined;
   return { type: "dns", links: [link], port, isResponse };
-}
-
-function identifyProgram({ family, table, chain }: RuleEvent): FirewallProgram {
-  if (table === "firewalld") return "firewalld";
-  const isIptables = ["ip", "ip6"].includes(family) && IPTABLES_TABLES.includes(table) && /^(?:[A-Z]|ufw)/.test(chain);
-  return isIptables ? "iptables" : "nftables";
 }

@@ -1,4 +1,5 @@
 import type { Direction, KernelEvent, NeighborDrop, Packet, TracedProtocol } from "../../kernel/trace/events.ts";
+import type { DropRule } from "../firewall/ruleset.ts";
 
 /** One client's traffic. */
 export interface CapturedFlow {
@@ -163,14 +164,7 @@ export interface Explanation {
   /** A shell command that removes the cause. */
   readonly command?: string;
   /** `isOwn` marks a table of dcos-net, such as network policy. Such a rule has no `command`. */
-  readonly rule?: {
-    readonly family: string;
-    readonly table: string;
-    readonly chain: string;
-    readonly handle?: number;
-    readonly text: string;
-    readonly isOwn: boolean;
-  };
+  readonly rule?: DropRule & { readonly isOwn: boolean };
   /** For `drop`: a stable identifier, such as `no-listener` or `forwarding-off`. */
   readonly reason?: string;
   /** Missing evidence, such as a node that did not respond. */

@@ -6,6 +6,7 @@ import {
   type RuleReference,
   type SeenEvent,
 } from "../../kernel/trace/events.ts";
+import { isUfwChain } from "../firewall/exception.ts";
 import type { Case } from "./case.ts";
 import { suggestException, suggestLegacyException } from "./exceptions.ts";
 import type { Located } from "./route.ts";
@@ -84,7 +85,7 @@ export function explainLegacy(input: Case, at: Located<SeenEvent>): Conclusion {
 
 function suggestReview(at: Located, { chain, handle }: RuleReference): string {
   // ufw would overwrite a direct change of its chains.
-  if (/^ufw6?-/.test(chain))
+  if (isUfwChain(chain))
     return `if this traffic should pass, correct ufw's rules ${describePlace(at)} (see ufw status numbered)`;
   const change = handle === undefined ? "allow it in" : `correct the rule with handle ${handle} in`;
   return `if this traffic should pass, ${change} chain ${chain} ${describePlace(at)}`;

@@ -1,3 +1,4 @@
+import type { RuleReference } from "../../kernel/trace/events.ts";
 /** An object in nft's JSON output (libnftables-json(5)), limited to the keys that this module reads. */
 export type NftObject = {
   readonly [name in
@@ -44,11 +45,6 @@ export interface Flow {
 }
 
 /** A rule or chain policy that drops a packet. */
-export interface DropRule {
-  readonly family: string;
-  readonly table: string;
-  readonly chain: string;
-  /** Undefined for a chain policy. */
-  readonly handle?: number;
+export interface DropRule extends RuleReference {
   readonly text: string;
 }

@@ -1,13 +1,8 @@
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
-import {
-  buildAllowCommands,
-  formatSaveHint,
-  mayOverride,
-  placeBefore,
-  type RequiredTraffic,
-} from "../../firewall/host/allow.ts";
+import { formatSaveHint, type RequiredTraffic } from "../../firewall/host/allow.ts";
+import { describeRule } from "../evidence/rules.ts";
 import { HOST_LINK } from "../firewall/dns.ts";
-import type { DropRule } from "../firewall/ruleset.ts";
+import { buildException } from "../firewall/exception.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
 import type { CanaryObservations } from "./canary.ts";
 
@@ -123,19 +118,10 @@ function describeDnsDrop(rule: DnsBlockingRule): RuleMatch {
   };
 }
 
-function describeRule({ family, table, chain, handle, text }: DropRule): string {
-  const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
-  return `${rule} of chain ${chain} (table ${family} ${table})`;
-}
-
-function suggestException(
-  rule: DropRule & Pick<BlockingRule, "program">,
-  isOutgoing: boolean,
-  traffic: RequiredTraffic,
-): string {
-  const { program, handle } = rule;
-  if (!mayOverride(traffic, rule)) return "correct the rule, unless it blocks this traffic on purpose";
-  const commands = buildAllowCommands({ ...rule, isOutgoing, position: placeBefore(handle) }, traffic);
+function suggestException(rule: BlockingRule | DnsBlockingRule, isOutgoing: boolean, traffic: RequiredTraffic): string {
+  const { program } = rule;
+  const commands = buildException({ ...rule, isOutgoing }, traffic);
+  if (commands === undefined) return "correct the rule, unless it blocks this traffic on purpose";
   if (commands.length === 0) {
     const automatic = program === "firewalld" && !isOutgoing ? ", or let the agent do so: set host_firewall to on" : "";
     return `allow the traffic in that firewall${automatic}`;
