@@ -206,11 +206,12 @@ export interface MisroutedSubnet {
   readonly range: string;
   /** The actual outgoing interface. Omitted if the route rejects the packets. */
   readonly link?: string;
-  readonly table?: number;
-  /** The policy routing rule that selects `table`. */
+  /** The policy routing rule that selects the route's table. */
   readonly rule?: { readonly priority: number };
   /** The matching route, such as `9.0.0.0/8 dev tun0`. */
   readonly route?: string;
+  /** True if the route covers only addresses of the overlay. */
+  readonly isInRange?: boolean;
 }
 
 export interface BlockingRule extends DropRule {

@@ -1,15 +1,16 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
-import type { Kernel, Route } from "../../kernel/kernel.ts";
-import { DIRECT_TABLE } from "../../kernel/object-keys.ts";
+import { readFib } from "../../kernel/fib.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { DIRECT_TABLE, MAIN_TABLE } from "../../kernel/object-keys.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
-import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { covers, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
 import type { MisroutedSubnet } from "../observations.ts";
 
 /** Number of nodes checked per poll. */
 const NODES_PER_POLL = 32;
-const MAIN_TABLE = 254;
 
 export interface MisroutePoll {
   /** Poll counter, which selects the batch of nodes. */
@@ -104,7 +105,7 @@ function describeMisroute(
   nameOf: (node: string) => string,
 ): MisroutedSubnet {
   const link = lookup && kernel.linkAt(lookup.link)?.name;
-  const route = lookup && findMatchingRoute(kernel, packet.to, lookup.table);
+  const route = lookup && kernel.enter(() => readFib(packet)).routes.find(({ table }) => table === lookup.table);
   const rule =
     lookup && lookup.table !== MAIN_TABLE ? kernel.rules(4).find(({ table }) => table === lookup.table) : undefined;
   return {
@@ -113,23 +114,8 @@ function describeMisroute(
     subnet: formatPrefix(subnet),
     range: formatPrefix(range),
     ...(link !== undefined && { link }),
-    ...(lookup && { table: lookup.table }),
+
     ...(rule?.priority !== undefined && { rule: { priority: rule.priority } }),
-    ...(route && { route: formatRoute(route) }),
+    ...(route && { route: route.words.map(quoteWord).join(" "), isInRange: covers(range, route.dst) }),
   };
-}
-
-function findMatchingRoute(kernel: Kernel, to: Ip, table: number): Route | undefined {
-  const routes = kernel.routes({ table, family: 4 }).filter(({ dst }) => contains(dst, to));
-  return routes.sort((a, b) => b.dst.length - a.dst.length)[0];
-}
-
-/** Formats a route in `ip route` syntax. */
-function formatRoute({ dst, gateway, dev }: Route): string {
-  const words = [
-    dst.length === 0 ? "default" : formatPrefix(dst),
-    ...(gateway === undefined ? [] : [`via ${formatIp(gateway)}`]),
-    ...(dev === undefined ? [] : [`dev ${dev}`]),
-  ];
-  return words.join(" ");
 }

@@ -182,11 +182,14 @@ const ADDRESSING = {
   }),
   "arp-ignore": ({ at, event, place, packet, device, value }) => ({
     cause: `${device} ${place} ignores ARP requests (arp_ignore=${value}), so ${packet} cannot be addressed`,
-    ...suggest(
-      at,
-      "answer ARP requests",
-      ["all", event.device].map((name) => `sysctl -w ${quoteWord(`net/ipv4/conf/${name}/arp_ignore=0`)}`),
-    ),
+    // On a host, the sysctls also hide other addresses, such as those of a load balancer with direct server return.
+    ...(at.namespace.container === undefined
+      ? { remedy: `check the sysctl arp_ignore for ${device} and for all interfaces on node ${at.node}` }
+      : suggest(
+          at,
+          "answer ARP requests",
+          ["all", event.device].map((name) => `sysctl -w ${quoteWord(`net/ipv4/conf/${name}/arp_ignore=0`)}`),
+        )),
   }),
   "no-neighbor": ({ event, place, packet, device, ip }) => ({
     cause: `${packet} waits ${place} because its next hop ${event.address} on ${device} does not answer ${ip === "ip" ? "ARP requests" : "neighbor solicitations"}`,

@@ -252,7 +252,7 @@ function describeMisroute({ name, link, route, rule }: MisroutedSubnet): string 
  * which often comes from a VPN, then still applies to other traffic. The new rule ignores default routes, so that
  * unallocated addresses of the range stay in the VPN.
  */
-function suggestMisrouteFix({ range, rule, route, table }: MisroutedSubnet): string {
+function suggestMisrouteFix({ range, rule, route, isInRange }: MisroutedSubnet): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
     return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main suppress_prefixlength 1\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
@@ -261,7 +261,9 @@ function suggestMisrouteFix({ range, rule, route, table }: MisroutedSubnet): str
     // Protocol 171 marks the agent's own routes, which reject only unallocated subnets.
     return "find the route or rule that rejects the packets, and exclude the overlay from it: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)' | grep -v 'proto 171'` or `ip rule`";
   }
-  return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then find the program that added the route and configure it not to route ${range}`;
+  const advice = `find the program that added the route and configure it not to route ${range}`;
+  // A wider route, such as a VPN's default route, also carries other traffic.
+  return isInRange ? `delete the route: \`ip route del ${route}\`; then ${advice}` : advice;
 }
 
 function buildClockFinding({ name, node, clockMs = 0 }: PathObservation, isLocalSkew: boolean) {

@@ -1,6 +1,5 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { isCutOff } from "../../agent/health/unreachable.ts";
-import { quoteWord } from "../../lib/shell.ts";
 import type { Observations } from "../observations.ts";
 
 /** The symptoms of a host that receives nothing. Their fixes point to other nodes and resolvers. */
@@ -51,14 +50,15 @@ export const RECEPTION_RULES: readonly DiagnosisRule<Observations>[] = [
       if (uplinkProgram === undefined || uplink?.isRunning === false || !isCutOff(observations)) return;
       const { link, mode, id, name, attachedAt = Number.NEGATIVE_INFINITY } = uplinkProgram;
       const program = `XDP program ${name ? `${name} ` : ""}(ID ${id})`;
-      const remedy = `detach it: \`ip link set dev ${quoteWord(link)} ${mode} off\`; if the kernel refuses, stop the process that attached it`;
+      // The program can be a firewall, so a command that detaches it could admit any traffic.
+      const remedy = `detach it (mode ${mode}), or stop the process that attached it`;
       // The kernel does not report a program's verdicts, so only the timing separates it from a failure elsewhere.
       const delay = Math.max(...missing.map(({ since }) => since)) - attachedAt;
       yield delay >= -COINCIDENCE_MS.before && delay <= COINCIDENCE_MS.after
         ? {
             object: `link ${link}`,
             cause: `no other node has responded since ${program} was attached; the program can drop packets before the firewall sees them`,
-            remedy: `correct the program, or ${remedy}`,
+            remedy: `make the program pass the cluster's traffic; if it is not needed, ${remedy}`,
             impact: "this node cannot reach any other node",
           }
         : {

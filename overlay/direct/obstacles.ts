@@ -19,9 +19,9 @@ function isKnown(keyword: string): keyword is UplinkObstacle {
   return Object.hasOwn(OBSTACLES, keyword);
 }
 
+/** Suggests no command, because loose filtering would also admit spoofed packets, and the tunnel carries the traffic. */
 export function describeOwnObstacle(obstacle: UplinkObstacle, dev: string): string {
-  const fix = obstacle === "strict-rp-filter" ? `; run \`sysctl -w net/ipv4/conf/${dev}/rp_filter=2\`` : "";
-  return `${dev} on this node ${OBSTACLES[obstacle].cause}${fix}`;
+  return `${dev} on this node ${OBSTACLES[obstacle].cause}`;
 }
 
 /** Explains why a peer announces no next hop for an address family. */

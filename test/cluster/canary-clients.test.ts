@@ -192,9 +192,9 @@ describeLab("failures of real clients", () => {
     });
   }
 
-  for (const [kind, breaks] of [
-    ["local-rule-missing", "ip rule add pref 9 lookup 9; ip rule delete pref 0"],
-    ["uplink-xdp", ATTACH_XDP],
+  for (const [kind, breaks, manualFix] of [
+    ["local-rule-missing", "ip rule add pref 9 lookup 9; ip rule delete pref 0", "false"],
+    ["uplink-xdp", ATTACH_XDP, "ip link set dev eth0 xdpgeneric off"],
   ] as const) {
     it(`reports ${kind} on a node that its own kernel cuts off`, async () => {
       await expectVerified(lab, 2, ["peer"]);
@@ -212,7 +212,7 @@ describeLab("failures of real clients", () => {
         expect(found.map((each) => `${each.kind} ${each.severity}`)).to.deep.equal([`${kind} failing`]);
         return found[0];
       });
-      await lab.shell(2, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? "false");
+      await lab.shell(2, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? manualFix);
       await retry(() => expect(listFindings()).to.deep.equal([]));
     });
   }

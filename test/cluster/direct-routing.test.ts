@@ -111,16 +111,16 @@ describeLab("direct routing", function () {
   it("keeps IPv4 in the tunnel, and reports it on both nodes, while one uplink has `rp_filter=1`", async () => {
     lab.host(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
     lab.host(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
-    for (const [host, peer, uplink] of [
-      [1, "n2", "the uplink there"],
-      [2, "n1", "eth0 on this node"],
+    for (const [host, peer, uplink, end] of [
+      [1, "n2", "the uplink there", "; see"],
+      [2, "n1", "eth0 on this node", "\n"],
     ] as const) {
       await retry(async () =>
         expect(await lab.run(host, "status")).to.include(
           [
             "direct routing  0 of 1 peer, and 1 in part",
             `  direct        ${peer} for dcos (IPv6)`,
-            `  tunnel        ${peer} for dcos (IPv4): ${uplink} has strict reverse path filtering (rp_filter=1);`,
+            `  tunnel        ${peer} for dcos (IPv4): ${uplink} has strict reverse path filtering (rp_filter=1)${end}`,
           ].join("\n"),
         ),
       );

@@ -86,6 +86,7 @@ describe("a host that cannot receive packets", () => {
     expect(finding?.cause).to.match(/XDP program drop_all \(ID \d+\)/);
     check = new ReceptionCheck(network.get("n2").kernel);
     expect(summarize(cutOff), "after a restart").to.deep.equal(summarize(later));
-    await repair(finding?.remedy);
+    expect(finding?.remedy).to.include("detach it (mode xdpgeneric)").and.not.include("`");
+    await repair("`ip link set dev eth0 xdpgeneric off`");
   });
 });

@@ -114,5 +114,4 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
   ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
   ["traffic-fails", "nft insert rule", "test/cluster/canary-faults.test.ts"],
-  ["uplink-xdp", "ip link set", "test/kernel/reception.test.ts"],
 ];

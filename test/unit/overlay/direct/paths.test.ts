@@ -108,7 +108,9 @@ describe("the paths of direct routing", () => {
     const cluster = buildCluster(2, [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }]);
     const { paths, excluded } = select(cluster, "n0", { obstacles: ["strict-rp-filter"] });
     expect(paths).to.deep.equal([]);
-    expect(excluded.map(({ reason }) => reason).join()).to.include("sysctl -w net/ipv4/conf/eth0/rp_filter=2");
+    expect(excluded.map(({ reason }) => reason).join()).to.equal(
+      "eth0 on this node has strict reverse path filtering (rp_filter=1)",
+    );
   });
 
   it("lead to the same peers with an obstacle as without", () => {
