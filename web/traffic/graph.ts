@@ -68,6 +68,16 @@ function nameParty(party: TrafficParty, known: ReadonlyMap<string, TrafficServic
   return { name: name.slice(0, -framework.length - 1), group: project ?? framework };
 }
 
+/** Removes the DNS server, and the clients that have no other traffic. */
+export function hideDns({ cards, arrows }: ServiceGraph): ServiceGraph {
+  const servers = new Set(
+    cards.filter(({ party, ports }) => party.kind !== "dns" && ports.length > 0).map(({ key }) => key),
+  );
+  const kept = arrows.filter(({ to }) => servers.has(to));
+  const clients = new Set(kept.map(({ from }) => from));
+  return { cards: cards.filter(({ key }) => servers.has(key) || clients.has(key)), arrows: kept };
+}
+
 /** Keeps the selected cards, their arrows and their neighbors. */
 export function selectNeighborhood({ cards, arrows }: ServiceGraph, isSelected: (card: Card) => boolean): ServiceGraph {
   const selected = new Set(cards.filter(isSelected).map(({ key }) => key));

@@ -5,7 +5,15 @@ import { navigate } from "../navigate.ts";
 import { Arrows, VERDICTS } from "./arrows.tsx";
 import { PartyCard } from "./card.tsx";
 import { type Box, findCenter, toStyle } from "./geometry.ts";
-import { buildGraph, failureShare, isVisitors, judgeTraffic, type ServiceGraph, selectNeighborhood } from "./graph.ts";
+import {
+  buildGraph,
+  failureShare,
+  hideDns,
+  isVisitors,
+  judgeTraffic,
+  type ServiceGraph,
+  selectNeighborhood,
+} from "./graph.ts";
 import { type Layout, layOut } from "./layout.ts";
 import type { Filter } from "./poll.ts";
 import type { ReportProps } from "./tables.tsx";
@@ -19,10 +27,10 @@ export function ServiceMap({ report, filter, group }: ReportProps & { readonly g
   // Nearly every service uses DNS, so its arrows would cross all others.
   const [showsDns, setShowsDns] = useState(false);
   const [wantsGroups, setWantsGroups] = useState<boolean | undefined>(undefined);
-  const withoutDns = report.pairs.filter(({ server }) => server.kind !== "dns");
-  const canHideDns = withoutDns.length > 0 && withoutDns.length < report.pairs.length;
   const complete = buildGraph(report);
-  const whole = canHideDns && !showsDns ? buildGraph({ ...report, pairs: withoutDns }) : complete;
+  const withoutDns = hideDns(complete);
+  const canHideDns = withoutDns.cards.length > 0 && withoutDns.cards.length < complete.cards.length;
+  const whole = canHideDns && !showsDns ? withoutDns : complete;
   const groups = [...new Set(whole.cards.flatMap((card) => card.group ?? []))].sort();
   const selected = groups.find((name) => name === group);
   const graph = selected === undefined ? whole : selectNeighborhood(whole, (card) => card.group === selected);

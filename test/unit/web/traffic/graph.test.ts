@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { buildGraph, selectNeighborhood } from "../../../../web/traffic/graph.ts";
+import { buildGraph, hideDns, selectNeighborhood } from "../../../../web/traffic/graph.ts";
 import { samplePair } from "../../../support/traffic-pairs.ts";
 
 describe("the graph of the service map", () => {
@@ -37,6 +37,16 @@ describe("the graph of the service map", () => {
       ["db", "data.prod"],
       ["job.nightly", "marathon"],
     ]);
+  });
+
+  it("hides DNS and the clients that use nothing else", () => {
+    const others = [samplePair("web", "db"), samplePair("solo", "solo")];
+    const queries = ["web", "db", "solo", "job"].map((name) =>
+      samplePair(name, "", { server: { kind: "dns", name: "DNS" } }),
+    );
+    const graph = hideDns(buildGraph({ pairs: [...queries, ...others] }));
+    expect(graph.cards.map(({ name }) => name)).to.deep.equal(["db", "solo", "web"]);
+    expect(graph).to.deep.equal(buildGraph({ pairs: others }));
   });
 
   it("selects a group with its direct neighbors", () => {
