@@ -15,6 +15,7 @@ import {
   type TrafficReport,
 } from "../report.ts";
 import { type NodeAnswer, READ_TRAFFIC, unpackCounts } from "./rpc.ts";
+import { MAX_NODES_WITH_VISITORS } from "./table-input.ts";
 
 export const CONCURRENCY = 16;
 /** No further node is queried after this time. */
@@ -30,7 +31,8 @@ export interface QueriedNode {
 
 type Gap = Pick<MissingNode, "state" | "cause">;
 
-const NO_BYTES: Gap = { state: "not-counting", cause: "bytes, because traffic_counters is set to connections" };
+const NO_BYTES = "bytes, because traffic_counters is set to connections";
+const NO_VISITORS = `outside visitors, whose number is unknown in a cluster of more than ${MAX_NODES_WITH_VISITORS} nodes`;
 export const OLDER_RELEASE: Gap = { state: "not-counting", cause: "the node runs a release without traffic counters" };
 
 /** Queries the nodes and adds up their traffic. A node that fails is listed and does not fail the query. */
@@ -49,7 +51,8 @@ export async function gatherTraffic(
     if (answer.problem === undefined || answer.pairs.length > 0) await merger.add(node, answer);
     if (answer.problem !== undefined) return { state: "not-counting", cause: answer.problem };
     if (answer.overflow !== undefined) return { state: "overflowed", cause: answer.overflow };
-    return answer.omitsBytes ? NO_BYTES : undefined;
+    const cause = [answer.omitsBytes && NO_BYTES, answer.omitsVisitors && NO_VISITORS].filter(Boolean).join("; ");
+    return cause === "" ? undefined : { state: "not-counting", cause };
   };
   const queue = nodes.values();
   const work = async (): Promise<void> => {

@@ -23,6 +23,7 @@ const response = v.object({
   /** Set if some traffic is missing or not attributed. */
   overflow: v.optional(text),
   omitsBytes: v.optional(v.boolean()),
+  omitsVisitors: v.optional(v.boolean()),
   /** The node's current minute since 1970, which is the last entry of `minutes`. */
   minute: amount,
   /** The time since the history began. */

@@ -11,6 +11,7 @@ import type { TrafficQuery, TrafficReport } from "../report.ts";
 import { gatherTraffic, OLDER_RELEASE, type QueriedNode } from "./gather.ts";
 import { TrafficRecorder } from "./recorder.ts";
 import { type NodeAnswer, READ_TRAFFIC } from "./rpc.ts";
+import { MAX_NODES_WITH_VISITORS } from "./table-input.ts";
 import { shortenVip } from "./targets.ts";
 
 /** Every local user can start a query, and each query calls every node. */
@@ -86,7 +87,8 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
       return { ...answer, problem: "the socket data plane does not reveal the virtual IP; filter by service instead" };
     if (status.state === "off") return { ...answer, problem: "the counters are starting" };
     if (status.state === "failed") return { ...answer, problem: status.problem.slice(0, 1000) };
-    return this.#context.config.traffic_counters === "connections" ? { ...answer, omitsBytes: true } : answer;
+    const omitsVisitors = (this.#source.current()?.cluster.nodes.length ?? 0) > MAX_NODES_WITH_VISITORS;
+    return { ...answer, omitsBytes: this.#context.config.traffic_counters === "connections", omitsVisitors };
   }
 
   #selectNodes(wanted: string | undefined): QueriedNode[] {

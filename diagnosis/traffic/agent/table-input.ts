@@ -20,7 +20,7 @@ const QUERIED_PORTS = [53, 5050, 5051, 8123, 61_053];
 const MIN_INET_NAT_KERNEL = [5, 2] as const;
 
 /** Each change of the members rewrites the set of their addresses, which would stall the agent in a larger cluster. */
-const MAX_NODES_WITH_VISITORS = 1000;
+export const MAX_NODES_WITH_VISITORS = 1000;
 
 const listClusterAddresses = memoLast((nodes: Cluster["nodes"], overlays: Cluster["overlays"]) => {
   if (nodes.length > MAX_NODES_WITH_VISITORS) return undefined;

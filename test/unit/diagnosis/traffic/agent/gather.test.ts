@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { Rpc } from "../../../../../cluster/rpc/rpc.ts";
 import { CONCURRENCY, GATHER_LIMIT_MS, gatherTraffic } from "../../../../../diagnosis/traffic/agent/gather.ts";
 import { type NodeAnswer, packCounts } from "../../../../../diagnosis/traffic/agent/rpc.ts";
+import { formatMissingNodes } from "../../../../../diagnosis/traffic/format.ts";
 import { MINUTE_MS, type PairTraffic } from "../../../../../diagnosis/traffic/report.ts";
 import { NetError } from "../../../../../lib/error.ts";
 import { fakeClock } from "../../../../support/fake-clock.ts";
@@ -52,6 +53,20 @@ describe("gathering traffic", () => {
     ]);
     const states = ["n0 overflowed", "n1 not-counting", "n2 not-counting", "n3 no-response"];
     expect([incomplete.map(({ name, state }) => `${name} ${state}`), nodes.length]).to.deep.equal([states, 1]);
+  });
+
+  it("reports that visitors are unknown, and keeps the other traffic of the node", async () => {
+    const { incomplete, total } = await gather([
+      answerWith(working, { omitsVisitors: true }),
+      answerWith(working, { omitsVisitors: true, omitsBytes: true }),
+      answerWith(working, { omitsVisitors: false, omitsBytes: false }),
+    ]);
+    const visitors = "outside visitors, whose number is unknown in a cluster of more than 1000 nodes";
+    expect(formatMissingNodes(incomplete)).to.deep.equal([
+      `n0: not counting: ${visitors}`,
+      `n1: not counting: bytes, because traffic_counters is set to connections; ${visitors}`,
+    ]);
+    expect(total.successes).to.equal(30);
   });
 
   it("queries no further node after the time limit", async () => {
