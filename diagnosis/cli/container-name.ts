@@ -1,3 +1,4 @@
+import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import type { App } from "../../agent/feature.ts";
 import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
 import { findCniNetns } from "../../l4lb/agent/container-netns.ts";
@@ -6,24 +7,29 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { listAttachedContainers } from "../evidence/agent/containers.ts";
+import { findWorkloadAddresses } from "../trace/policy.ts";
 
 const DOCKER_TIMEOUT_MS = 3000;
 /** Docker's syntax for names, which also covers IDs. */
 const DOCKER_NAME = /^[a-zA-Z0-9][\w.-]*$/;
 
 /**
- * Replaces a container's address with the path of its network namespace, and the name or ID of a running Docker
- * container with its process ID. Returns any other value of `--from` unchanged. Throws a NetError `not-found`.
+ * Replaces a container's address or its `NAME.FRAMEWORK` with the path of its network namespace, and the name or ID of
+ * a running Docker container with its process ID. Returns any other value of `--from` unchanged. Throws a NetError
+ * `not-found`.
  */
-export async function resolveContainer(app: App, from: string): Promise<string> {
+export async function resolveContainer(app: App, options: ApiOptions, from: string): Promise<string> {
   const ip = tryParseIp(from);
-  if (ip === undefined) return resolveDockerName(app, from);
+  const resolved = ip === undefined ? await resolveDockerName(app, from) : from;
+  if (ip === undefined && !/^[^/].*\./.test(resolved)) return resolved;
+  const wanted = ip ? [formatIp(ip)] : await findWorkloadAddresses((path) => queryAgent(app, options, path), from);
+  if (wanted.length === 0) return from;
   const containers = await runSliced(listAttachedContainers(app.kernel, []), systemClock);
-  const found = containers.find(({ addresses }) => addresses.includes(formatIp(ip)));
+  const found = containers.find(({ addresses }) => addresses.some((address) => wanted.includes(address)));
   if (found !== undefined) return found.path;
   throw new NetError("not-found", {
     tried: `find container ${from}`,
-    said: "no container on this node has this address",
+    said: `no container on this node has this ${ip ? "address" : "name"}`,
     remedy: "run the command as root on the container's node",
   });
 }

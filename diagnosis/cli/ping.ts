@@ -1,25 +1,24 @@
 import type { Command } from "commander";
-import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { type ProbeResult, probe } from "../../kernel/probe.ts";
-import { openContainerKernel } from "../../l4lb/agent/container-netns.ts";
-import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";
+import type { TracedService } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { formatHost } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
-import { resolveContainer } from "./container-name.ts";
+import { type OriginOptions, openOrigin } from "../trace/origin.ts";
+import { fetchVipTrace } from "../trace/vip.ts";
 import { splitPort } from "./trace.ts";
 
 const CONNECT_TIMEOUT_MS = 2000;
 const INTERVAL_MS = 200;
 
-interface Options extends ApiOptions {
+interface Options extends OriginOptions {
   readonly count: number;
-  readonly from?: string;
 }
 
 /** The result of one connection attempt. */
@@ -47,10 +46,8 @@ export function addPing(program: Command, app: App): void {
 
 async function ping(app: App, destination: string, options: Options): Promise<void> {
   const services = await fetchServices(app, destination, options);
-  const kernel =
-    options.from === undefined
-      ? app.kernel
-      : openContainerKernel(app.kernel, await resolveContainer(app, options.from));
+  using origin = await openOrigin(app, options);
+  const { kernel } = origin;
   const pings: Ping[] = [];
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
     if (round > 0) await Bun.sleep(INTERVAL_MS);
@@ -64,7 +61,7 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
       if (options.json !== true) app.out.line(formatPing(attempt));
     }
   }
-  if (kernel !== app.kernel) kernel.close();
+
   const succeeded = pings.filter(({ result }) => result === "connected");
   if (options.json === true) show(app.out, true, pings, () => []);
   else app.out.line(`${succeeded.length} of ${pings.length} connections succeeded`);
@@ -72,9 +69,8 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
 }
 
 async function fetchServices(app: App, destination: string, options: Options): Promise<readonly TracedService[]> {
-  const { name, port } = splitPort(destination);
-  const query = new URLSearchParams({ name, protocol: "tcp", ...(port === undefined ? {} : { port }) });
-  const { hops, services } = (await queryAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
+  const selector = { ...splitPort(destination), protocol: "tcp" };
+  const { hops, services } = await fetchVipTrace((path) => queryAgent(app, options, path), selector);
   if (services.length > 0) return services;
   const reason = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
   throw new NetError("not-found", {

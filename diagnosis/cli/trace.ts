@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import { queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
@@ -9,15 +9,14 @@ import { fetchTraceContext } from "../trace/context.ts";
 import { type Destination, traceDestination } from "../trace/destination.ts";
 import { noteFlowCache } from "../trace/flow-cache.ts";
 import { NameTracer } from "../trace/name.ts";
-import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { type OriginOptions, openOrigin } from "../trace/origin.ts";
 import { showHops } from "../trace/output.ts";
 import { traceProxy } from "../trace/proxy.ts";
 import { explainBindError } from "../trace/source-ports.ts";
 import { fetchVipTrace, isRuledOut, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
 import { addTraceL7 } from "./trace-l7.ts";
 
-interface Options extends ApiOptions {
-  readonly from?: string;
+interface Options extends OriginOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
@@ -31,7 +30,7 @@ export function addTrace(program: Command, app: App): void {
     .option("--from <container>", FROM_HELP)
     .action(async (selector: string | undefined, options: Options) => {
       if (selector === undefined) trace.help({ error: true });
-      else await withOrigin(app, options, (origin) => runTrace(app, options, origin, parseDestination(selector)));
+      else await runTrace(app, options, selector);
     });
   withApi(trace.command("vip"))
     .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
@@ -40,8 +39,7 @@ export function addTrace(program: Command, app: App): void {
     .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp"]))
     .action((name: string, _: object, command: Command) => {
       // The parent command defines the same options, so commander stores their values there.
-      const options = command.optsWithGlobals<Options>();
-      return withOrigin(app, options, (origin) => runVipTrace(app, options, origin, name));
+      return runVipTrace(app, command.optsWithGlobals<Options>(), name);
     });
   addTraceL7(trace, app);
   // The underscore keeps this internal command from hiding a destination of the same name.
@@ -54,16 +52,9 @@ export function addTrace(program: Command, app: App): void {
     });
 }
 
-async function withOrigin(app: App, { from }: Options, action: (origin: TraceOrigin) => Promise<void>): Promise<void> {
-  const origin = await openOrigin(app, from);
-  try {
-    await action(origin);
-  } finally {
-    origin.close();
-  }
-}
-
-async function runTrace(app: App, options: Options, origin: TraceOrigin, destination: Destination): Promise<void> {
+async function runTrace(app: App, options: Options, selector: string): Promise<void> {
+  using origin = await openOrigin(app, options);
+  const destination = parseDestination(selector);
   const context = await fetchTraceContext(app, options);
   let tasks: Promise<TaskEntry[]> | undefined = context.hasAgent ? undefined : Promise.resolve([]);
   const listTasks = () => {
@@ -80,14 +71,11 @@ async function runTrace(app: App, options: Options, origin: TraceOrigin, destina
   showHops(app, options.json === true, [...proxy, ...hops], context.missing, noteFlowCache(app, context, origin));
 }
 
-async function runVipTrace(app: App, options: Options, origin: TraceOrigin, selector: string): Promise<void> {
+async function runVipTrace(app: App, options: Options, selector: string): Promise<void> {
+  using origin = await openOrigin(app, options);
   const { endpoint, protocol = options.protocol } = splitProtocol(selector);
   const { name, port } = splitPort(endpoint);
-  const body = await fetchVipTrace((path) => queryAgent(app, options, path), {
-    name,
-    port,
-    protocol,
-  });
+  const body = await fetchVipTrace((path) => queryAgent(app, options, path), { name, port, protocol });
   if (isRuledOut(body.hops)) return showHops(app, options.json === true, body.hops, []);
   const context = await fetchTraceContext(app, options);
   const probe = async () =>

@@ -55,9 +55,7 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
     networks: networks as readonly NetworkSpec[],
     findings: findings as readonly Finding[],
     query,
-    findPolicyRefusal: hasAgent
-      ? createPolicyLookup(app, options, nodes.find(({ self }) => self)?.id ?? "")
-      : async () => undefined,
+    findPolicyRefusal: createPolicyLookup(query, nodes?.find(({ self }) => self)?.id ?? ""),
     capturer: new Capturer(hasAgent ? query : undefined, nodes ?? [], missing),
     missing,
   };

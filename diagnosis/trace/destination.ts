@@ -5,14 +5,16 @@ import { selectReach } from "../../facts/reach.ts";
 import { isReachable, prefer } from "../../facts/reachable.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
-import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
+import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
 import { type Port, type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
+import { diagnoseClosedNetwork } from "./closed.ts";
 import { ignoreDisabledVips, type TraceContext, takeFirst } from "./context.ts";
 import { allowFallback } from "./fallback.ts";
 import type { Hop } from "./hop.ts";
 import { NameTracer } from "./name.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
+import { findWorkloadAddresses } from "./policy.ts";
 import type { Protocol } from "./probe.ts";
 import { fetchVipTrace, traceNamedVip, traceVipBackends } from "./vip.ts";
 
@@ -61,7 +63,7 @@ export async function traceDestination(search: Search): Promise<Hop[]> {
   return traceAddresses(search, [hop, ...others], addresses);
 }
 
-/** Traces the name of a virtual IP, a node or a task. Returns undefined for any other name. */
+/** Traces the name of a virtual IP, a node, a task or a container. Returns undefined for any other name. */
 async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] | undefined> {
   const { context, origin, destination } = search;
   const { host, url } = destination;
@@ -75,13 +77,23 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
     tasks.filter((task) => isNamed(task, host)),
     isReachable,
   );
-  if (named.length === 0) return undefined;
+  if (named.length === 0) return traceContainers(search);
   const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.
   const lookup = origin.isContainer && names.hasClusterDns ? await names.resolve(READINESS_NAME, [4]) : undefined;
   const dnsHops = lookup === undefined ? [] : lookup.isAnswered ? lookup.others : [lookup.hop];
   return traceTargets(search, [{ hop: "name", ok: targets.length > 0, text }, ...dnsHops], targets);
+}
+
+async function traceContainers(search: Search): Promise<Hop[] | undefined> {
+  const { context, origin, destination } = search;
+  const addresses = await findWorkloadAddresses(context.query, destination.host);
+  if (addresses.length === 0) return undefined;
+  const hop = { hop: "name", ok: true, text: `${destination.host} is a container in this cluster` };
+  // A container can be on several networks, of which the origin may reach only some.
+  const usable = prefer(addresses, (each) => diagnoseClosedNetwork(context, origin, parseIp(each)) === undefined);
+  return traceAddresses(search, [hop], selectPerFamily(origin, usable));
 }
 
 /** Returns the trace of a virtual IP, which fails if the virtual IP lacks the port. */

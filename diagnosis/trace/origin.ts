@@ -1,3 +1,4 @@
+import type { ApiOptions } from "../../agent/cli/api-option.ts";
 import type { App } from "../../agent/feature.ts";
 import { netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -8,7 +9,7 @@ import { resolveContainer } from "../cli/container-name.ts";
 import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
-export interface TraceOrigin {
+export interface TraceOrigin extends Disposable {
   /** For messages: `this node` or `container web`. */
   readonly name: string;
   readonly kernel: Kernel;
@@ -19,7 +20,10 @@ export interface TraceOrigin {
   readonly netns?: string;
   /** Read on first use, so that a bad file does not prevent the trace of an address. */
   readonly files: ResolverFiles;
-  close(): void;
+}
+
+export interface OriginOptions extends ApiOptions {
+  readonly from?: string;
 }
 
 export function createHostOrigin(kernel: Kernel): TraceOrigin {
@@ -30,15 +34,16 @@ export function createHostOrigin(kernel: Kernel): TraceOrigin {
     get files() {
       return readHostFiles();
     },
-    close() {},
+    [Symbol.dispose]() {},
   };
 }
 
 /** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
-export async function openOrigin(app: App, from: string | undefined): Promise<TraceOrigin> {
+export async function openOrigin(app: App, options: OriginOptions): Promise<TraceOrigin> {
   const { kernel } = app;
+  const { from } = options;
   if (from === undefined) return createHostOrigin(kernel);
-  const container = await resolveContainer(app, from);
+  const container = await resolveContainer(app, options, from);
   const inside = openContainerKernel(kernel, container);
   const netns = findContainerNetns(kernel, container);
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
@@ -53,7 +58,7 @@ export async function openOrigin(app: App, from: string | undefined): Promise<Tr
       files ??= readContainerFiles(netns);
       return files;
     },
-    close: () => inside.close(),
+    [Symbol.dispose]: () => inside.close(),
     ...(address && { address: address.address.ip }),
   };
 }

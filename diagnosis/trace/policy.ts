@@ -1,9 +1,8 @@
-import type { ApiOptions } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/feature.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
-import type { CheckQuery } from "../../policy/api/policy-check.ts";
-import { fetchCheck, formatEnd } from "../../policy/cli/check.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
+import type { CheckBody, CheckedPath, CheckQuery } from "../../policy/api/policy-check.ts";
+import { formatEnd } from "../../policy/cli/check.ts";
+import type { QueryAgent } from "./capture.ts";
 import type { Hop } from "./hop.ts";
 import { findSource, type TraceOrigin } from "./origin.ts";
 
@@ -13,11 +12,27 @@ import { findSource, type TraceOrigin } from "./origin.ts";
  */
 export type PolicyLookup = (origin: TraceOrigin | string, to: string, port: string) => Promise<Hop | undefined>;
 
-export function createPolicyLookup(app: App, options: ApiOptions, self: string): PolicyLookup {
+export function createPolicyLookup(query: QueryAgent, self: string): PolicyLookup {
   return async (origin, to, port) => {
     const from = typeof origin === "string" ? origin : nameOrigin(origin, to, self);
-    return from === undefined ? undefined : findRefusal(app, options, { from, to, port });
+    return from === undefined ? undefined : findRefusal(query, { from, to, port });
   };
+}
+
+/**
+ * Returns the addresses of a name that `status` or the service map prints, such as `web.docker`. The policy check also
+ * knows the containers that are not tasks.
+ */
+export async function findWorkloadAddresses(query: QueryAgent, name: string): Promise<string[]> {
+  const paths = await fetchPaths(query, { from: name, to: name, port: "icmp" });
+  const named = paths.map(({ server }) => server).filter((end) => end.kind === "workload" && end.name === name);
+  return [...new Set(named.map(({ address }) => address))];
+}
+
+/** Returns no path for an unknown name. An older agent and a static cluster have no policies. */
+async function fetchPaths(query: QueryAgent, check: CheckQuery): Promise<readonly CheckedPath[]> {
+  const body = await query(`/v1/policy/check?${new URLSearchParams({ ...check })}`).catch(asNetError);
+  return body instanceof NetError ? [] : (body as CheckBody).paths;
 }
 
 function nameOrigin(origin: TraceOrigin, to: string, self: string): string | undefined {
@@ -26,20 +41,15 @@ function nameOrigin(origin: TraceOrigin, to: string, self: string): string | und
   return source && formatIp(source);
 }
 
-async function findRefusal(app: App, options: ApiOptions, query: CheckQuery): Promise<Hop | undefined> {
-  const body = await fetchCheck(app, options, query).catch((error: unknown) => {
-    // An older agent and a static cluster have no policies.
-    if (error instanceof NetError) return undefined;
-    throw error;
-  });
-  for (const { client, server, port, egress, ingress, warnings } of body?.paths ?? []) {
+async function findRefusal(query: QueryAgent, check: CheckQuery): Promise<Hop | undefined> {
+  for (const { client, server, port, egress, ingress, warnings } of await fetchPaths(query, check)) {
     const reasons = [egress, ingress].flatMap(({ outcome, explanation }) => (outcome === "refused" ? explanation : []));
     if (reasons.length === 0) continue;
     return {
       hop: "policy",
       ok: false,
       text: `${port} from ${formatEnd(client)} to ${formatEnd(server)} is refused: ${[reasons.join(", and "), ...warnings].join("; ")}`,
-      remedy: `add a rule for this connection, and verify it with \`dcos-net policy check ${query.from} ${query.to} ${query.port}\``,
+      remedy: `add a rule for this connection, and verify it with \`dcos-net policy check ${check.from} ${check.to} ${check.port}\``,
     };
   }
   return undefined;
