@@ -83,6 +83,21 @@ atFullLevel(() => {
         expect(await lab.command(2, "facts", "--json")).not.to.contain("not-replicated");
       });
 
+      it("give trace the names that status prints, as the destination and as the origin", async () => {
+        const trace = (host: number, ...words: string[]) => lab.tryCommand(host, "trace", ...words);
+        await retry(async () => {
+          const { status, stdout } = await trace(1, "--from", "bare.docker", "db.docker:80");
+          expect(stdout).to.include("db.docker is a container in this cluster");
+          expect(stdout).to.include(`${server}:80 accepted a connection from container bare.docker`);
+          expect(status, stdout).to.equal(0);
+        });
+        expect((await trace(1, "db.docker:80")).stdout).to.include(`${server}:80 accepted a connection from this node`);
+        expect((await trace(1, "--from", "backup.ops", `${server}:80`)).stdout).to.include("from container backup.ops");
+        expect((await trace(2, "--from", "bare.docker", server)).stderr).to.include(
+          "no container on this node has this name",
+        );
+      });
+
       it("are reported if their labels exceed the limit", async () => {
         await retry(async () => {
           expect((await lab.tryCommand(1, "status")).stdout).to.match(/verbose\.docker[\s\S]*exceed the limits/);
