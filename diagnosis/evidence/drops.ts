@@ -130,7 +130,8 @@ export function explainDrop(at: Located<DropEvent>, protocol: TracedProtocol): C
     kind: "drop",
     reason: known.reason,
     cause,
-    ...((known.reason === "qdisc" ? suggestFix(at) : undefined) ?? suggestInspection(at, known)),
+    ...((known.reason === "qdisc" && at.namespace.container ? suggestFix(at) : undefined) ??
+      suggestInspection(at, known)),
   };
 }
 
@@ -146,7 +147,7 @@ function suggestInspection(at: Located<DropEvent>, { inspect }: KnownReason): Pi
   return { remedy: `${action} on node ${at.node}: \`${buildCommand(at, [command])}\`` };
 }
 
-/** A tc filter or an IPsec policy can be a security measure, so only a queueing discipline gets a command. */
+/** A tc filter, an IPsec policy or a host's traffic shaping can be a protection, so they get no command. */
 function suggestFix(at: Located<DropEvent>): Pick<Conclusion, "remedy" | "command"> | undefined {
   const { event } = at;
   const source = at.namespace.events.find(

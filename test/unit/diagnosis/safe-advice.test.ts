@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { diagnose } from "../../../agent/health/diagnose.ts";
+import { explainDrop } from "../../../diagnosis/evidence/drops.ts";
 import { explainFault } from "../../../diagnosis/evidence/faults.ts";
 import { HEALTHY_NODE, SEEN_AT } from "../../support/diagnosis-examples.ts";
 import { RULES } from "../../support/features.ts";
@@ -14,6 +15,18 @@ describe("advice that could weaken the host", () => {
     expect(advise("default dev tun0", false)).to.equal(advice);
     expect(advise("9.0.1.0/25 dev tun0", true)).to.equal(
       `delete the route: \`ip route del 9.0.1.0/25 dev tun0\`; then ${advice}`,
+    );
+  });
+
+  it("removes a queueing discipline only in a container", () => {
+    const packet = { direction: "request", destination: "9.0.0.1", destinationPort: 80 };
+    const event = { reason: "QDISC_DROP", device: "eth0", packet };
+    const events = [{ type: "condition", condition: "qdisc", device: "eth0", value: "tbf" }];
+    const explain = (container?: object) =>
+      explainDrop({ event, node: "n1", namespace: { events, container } } as never, "tcp");
+    expect(explain()?.remedy).to.equal("check the queueing discipline on node n1: `tc -s qdisc show dev eth0`");
+    expect(explain({ name: "web", netns: "/run/web" })?.command).to.equal(
+      "nsenter --net=/run/web tc qdisc del dev eth0 root",
     );
   });
 
