@@ -1,13 +1,6 @@
-import { isLoopback, parseIp, tryParseIp } from "../lib/address.ts";
-import { formatHostPort } from "../lib/endpoint.ts";
-import type { ListenerObservation } from "./observations.ts";
-
-/** The endpoint on which a container is expected to listen. */
-export interface ExpectedEndpoint {
-  readonly address: string;
-  readonly port: number;
-  readonly protocol: "tcp" | "udp";
-}
+import { equalIp, isLoopback, parseIp, tryParseIp } from "../lib/address.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
+import type { ExpectedEndpoint, ListenerObservation } from "./observations.ts";
 
 /** Explains why none of a container's sockets serves the endpoint. Returns undefined if a socket serves it. */
 export function diagnoseListener(
@@ -36,16 +29,14 @@ export function diagnoseListener(
 
 function servesEndpoint({ ip, port, isDual }: ListenerObservation, expected: ExpectedEndpoint): boolean {
   if (port !== expected.port) return false;
-  const [boundIp, expectedIp] = [parseIp(ip), parseIp(expected.address)];
-  if (boundIp.value === 0n) return boundIp.family === expectedIp.family || isDual;
-  return boundIp.family === expectedIp.family && boundIp.value === expectedIp.value;
+  const wanted = parseIp(expected.address);
+  return ip.value === 0n ? ip.family === wanted.family || isDual : equalIp(ip, wanted);
 }
 
 function describeWrongBind({ ip }: ListenerObservation, port: number): string {
-  const { family, value } = parseIp(ip);
-  if (value === 0n) return `the container listens on port ${port} for IPv${family} only`;
-  const endpoint = formatHostPort(ip, port);
-  return isLoopback({ family, value })
+  if (ip.value === 0n) return `the container listens on port ${port} for IPv${ip.family} only`;
+  const endpoint = formatEndpoint({ ip, port });
+  return isLoopback(ip)
     ? `the container listens only on ${endpoint}; loopback addresses are unreachable from outside the container`
     : `the container listens only on ${endpoint}, not on the requested address`;
 }

@@ -169,8 +169,7 @@ export interface LocalPeerAddress {
 export interface PathObservation {
   readonly node: string;
   readonly name: string;
-  /** The peer's tunnel endpoint address. */
-  readonly endpoint: string;
+
   /** `sent` is the number of recent small probes, and `lost` is the number of those probes that got no reply. */
   readonly sent: number;
   readonly lost: number;
@@ -238,7 +237,7 @@ export interface DnsBlockingRule extends DnsDrop, Pick<BlockingRule, "program"> 
 
 export interface SourceObservation {
   readonly name: string;
-  readonly problem?: string;
+  readonly problem?: string | undefined;
 }
 
 export interface RemoteFinding extends NodeProblem {
@@ -246,12 +245,16 @@ export interface RemoteFinding extends NodeProblem {
   readonly name: string;
 }
 
-export interface ListenerMismatch {
-  /** For example, `web.1`. */
-  readonly task: string;
+/** The endpoint on which a container is expected to listen. */
+export interface ExpectedEndpoint {
   readonly address: string;
   readonly port: number;
   readonly protocol: "tcp" | "udp";
+}
+
+export interface ListenerMismatch extends ExpectedEndpoint {
+  /** For example, `web.1`. */
+  readonly task: string;
   readonly listening: readonly ListenerObservation[];
 }
 
@@ -260,7 +263,7 @@ export interface OverflowingListener extends Pick<ListenerMismatch, "task" | "ad
   readonly backlog: number;
 }
 
-export type ListenerObservation = Pick<ListeningSocket, "protocol" | "port" | "isDual"> & { readonly ip: string };
+export type ListenerObservation = Pick<ListeningSocket, "protocol" | "ip" | "port" | "isDual">;
 
 export interface DuplicateAddress {
   readonly address: string;
@@ -285,9 +288,7 @@ export interface ContainerFault {
 }
 
 /** A local container that has lost part of its network configuration. */
-export interface DisconnectedContainer {
-  readonly container: string;
-  readonly address: string | undefined;
+export interface DisconnectedContainer extends Pick<ContainerFault, "container" | "address"> {
   /** A clause about the container, such as `its interface eth0 is down`. */
   readonly change: string;
   /** Set if the change is on the host. */

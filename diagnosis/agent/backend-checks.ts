@@ -1,5 +1,6 @@
 import { Sustained } from "../../agent/health/sustained.ts";
 import type { ListeningSocket } from "../../kernel/socket-diag.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import type { ListenerMismatch, OverflowingListener } from "../observations.ts";
 
 /** A confirmed redirection is checked again after this time, so that the proxy's log does not fill with probes. */
@@ -32,7 +33,7 @@ export class BackendChecks {
     const redirectedAt = new Map<string, number>();
     const isRedirected = async ({ task, address, port, protocol, listening }: ListenerMismatch): Promise<boolean> => {
       if (protocol !== "tcp" || !listening.some((socket) => socket.protocol === "tcp")) return false;
-      const key = `${task} ${address} ${port} ${JSON.stringify(listening)}`;
+      const key = `${task} ${address} ${port} ${listening.map((each) => `${each.protocol} ${formatEndpoint(each)}`)}`;
       const at = this.#redirectedAt.get(key);
       if (at !== undefined && now - at < REDIRECT_TTL_MS) redirectedAt.set(key, at);
       else if (await this.#connects(address, port)) redirectedAt.set(key, now);

@@ -4,12 +4,11 @@ import { inNamespace } from "../../kernel/in-namespace.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { readPortRange } from "../../kernel/port-range.ts";
 import { formatIp, type Ip, isLoopback, tryParseIp } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
-import { readText } from "../../lib/text-file.ts";
 import { mapSliced } from "../../lib/time-slice.ts";
 import type { ContainerFault } from "../observations.ts";
 import type { PortExhaustion } from "../source-ports.ts";
 import type { ContainerInspection } from "./containers.ts";
+import { readProc, unlessExited } from "./containers.ts";
 import { ResolvConfReader } from "./resolv-conf-reader.ts";
 import { EXHAUSTED_FRACTION, findPortExhaustion, hasUnusedPort } from "./source-ports.ts";
 
@@ -22,7 +21,6 @@ const MIN_SOCKETS = 64;
  * confirmed fault and for a busy proxy that uses every port without a fault.
  */
 const SAMPLES_PER_SOCKET_LIST = 10;
-const MAX_PROC_BYTES = 65_536;
 
 /** Follows a kernel counter of failures across inspections. */
 class FailureCounter {
@@ -91,15 +89,6 @@ export class ContainerFaults {
   }
 }
 
-function unlessExited<T>(action: () => T): T | undefined {
-  try {
-    return action();
-  } catch (error) {
-    if (error instanceof NetError) return undefined;
-    throw error;
-  }
-}
-
 type Problem = ContainerFault["problem"] | undefined;
 
 function findDeadResolver(
@@ -142,9 +131,7 @@ function findMtuMismatch({ pid, link, mtu, port, isUp }: ContainerInspection, hi
   history.droppedFrames =
     mtu !== port.mtu && isUp && port.up ? (history.droppedFrames ?? new FailureCounter()) : undefined;
   if (history.droppedFrames === undefined) return undefined;
-  const line = readProc(pid, "dev")
-    .split("\n")
-    .find((each) => each.trimStart().startsWith(`${link}:`));
+  const line = (readProc(pid, "dev") ?? "").split("\n").find((each) => each.trimStart().startsWith(`${link}:`));
   // Eight receive counters precede the transmit counters, and the fourth of each group counts drops.
   const drops = line?.split(":")[1]?.trim().split(/\s+/)[mtu < port.mtu ? 3 : 11];
   const rises = history.droppedFrames.update(Number(drops ?? 0));
@@ -155,7 +142,7 @@ function findExhaustedPorts({ pid }: ContainerInspection, history: History, kern
   const previous = history.exhaustion;
   history.exhaustion = undefined;
   history.samplesUntilSocketList -= 1;
-  const [, open = 0, closed = 0] = /^TCP: inuse (\d+) .* tw (\d+)/m.exec(readProc(pid, "sockstat")) ?? [];
+  const [, open = 0, closed = 0] = /^TCP: inuse (\d+) .* tw (\d+)/m.exec(readProc(pid, "sockstat") ?? "") ?? [];
   const count = Number(open) + Number(closed);
   const isListDue = history.samplesUntilSocketList <= 0;
   if (previous === undefined && (count < MIN_SOCKETS || !isListDue)) return undefined;
@@ -175,9 +162,5 @@ function findExhaustedPorts({ pid }: ContainerInspection, history: History, kern
 
 function countRefusedDatagrams(pid: number): number {
   // The columns start with InDatagrams and NoPorts.
-  return Number(/^Udp: \d+ (\d+)/m.exec(readProc(pid, "snmp"))?.[1] ?? 0);
-}
-
-function readProc(pid: number, name: string): string {
-  return readText(`/proc/${pid}/net/${name}`, MAX_PROC_BYTES) ?? "";
+  return Number(/^Udp: \d+ (\d+)/m.exec(readProc(pid, "snmp") ?? "")?.[1] ?? 0);
 }

@@ -1,14 +1,18 @@
 import { netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { NetError } from "../../lib/error.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
-import { readText } from "../../lib/text-file.ts";
 import { mapSliced } from "../../lib/time-slice.ts";
-import { type ContainerInspection, inspectContainers, listBridgePorts, reinspectContainer } from "./containers.ts";
+import {
+  type ContainerInspection,
+  inspectContainers,
+  listBridgePorts,
+  readProc,
+  reinspectContainer,
+  unlessExited,
+} from "./containers.ts";
 
 /** Up to this many containers are always inspected completely, at about 2 ms each. */
 const MAX_ALWAYS_INSPECTED = 16;
-const MAX_PROC_BYTES = 65_536;
 
 interface Known {
   readonly inspection: ContainerInspection;
@@ -55,7 +59,7 @@ export class ContainerInspector {
     const refreshed = await mapSliced(this.#known, (known): Known[] => {
       if (this.#known.length <= this.#maxAlwaysInspected)
         return reinspectContainer(this.#kernel, known.inspection).map((inspection) => ({ inspection }));
-      const activity = readActivity(known.inspection.pid);
+      const activity = unlessExited(() => readActivity(known.inspection.pid));
       if (activity === undefined) return [];
       if (activity === known.activity) return [known];
       return reinspectContainer(this.#kernel, known.inspection).map((inspection) => ({ inspection, activity }));
@@ -67,16 +71,9 @@ export class ContainerInspector {
 
 /** Returns a text that changes with any IPv4 traffic or number of sockets, or undefined if the process is gone. */
 function readActivity(pid: number): string | undefined {
-  try {
-    const [counters, sockets] = ["snmp", "sockstat"].map((name) =>
-      readText(`/proc/${pid}/net/${name}`, MAX_PROC_BYTES),
-    );
-    if (counters === undefined || sockets === undefined) return undefined;
-    // The other figures in sockstat cover the whole host.
-    const counts = sockets.match(/(?:used|inuse) \d+/g);
-    return `${netnsIdentity(`/proc/${pid}/ns/net`)} ${counts} ${counters}`;
-  } catch (error) {
-    if (error instanceof NetError) return undefined;
-    throw error;
-  }
+  const [counters, sockets] = ["snmp", "sockstat"].map((name) => readProc(pid, name));
+  if (counters === undefined || sockets === undefined) return undefined;
+  // The other figures in sockstat cover the whole host.
+  const counts = sockets.match(/(?:used|inuse) \d+/g);
+  return `${netnsIdentity(`/proc/${pid}/ns/net`)} ${counts} ${counters}`;
 }

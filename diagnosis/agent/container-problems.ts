@@ -1,59 +1,71 @@
-import type { Config } from "../../agent/config/config.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import { isReachable } from "../../facts/reachable.ts";
 import type { Task } from "../../facts/task.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
+import { LEASE_LIMIT } from "../../ipam/lease.ts";
+import { probe } from "../../kernel/probe.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { tryOr } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { readText } from "../../lib/text-file.ts";
-import { diagnoseListener, type ExpectedEndpoint } from "../listening.ts";
-import type { DuplicateAddress, ListenerMismatch, ListenerObservation, Observations } from "../observations.ts";
-import type { BackendChecks, TaskSocket } from "./backend-checks.ts";
-import type { ContainerChanges } from "./container-changes.ts";
-import type { ContainerFaults } from "./container-faults.ts";
-import type { ContainerInspector } from "./container-inspector.ts";
+import { diagnoseListener } from "../listening.ts";
+import type { DuplicateAddress, ExpectedEndpoint, ListenerMismatch, Observations } from "../observations.ts";
+import { BackendChecks, type TaskSocket } from "./backend-checks.ts";
+import { ContainerChanges } from "./container-changes.ts";
+import { ContainerFaults } from "./container-faults.ts";
+import { ContainerInspector } from "./container-inspector.ts";
 import type { ContainerInspection } from "./containers.ts";
 
 /** Grace period for a new task to start listening. */
 const LISTEN_GRACE_MS = 10_000;
 const RECHECK_MS = 1000;
+const CONNECT_MS = 1000;
 
-/** The checks that keep state between inspections. */
-interface ContainerMonitors {
-  readonly checks: BackendChecks;
-  readonly changes: ContainerChanges;
-  readonly faults: ContainerFaults;
-  readonly inspector: ContainerInspector;
-}
+type Host = Pick<FeatureContext, "kernel" | "clock" | "config">;
 
 /** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
-export async function findContainerProblems(
-  kernel: Kernel,
-  cluster: Cluster,
-  state: ApiState,
-  { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
-  { checks, changes, faults, inspector }: ContainerMonitors,
-  hadProblems: boolean,
-): Promise<Observations> {
-  const networks = cluster.overlays.map(({ name }) => name);
-  const bridges = listBridges(cluster.overlays, migration_mode !== "none");
-  // A repair need not cause any traffic.
-  const inspections = await inspector.inspect(bridges, hadProblems);
-  // A runtime dismantles a container's link in several steps.
-  const isSuspect = changes.update(inspections).length > 0;
-  if (isSuspect) await Bun.sleep(RECHECK_MS);
-  return {
-    disconnectedContainers: isSuspect ? changes.update(await inspector.inspect(bridges, true)) : [],
-    containerFaults: await faults.update(kernel, inspections),
-    missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
-    overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
-    duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),
-    outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
-  };
+export class ContainerProblems {
+  /** True if the last inspection found a problem. */
+  exist = false;
+  readonly #host: Host;
+  readonly #inspector: ContainerInspector;
+  readonly #changes = new ContainerChanges();
+  readonly #faults = new ContainerFaults();
+  readonly #checks = new BackendChecks(
+    async (address, port) => (await probe(this.#host, parseIp(address), port, CONNECT_MS)).result === "connected",
+  );
+
+  constructor(host: Host) {
+    this.#host = host;
+    this.#inspector = new ContainerInspector(host.kernel);
+  }
+
+  async find(cluster: Cluster, state: ApiState): Promise<Observations> {
+    const { kernel, config } = this.#host;
+    const networks = cluster.overlays.map(({ name }) => name);
+    const bridges = listBridges(cluster.overlays, config.migration_mode !== "none");
+    // A repair need not cause any traffic.
+    const inspections = await this.#inspector.inspect(bridges, this.exist);
+    // A runtime dismantles a container's link in several steps.
+    const isSuspect = this.#changes.update(inspections).length > 0;
+    if (isSuspect) await Bun.sleep(RECHECK_MS);
+    const problems = {
+      disconnectedContainers: isSuspect ? this.#changes.update(await this.#inspector.inspect(bridges, true)) : [],
+      containerFaults: await this.#faults.update(kernel, inspections),
+      missingListeners: await this.#checks.confirmMissing(
+        findMissingListeners(inspections, state),
+        systemClock.monotonic(),
+      ),
+      overflowingListeners: this.#checks.findOverflows(listOverflowedSockets(inspections, state)),
+      duplicateAddresses: findDuplicateAddresses(inspections, networks, config.data_dir),
+      outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
+    };
+    this.exist = Object.values(problems).some((list) => list.length > 0);
+    return problems;
+  }
 }
 
 /** On a migrated host, Mesos also runs tasks on Docker's own bridges. */
@@ -80,11 +92,6 @@ function findOutdatedAddresses(
     const isRouted = ips.some((ip) => subnets.some((subnet) => contains(subnet, ip)));
     return isRouted || ips[0] === undefined ? [] : { container: id, address: formatIp(ips[0]) };
   });
-}
-
-/** Returns a container's listening sockets with formatted addresses. */
-export function toListenerObservations({ sockets }: ContainerInspection): ListenerObservation[] {
-  return sockets.map(({ protocol, ip, port, isDual }) => ({ protocol, ip: formatIp(ip), port, isDual }));
 }
 
 /** Lists the sockets of running tasks that have overflowed at some time. */
@@ -119,8 +126,7 @@ function findMissingListeners(
     if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
     if (body.state !== "running" || now() - observedAt < LISTEN_GRACE_MS) continue;
     for (const expected of listExpectedEndpoints(body)) {
-      const inspection = byAddress.get(expected.address);
-      const listening = inspection && toListenerObservations(inspection);
+      const listening = byAddress.get(expected.address)?.sockets;
       if (listening && diagnoseListener(expected, listening) !== undefined)
         found.push({ ...expected, task: body.id, listening });
     }
@@ -163,10 +169,7 @@ function findDuplicateAddresses(
   });
 }
 
-/** Maximum size of a lease file, in bytes. */
-const MAX_LEASE_BYTES = 4096;
-
 /** Reads the container ID from the first line of a lease file. */
 function readLeaseHolder(path: string): string | undefined {
-  return tryOr(() => readText(path, MAX_LEASE_BYTES)?.split(/\r?\n/, 1)[0], undefined);
+  return tryOr(() => readText(path, LEASE_LIMIT)?.split(/\r?\n/, 1)[0], undefined);
 }

@@ -6,7 +6,10 @@ import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import type { ListeningSocket } from "../../kernel/socket-diag.ts";
 import { type Family, formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
+import { catchNetError, NetError } from "../../lib/error.ts";
+import { readText } from "../../lib/text-file.ts";
 
+const MAX_PROC_BYTES = 65_536;
 /** Only a default route matches the dummy address (RFC 7600). Real networks do use the benchmarking range. */
 export const EXTERNAL_IPV4 = parseIp("192.0.0.8");
 /** The IPv6 address is reserved by RFC 5180. */
@@ -123,4 +126,14 @@ function inspectNamespace(
  */
 export function shellSafeLinkName({ name, index }: Pick<Link, "name" | "index">): string {
   return /^\w[\w.@-]*$/.test(name) ? name : `if${index}`;
+}
+
+/** Reads a file in /proc/net of a container. Returns undefined if the process is gone. */
+export function readProc(pid: number, name: string): string | undefined {
+  return readText(`/proc/${pid}/net/${name}`, MAX_PROC_BYTES);
+}
+
+export function unlessExited<T>(action: () => T): T | undefined {
+  const result = catchNetError(action);
+  return result instanceof NetError ? undefined : result;
 }

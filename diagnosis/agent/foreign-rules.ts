@@ -13,6 +13,7 @@ import { readForeignRules } from "../firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../firewall/ruleset.ts";
 import { evaluateRuleset } from "../firewall/verdict.ts";
 import type { BlockingRule, DnsBlockingRule } from "../observations.ts";
+import { firstContainerAddress } from "./misrouted-subnets.ts";
 
 /** firewalld drops all new connections with this table for the moment of a reload. */
 const FIREWALLD_RELOAD_TABLE = "firewalld_policy_drop";
@@ -143,7 +144,7 @@ function listDnsRoutes(
 
 /** Returns the first container address in one half of a node's subnet. */
 function sampleAddress(subnet: Prefix, half: 0 | 1): string {
-  return formatIp({ family: subnet.ip.family, value: halves(subnet)[half].ip.value + 2n });
+  return formatIp(firstContainerAddress(halves(subnet)[half]));
 }
 
 interface Tunnel {

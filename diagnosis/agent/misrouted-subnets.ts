@@ -24,7 +24,7 @@ export interface MisroutePoll {
 
 interface OverlayPath {
   readonly node: string;
-  readonly overlay: string;
+
   readonly range: Prefix;
   readonly subnet: Prefix;
   readonly packet: RoutedPacket;
@@ -89,13 +89,13 @@ function buildOverlayPaths(kernel: Kernel, { overlays, nodes }: Cluster, self: s
         ...(from !== undefined &&
           bridge !== undefined && { from: firstContainerAddress(from), incoming: bridge.index }),
       };
-      return [{ node: name, overlay: overlay.name, range, subnet, packet }];
+      return [{ node: name, range, subnet, packet }];
     });
   });
 }
 
 /** The first address of a subnet after its gateway. */
-function firstContainerAddress({ ip }: Prefix): Ip {
+export function firstContainerAddress({ ip }: Prefix): Ip {
   return { family: ip.family, value: ip.value + 2n };
 }
 

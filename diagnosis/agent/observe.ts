@@ -42,10 +42,7 @@ function observeCore(state: ApiState, problem: string | undefined, addressProble
       isAddressProblem: problem !== undefined && problem === addressProblem,
     },
     unfinished: state.unfinished(),
-    sources: [...state.sources()].map(({ name, problem: reason }) => ({
-      name,
-      ...(reason !== undefined && { problem: reason }),
-    })),
+    sources: [...state.sources()],
     ...(reported.length > 0 && { remoteFindings: reported }),
   };
 }

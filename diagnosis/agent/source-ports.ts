@@ -4,7 +4,7 @@ import { readPortRange } from "../../kernel/port-range.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { isLoopback } from "../../lib/address.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
-import { hasErrno } from "../../lib/error.ts";
+import { ignoreErrno } from "../../lib/error.ts";
 import type { PortExhaustion } from "../source-ports.ts";
 
 /** Listeners and reserved ports can occupy the rest of the range. */
@@ -12,13 +12,8 @@ export const EXHAUSTED_FRACTION = 0.95;
 
 /** Returns true if some TCP source port is unused. Connections to different destinations can share a used one. */
 export function hasUnusedPort(kernel: Kernel): boolean {
-  try {
-    kernel.enter(() => ClientSocket.open("tcp", 4)).close();
-    return true;
-  } catch (error) {
-    if (hasErrno(error, "EADDRINUSE")) return false;
-    throw error;
-  }
+  using socket = ignoreErrno(["EADDRINUSE"], () => kernel.enter(() => ClientSocket.open("tcp", 4)));
+  return socket !== undefined;
 }
 
 /** Finds a destination for which no source port is left. Lists all TCP sockets, which can be slow. */

@@ -14,9 +14,8 @@ import type { NodeProblem } from "../../facts/fact.ts";
 import { isReachable } from "../../facts/reachable.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
-import { probe } from "../../kernel/probe.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
-import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { memoLast, memoUntilChange } from "../../lib/memo.ts";
@@ -29,11 +28,7 @@ import type { RunningReachability } from "../paths/agent/reachability.ts";
 import type { CapacityObservations } from "../rules/capacity.ts";
 import { toReport } from "../rules/remote.ts";
 import { AddressPools } from "./address-pools.ts";
-import { BackendChecks } from "./backend-checks.ts";
-import { ContainerChanges } from "./container-changes.ts";
-import { ContainerFaults } from "./container-faults.ts";
-import { ContainerInspector } from "./container-inspector.ts";
-import { findContainerProblems } from "./container-problems.ts";
+import { ContainerProblems } from "./container-problems.ts";
 import { EXTERNAL_IPV4 } from "./containers.ts";
 import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -65,7 +60,6 @@ const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
   "accept-queue-full",
 ]);
 const MAX_REPORTED = 4;
-const BACKEND_CONNECT_MS = 1000;
 /** The statistics in /proc have one line per CPU. */
 const MAX_PROC_BYTES = 1 << 20;
 
@@ -86,10 +80,7 @@ export class RunningDiagnosis {
   readonly #kernelTables = new KernelTables((path) => readText(`/proc/${path}`, MAX_PROC_BYTES));
   readonly #addressPools: AddressPools;
   readonly #failedAdds: FailedAdds;
-  readonly #backendChecks: BackendChecks;
-  readonly #containerChanges = new ContainerChanges();
-  readonly #containerInspector: ContainerInspector;
-  readonly #containerFaults = new ContainerFaults();
+  readonly #containerProblems: ContainerProblems;
   readonly #failedChecks = new Set<string>();
   #portHolders = new Map<string, BoundProcess | undefined>();
   readonly #checkResults: Observations & CapacityObservations = {};
@@ -106,7 +97,7 @@ export class RunningDiagnosis {
   /** Number of consecutive polls in which each node was misrouted. */
   #misroutedPolls = new Map<string, number>();
   #isInspectingContainers = false;
-  #hasContainerProblems = false;
+
   #hasDefaultRoute = false;
 
   constructor(dependencies: DiagnosisDependencies) {
@@ -114,11 +105,8 @@ export class RunningDiagnosis {
     this.#dependencies = dependencies;
     this.#addressPools = new AddressPools(dependencies.files, kernel, config.data_dir);
     this.#failedAdds = new FailedAdds(config.cni_log_file);
-    this.#backendChecks = new BackendChecks(async (address, port) => {
-      const { result } = await probe({ kernel, clock }, parseIp(address), port, BACKEND_CONNECT_MS);
-      return result === "connected";
-    });
-    this.#underlayTcpProbes = new ConnectionProbes(dependencies, config.gossip_port);
+    this.#containerProblems = new ContainerProblems(dependencies);
+    this.#underlayTcpProbes = new ConnectionProbes(dependencies);
     this.#foreignRules = new ForeignRules(kernel);
     this.#reception = new ReceptionCheck(kernel);
     this.#inspectUplink = memoUntilChange(kernel, (address: string) => this.#readUplink(address));
@@ -133,7 +121,7 @@ export class RunningDiagnosis {
     this.#startRouteRound = memoUntilChange(kernel, (cluster: Cluster, _hasWireguard: boolean) => ({
       remaining: countBatches(cluster),
     }));
-    this.#containerInspector = new ContainerInspector(kernel);
+
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
       clock,
@@ -162,10 +150,6 @@ export class RunningDiagnosis {
   /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
   narrow(): ReadonlyMap<string, number> {
     return this.#pathMtus.mtus;
-  }
-
-  #hasWireguard(): boolean {
-    return this.#dependencies.encryption?.() !== undefined;
   }
 
   #collectObservations(state: ApiState): Observations {
@@ -225,7 +209,7 @@ export class RunningDiagnosis {
     const findings = this.findings();
     source.publishProblems(problemsToPublish(findings));
     // The end of a problem often has no notification.
-    const hasProblem = this.#hasContainerProblems || findings.some(({ severity }) => severity !== "notice");
+    const hasProblem = this.#containerProblems.exist || findings.some(({ severity }) => severity !== "notice");
     if (hasProblem || this.#misroutedPolls.size > 0) clock.rest?.stir();
   }
 
@@ -245,7 +229,7 @@ export class RunningDiagnosis {
   /** Checks every node once after each change, and continues while any subnet is misrouted. */
   #inspectRoutes(cluster: Cluster, state: ApiState): void {
     const { kernel, source } = this.#dependencies;
-    const hasWireguard = this.#hasWireguard();
+    const hasWireguard = this.#dependencies.encryption?.() !== undefined;
     const round = this.#startRouteRound(cluster, hasWireguard);
     if (round.remaining <= 0 && this.#misroutedPolls.size === 0) return;
     const poll = {
@@ -306,24 +290,8 @@ export class RunningDiagnosis {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
     try {
-      const { kernel, config } = this.#dependencies;
-      const monitors = {
-        checks: this.#backendChecks,
-        changes: this.#containerChanges,
-        faults: this.#containerFaults,
-        inspector: this.#containerInspector,
-      };
-      const problems = await findContainerProblems(
-        kernel,
-        cluster,
-        state,
-        config,
-        monitors,
-        this.#hasContainerProblems,
-      );
-      this.#hasContainerProblems = Object.values(problems).some((list) => list.length > 0);
-      if (this.#hasContainerProblems) this.#dependencies.clock.rest?.stir();
-      this.#record(problems);
+      this.#record(await this.#containerProblems.find(cluster, state));
+      if (this.#containerProblems.exist) this.#dependencies.clock.rest?.stir();
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

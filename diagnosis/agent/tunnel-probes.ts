@@ -1,15 +1,11 @@
 import type { Config } from "../../agent/config/config.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import { DEFAULT_MTU } from "../../cluster/networks/mtu.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
 import { isNoRoute, probe } from "../../kernel/probe.ts";
 import { parseIp } from "../../lib/address.ts";
-import type { Clock } from "../../lib/clock.ts";
 
-interface Host {
-  readonly kernel: Kernel;
-  readonly clock: Clock;
-}
+type Host = Pick<FeatureContext, "kernel" | "clock">;
 
 /** Timeout for a connection probe. */
 const CONNECT_TIMEOUT_MS = 1000;
@@ -27,20 +23,19 @@ export function limitProbeSize(config: Pick<Config, "migration_mode" | "overlay_
 /** Connection attempts that distinguish a stopped agent from a firewall. */
 export class ConnectionProbes {
   readonly #host: Host;
-  readonly #port: number;
+
   readonly #results = new Map<string, { readonly at: number; readonly result: string }>();
   readonly #running = new Set<string>();
 
-  constructor(host: Host, port: number) {
+  constructor(host: Host) {
     this.#host = host;
-    this.#port = port;
   }
 
   /**
    * Returns the latest probe result, if any: `connected`, `no answer` or an errno name. If the result is missing or
    * stale, starts a new probe in the background.
    */
-  resultOf(address: string, port = this.#port): string | undefined {
+  resultOf(address: string, port: number): string | undefined {
     const cached = this.#results.get(address);
     if (cached === undefined || this.#host.clock.monotonic() - cached.at > RESULT_TTL_MS)
       void this.#runProbe(address, port);

@@ -55,16 +55,6 @@ export interface CanaryReport {
   readonly checks: readonly CheckReport[];
 }
 
-/** The canary's state for the API, metrics and findings. */
-export interface CanaryState {
-  report(): CanaryReport;
-  failures(): readonly CanaryFailure[];
-  /** Returns the number of attempts since the canary was turned on. */
-  attempts(): ReadonlyMap<CheckKind, { readonly passed: number; readonly failed: number }>;
-  /** The error if the canary cannot be attached. */
-  problem(): string | undefined;
-}
-
 export function reportNothingChecked(detail: string): CanaryReport {
   return { checks: CHECK_KINDS.map((kind) => ({ kind, state: "not-checked", detail })) };
 }

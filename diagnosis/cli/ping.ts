@@ -12,7 +12,7 @@ import { formatHost } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 import { type OriginOptions, openOrigin } from "../trace/origin.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
-import { splitPort } from "./trace.ts";
+import { FROM_HELP, splitPort } from "./trace.ts";
 
 const CONNECT_TIMEOUT_MS = 2000;
 const INTERVAL_MS = 200;
@@ -37,10 +37,7 @@ export function addPing(program: Command, app: App): void {
       integerInRange(1, 1000),
       5,
     )
-    .option(
-      "--from <container>",
-      "connect from a container, specified by Docker name, address, PID, network namespace path or CNI container ID",
-    )
+    .option("--from <container>", `connect ${FROM_HELP}`)
     .action((vip: string, options: Options) => ping(app, vip, options));
 }
 

@@ -20,14 +20,14 @@ interface Options extends OriginOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
-const FROM_HELP =
-  "trace from a container, specified by Docker name, address, PID, network namespace path or CNI container ID";
+export const FROM_HELP =
+  "from a container, specified by Docker name, address, PID, network namespace path or CNI container ID";
 
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
     .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
     .argument("[destination]", "destination with an optional port, such as web.shop, 9.0.1.7:80 or 9.0.1.7:53/udp")
-    .option("--from <container>", FROM_HELP)
+    .option("--from <container>", `trace ${FROM_HELP}`)
     .action(async (selector: string | undefined, options: Options) => {
       if (selector === undefined) trace.help({ error: true });
       else await runTrace(app, options, selector);
@@ -35,7 +35,7 @@ export function addTrace(program: Command, app: App): void {
   withApi(trace.command("vip"))
     .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
     .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
-    .option("--from <container>", FROM_HELP)
+    .option("--from <container>", `trace ${FROM_HELP}`)
     .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp"]))
     .action((name: string, _: object, command: Command) => {
       // The parent command defines the same options, so commander stores their values there.

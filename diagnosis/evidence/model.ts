@@ -171,6 +171,10 @@ export interface Explanation {
   readonly notes: readonly string[];
 }
 
+/** The limits of a {@link CaptureRequest}. */
+export const MAX_PEERS = 4;
+export const MAX_SERVERS = 8;
+
 export interface CaptureRequest {
   readonly flow: CapturedFlow;
   /** The IDs or names of up to four other nodes that also capture. */
@@ -189,10 +193,4 @@ export interface CaptureRequest {
 export interface CaptureResult {
   readonly evidence: Evidence;
   readonly explanation: Explanation;
-}
-
-/** The API's view of captures. Both methods validate their input and reject with a NetError. */
-export interface CaptureOperations {
-  start(request: unknown): Promise<{ readonly id: string }>;
-  finish(request: unknown): Promise<CaptureResult>;
 }

@@ -1,10 +1,8 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import type { HostState } from "../../facts/reachable.ts";
 import type { FactChange, FactView } from "../../facts/view.ts";
-import type { Ip } from "../../lib/address.ts";
 import { TunnelAlerts } from "./alerts.ts";
-import type { PathSource } from "./confirmed-probes.ts";
-import { HostProbes, type PeerHost } from "./hosts.ts";
+import { HostProbes, type HostsInput } from "./hosts.ts";
 import { MAX_PEERS_PER_ROUND } from "./prober.ts";
 import type { ProbeHost } from "./sockets.ts";
 import { type SavedCheck, type Targets, TaskProbes } from "./task-probes.ts";
@@ -27,14 +25,8 @@ export interface MonitorOptions extends ProbeHost {
   readonly onError: (error: unknown) => void;
 }
 
-export interface MonitorInput {
-  readonly peers: ReadonlyMap<string, PeerHost>;
+export interface MonitorInput extends Omit<HostsInput, "isCurrent"> {
   readonly cluster: Cluster | undefined;
-  /** The local ends of the paths, if they exist. */
-  readonly tunnel: PathSource | undefined;
-  readonly underlay: Ip | undefined;
-  /** The live members that have missed a gossip probe. */
-  readonly suspects: Iterable<string>;
   /** False while tasks or policies may still be missing after the start. */
   readonly isComplete: boolean;
 }

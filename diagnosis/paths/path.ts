@@ -63,10 +63,6 @@ export class Path {
     this.#isUrgent = isUrgent;
   }
 
-  get full(): number {
-    return this.#tunnelMtu;
-  }
-
   /** The sizes of a regular MTU check. A narrow path can widen, or narrow further. */
   get checkedSizes(): readonly number[] {
     return this.#pathMtu === undefined ? [this.#tunnelMtu] : [this.#tunnelMtu, this.#pathMtu];
@@ -174,7 +170,7 @@ export class Path {
     }
   }
 
-  report(now: number): Omit<PathObservation, "node" | "name" | "endpoint"> {
+  report(now: number): Omit<PathObservation, "node" | "name"> {
     const full = this.#buildMtuReport();
     return {
       sent: this.#smallOutcomes.length,

@@ -138,12 +138,7 @@ export class PathProber {
 
   report(): PathObservation[] {
     const now = this.#options.clock.monotonic();
-    return this.#targets.map(({ peer: { node, name }, endpoint, path }) => ({
-      node,
-      name,
-      endpoint,
-      ...path.report(now),
-    }));
+    return this.#targets.map(({ peer: { node, name }, path }) => ({ node, name, ...path.report(now) }));
   }
 
   /** Returns true if a probe of the current round has no reply yet, or if a path has losses. */

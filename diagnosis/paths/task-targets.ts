@@ -5,6 +5,7 @@ import { isPoolTask, type TaskPort } from "../../facts/task.ts";
 import type { HostedFact } from "../../facts/view.ts";
 import { contains, type Ip, parseIp } from "../../lib/address.ts";
 import { isOpenOverlay } from "../../overlay/canary.ts";
+import type { WorkloadFact } from "../../policy/workload-claims.ts";
 
 /** The port for containers that declare none. It is closed nearly everywhere, so the container's kernel refuses it. */
 const DISCARD_PORT = 9;
@@ -64,10 +65,10 @@ function toClosedPort(address: string): Listener {
   return { address, port: DISCARD_PORT, isEssential: false };
 }
 
-function listAddresses({ kind, body }: HostedFact): string[] {
-  return kind === "task"
-    ? body.addresses.map(({ address }) => address)
-    : body.networks.flatMap((each) => each.addresses);
+/** Returns the addresses of a task, a container or an address lease. */
+export function listAddresses({ kind, body }: WorkloadFact): readonly string[] {
+  if (kind === "task") return body.addresses.map(({ address }) => address);
+  return kind === "attachment" ? body.addresses : body.networks.flatMap(({ addresses }) => addresses);
 }
 
 /** Lists the TCP ports as the load balancer reaches them, with the ports of virtual IPs first. */

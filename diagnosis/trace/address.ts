@@ -16,7 +16,7 @@ import { acceptsLargeRequest, traceLargeRequest } from "./large-request.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { tracePings } from "./ping-hop.ts";
 import { type Connection, connect } from "./probe.ts";
-import { MIN_ATTEMPTS, traceRepeatedly } from "./repeat.ts";
+import { traceRepeatedly } from "./repeat.ts";
 import { buildNoRouteHop, findRoute } from "./route.ts";
 import { traceStaleFlows } from "./stale-flows.ts";
 
@@ -86,7 +86,7 @@ async function traceAttempts(context: TraceContext, origin: TraceOrigin, ip: Ip,
     ip,
     ports: attempts.length === 0 ? "none" : isWorking ? "reached" : "failed",
     passesLargeRequest: large !== undefined,
-    confirmLoss: connection && (() => traceRepeatedly(context, origin, connection, { count: MIN_ATTEMPTS })),
+    confirmLoss: connection && (() => traceRepeatedly(context, origin, connection)),
   });
   return [...hops, ...pings];
 }
@@ -98,7 +98,7 @@ async function tracePort(context: TraceContext, origin: TraceOrigin, { connectio
   const hop = refusal ?? (await explainConnection(context, origin, connection, first));
   if (!isClean(hop)) return [hop];
   const isRepeated = isAnswered && (servers !== undefined || WEB_PORTS.has(port));
-  const loss = isRepeated ? await traceRepeatedly(context, origin, connection, { count: MIN_ATTEMPTS }) : undefined;
+  const loss = isRepeated ? await traceRepeatedly(context, origin, connection) : undefined;
   return [
     hop,
     ...(loss === undefined ? [] : [loss]),

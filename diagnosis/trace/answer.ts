@@ -1,7 +1,7 @@
 import { executable } from "../../agent/host/self.ts";
 import { parseIp } from "../../lib/address.ts";
 import { formatHost } from "../../lib/endpoint.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import { fetchResponse } from "../../lib/http.ts";
 import { readStart } from "../../lib/stream.ts";
 import type { TraceContext } from "./context.ts";
@@ -126,9 +126,5 @@ interface FetchOutput {
 }
 
 function parseFetchOutput(text: string): FetchOutput {
-  try {
-    return JSON.parse(text.split("\n", 1)[0] ?? "");
-  } catch {
-    return { milliseconds: 0 };
-  }
+  return tryOr(() => JSON.parse(text.split("\n", 1)[0] ?? ""), { milliseconds: 0 });
 }

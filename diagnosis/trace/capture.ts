@@ -3,13 +3,11 @@ import { ClientSocket } from "../../kernel/client-socket.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../evidence/model.ts";
+import { MAX_PEERS, MAX_SERVERS } from "../evidence/model.ts";
 import { findSource, type TraceOrigin } from "./origin.ts";
 
 /** Limits the duration of a trace with many failed probes. */
 const MAX_CAPTURES = 8;
-/** The limits of a {@link CaptureRequest}. */
-const MAX_PEERS = 4;
-export const MAX_SERVERS = 8;
 
 export type QueryAgent = (path: string, body?: object) => Promise<unknown>;
 

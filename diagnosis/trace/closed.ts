@@ -1,34 +1,20 @@
 import { equalIp, formatIp, formatPrefix, hostPrefix, type Ip } from "../../lib/address.ts";
-import { explainBlock, explainUnshared } from "../../overlay/fence.ts";
+import { explainBlock } from "../../overlay/fence.ts";
 import type { TraceContext } from "./context.ts";
 import { findSource, type TraceOrigin } from "./origin.ts";
 import type { Reason } from "./reasons.ts";
 
-/** Explains why a restricted network blocks the origin's direct connections to `to`, if one does. */
-export function diagnoseClosedNetwork(context: TraceContext, origin: TraceOrigin, to: Ip): Reason | undefined {
-  return diagnose(context, origin, explainBlock, to, to);
-}
-
 /**
- * Explains why an isolated overlay keeps the origin from using `backend`, an unshared backend of a virtual IP. The
- * route to `dialed` selects the origin's interface.
+ * Explains why a restricted network blocks the origin's connections to `to`, if one does. The host can connect to all
+ * networks. For an unshared backend of a virtual IP, pass `explainUnshared`. The route to `dialed` selects the origin's
+ * interface.
  */
-export function diagnoseUnsharedBackend(
-  context: TraceContext,
-  origin: TraceOrigin,
-  backend: Ip,
-  dialed = backend,
-): Reason | undefined {
-  return diagnose(context, origin, explainUnshared, backend, dialed);
-}
-
-/** Returns undefined if the origin is the host, which can connect to all networks. */
-function diagnose(
+export function diagnoseClosedNetwork(
   { kernel, networks }: TraceContext,
   origin: TraceOrigin,
-  explain: typeof explainBlock,
   to: Ip,
-  dialed: Ip,
+  explain = explainBlock,
+  dialed = to,
 ): Reason | undefined {
   const isHostAddress = (ip: Ip) => kernel.addresses().some(({ address }) => equalIp(address.ip, ip));
   const source = findSource(origin, dialed);

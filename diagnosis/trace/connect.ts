@@ -5,15 +5,15 @@ import type { ProbeResult } from "../../kernel/probe.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
-import type { PeerProbeBody } from "../paths/agent/peer-probe.ts";
-import { type Captured, describeAgentError, MAX_SERVERS } from "./capture.ts";
+import { MAX_SERVERS } from "../evidence/model.ts";
+import { type Captured, describeAgentError } from "./capture.ts";
 import type { TraceContext } from "./context.ts";
 import { judgeSilence } from "./datagram.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { type Connection, captureAttempt } from "./probe.ts";
 import { buildFailedHop, describeOutcome, explainFailure, isPathFault } from "./reasons.ts";
-import { MIN_ATTEMPTS, traceRepeatedly } from "./repeat.ts";
+import { traceRepeatedly } from "./repeat.ts";
 import { buildNoRouteHop, findRoute } from "./route.ts";
 import { compareSourcePorts } from "./source-ports.ts";
 
@@ -35,7 +35,7 @@ export async function explainConnection(
     name: origin.name,
     first,
     repeat: (target) => captureAttempt(context, origin, target),
-    measureLoss: (failed) => traceRepeatedly(context, origin, connection, { count: MIN_ATTEMPTS, failed }),
+    measureLoss: (failed) => traceRepeatedly(context, origin, connection, { failed }),
   });
   if (hop.result !== NO_ANSWER || isPathFault(hop.explanation)) return hop;
   const filter = await compareSourcePorts(context, origin, connection);
@@ -71,7 +71,7 @@ export async function traceIngress(context: TraceContext, connection: Connection
       continue;
     }
     const send = async (sourcePort?: number) =>
-      (await context.query("/v1/probes", { node: peer.id, address, port, sourcePort })) as PeerProbeBody;
+      (await context.query("/v1/probes", { node: peer.id, address, port, sourcePort })) as ProbeResult;
     const repeat = (target: Connection) => {
       const sourcePort = randomInt(PROBE_PORTS.trace.min, PROBE_PORTS.trace.max + 1);
       const flow = { protocol: "tcp", sourcePort } as const;

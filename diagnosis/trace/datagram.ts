@@ -2,6 +2,7 @@ import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { SeenEvent } from "../../kernel/trace/events.ts";
 import { formatIp } from "../../lib/address.ts";
 import { isConclusive } from "../canary/report.ts";
+import { isDelivery } from "../evidence/case.ts";
 import type { CaptureResult } from "../evidence/model.ts";
 import { type Located, locateEvents, ofType } from "../evidence/route.ts";
 import { describePlace } from "../evidence/wording.ts";
@@ -26,7 +27,7 @@ export function judgeSilence(
     return { hop, ok: true, text: `${name} answered a datagram from ${from}`, verified: true, ...capture };
   if (isConclusive(capture?.explanation) || explanation?.direction === "reply") return undefined;
   const last = capture && findLastRequest(capture);
-  if (last !== undefined && isDelivery(last, connection)) {
+  if (last !== undefined && reachesSocket(last, connection)) {
     missing.add(`${name} did not answer the probe, so the return path was not tested`);
     const text = `a datagram from ${from} to ${name} was delivered ${describePlace(last)}`;
     return { hop, ok: true, text, verified: true, ...capture };
@@ -45,9 +46,8 @@ export function findLastRequest({ evidence }: CaptureResult): Located<SeenEvent>
 }
 
 /** IPVS takes packets for a virtual IP at the input hook, which is no delivery. */
-function isDelivery({ event: { family, hook, position, packet } }: Located<SeenEvent>, { ip, isVirtual }: Connection) {
-  const isAtSocket = family !== "bridge" && hook === "input" && position === "end";
-  return isAtSocket && !(isVirtual && packet.destination === formatIp(ip));
+function reachesSocket({ event }: Located<SeenEvent>, { ip, isVirtual }: Connection): boolean {
+  return isDelivery(event) && !(isVirtual && event.packet.destination === formatIp(ip));
 }
 
 /** Returns true if the capture would have seen the delivery, so that its absence proves a loss. */

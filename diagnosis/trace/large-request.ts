@@ -5,10 +5,9 @@ import { isHttpPort } from "./answer.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
-import { type Connection, withSocket } from "./probe.ts";
+import { CONNECT_MS, type Connection, withSocket } from "./probe.ts";
 import { buildFailedHop, explainFailure } from "./reasons.ts";
 
-const CONNECT_MS = 2000;
 /** Long enough for three retransmissions, so that random loss does not look like a size limit. */
 const ACKNOWLEDGE_MS = 2500;
 const POLL_INTERVAL_MS = 5;

@@ -4,7 +4,7 @@ import { netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { findContainerNetns, openContainerKernel } from "../../l4lb/agent/container-netns.ts";
-import { type Family, formatIp, type Ip } from "../../lib/address.ts";
+import type { Family, Ip } from "../../lib/address.ts";
 import { resolveContainer } from "../cli/container-name.ts";
 import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
 
@@ -13,8 +13,7 @@ export interface TraceOrigin extends Disposable {
   /** For messages: `this node` or `container web`. */
   readonly name: string;
   readonly kernel: Kernel;
-  /** The container's overlay address. */
-  readonly address?: Ip;
+
   readonly isContainer: boolean;
   /** The path of the container's network namespace. */
   readonly netns?: string;
@@ -46,7 +45,7 @@ export async function openOrigin(app: App, options: OriginOptions): Promise<Trac
   const container = await resolveContainer(app, options, from);
   const inside = openContainerKernel(kernel, container);
   const netns = findContainerNetns(kernel, container);
-  const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
+
   let files: ResolverFiles | undefined;
   return {
     name: `container ${from}`,
@@ -59,18 +58,7 @@ export async function openOrigin(app: App, options: OriginOptions): Promise<Trac
       return files;
     },
     [Symbol.dispose]: () => inside.close(),
-    ...(address && { address: address.address.ip }),
   };
-}
-
-/** Returns the gateway on the container's bridge, or undefined if the origin is not a container. */
-export function findGateway(host: Kernel, { address }: TraceOrigin): string | undefined {
-  if (address === undefined) return undefined;
-  const bridgeAddress = host.addresses().find(({ address: { ip, length } }) => {
-    const shift = BigInt(32 - length);
-    return ip.family === 4 && length < 32 && ip.value >> shift === address.value >> shift;
-  });
-  return bridgeAddress && formatIp(bridgeAddress.address.ip);
 }
 
 /** Returns the origin's address on the interface that leads to `to`. Without a route, any interface qualifies. */

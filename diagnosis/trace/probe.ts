@@ -7,7 +7,7 @@ import type { Captured, CaptureTarget } from "./capture.ts";
 import type { TraceContext } from "./context.ts";
 import type { TraceOrigin } from "./origin.ts";
 
-const CONNECT_MS = 2000;
+export const CONNECT_MS = 2000;
 /** Shorter than the first retransmission timeout, so that a lost packet fails the attempt. */
 export const SINGLE_PACKET_MS = 900;
 /** A capture must include the second ARP request, which follows after one second. */

@@ -2,7 +2,6 @@ import { type Finding, formatFinding } from "../../agent/health/finding.ts";
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import { NO_ANSWER } from "../../kernel/client-socket.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
-import { toListenerObservations } from "../agent/container-problems.ts";
 import { type ContainerInspection, inspectContainers } from "../agent/containers.ts";
 import { isConclusive } from "../canary/report.ts";
 import type { CaptureResult, Explanation } from "../evidence/model.ts";
@@ -92,7 +91,7 @@ function diagnoseContainer(context: TraceContext, address: string, closed: Failu
     .filter(({ addresses }) => addresses.some(({ ip }) => ip === address));
   if (container === undefined) return undefined;
   if (other !== undefined) return duplicateAddressReason(address, other, container);
-  return closed && diagnoseListener({ address, ...closed }, toListenerObservations(container));
+  return closed && diagnoseListener({ address, ...closed }, container.sockets);
 }
 
 function duplicateAddressReason(address: string, container: ContainerInspection, other: ContainerInspection): Reason {

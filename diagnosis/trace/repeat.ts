@@ -20,18 +20,12 @@ interface Failure {
   readonly sourcePort: number;
 }
 
-export interface Series {
-  readonly count: number;
-  /** The result of an earlier attempt that failed. */
-  readonly failed?: string;
-}
-
-/** Makes many attempts from different source ports. Returns no hop if all succeed. */
+/** Makes many attempts from different source ports. Returns no hop if all succeed. `failed` is an earlier result. */
 export async function traceRepeatedly(
   context: TraceContext,
   origin: TraceOrigin,
   connection: Connection,
-  { count, failed }: Series,
+  { count = MIN_ATTEMPTS, failed }: { readonly count?: number; readonly failed?: string } = {},
 ): Promise<Hop | undefined> {
   const results = failed === undefined ? [] : [failed];
   let sent = results.length;

@@ -2,9 +2,10 @@ import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { quoteWord } from "../../lib/shell.ts";
 import { isConclusive } from "../canary/report.ts";
+import { findGateway } from "../evidence/agent/scene.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
-import { findGateway, type TraceOrigin } from "./origin.ts";
+import { findSource, type TraceOrigin } from "./origin.ts";
 import { buildFailedHop, explainFailure } from "./reasons.ts";
 
 const DISCARD_PORT = 9;
@@ -22,9 +23,10 @@ export async function buildNoRouteHop(
 ): Promise<Hop> {
   const text = `${origin.name} has no route to ${name}`;
   const hasDefault = origin.kernel.routes({ family: ip.family }).some(({ dst }) => dst.length === 0);
-  const gateway = ip.family === 4 && !hasDefault ? findGateway(context.kernel, origin) : undefined;
+  const source = ip.family === 4 && !hasDefault ? findSource(origin, ip) : undefined;
+  const gateway = source && findGateway(context, formatIp(source))?.gateway.ip;
   if (gateway !== undefined && origin.isContainer && origin.netns !== undefined) {
-    const remedy = `add a default route: \`nsenter --net=${quoteWord(origin.netns)} ip route add default via ${gateway}\``;
+    const remedy = `add a default route: \`nsenter --net=${quoteWord(origin.netns)} ip route add default via ${formatIp(gateway)}\``;
     return { hop: "route", ok: false, text, remedy };
   }
   // No packet is sent, but the capture finds a route or a routing rule that rejects the destination.

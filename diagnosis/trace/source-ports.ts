@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { type PortRange, readPortRange } from "../../kernel/port-range.ts";
-import { hasErrno } from "../../lib/error.ts";
+import { hasErrno, ignoreErrno } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/shell.ts";
 import { findPortExhaustion } from "../agent/source-ports.ts";
 import { buildRangeCommand, explainExhaustion } from "../source-ports.ts";
@@ -50,12 +50,8 @@ export async function compareSourcePorts(
 
 /** Returns undefined if the randomly chosen port is in use. */
 async function connectsFrom(origin: TraceOrigin, connection: Connection, { low, high }: PortRange) {
-  try {
-    using socket = origin.kernel.enter(() => ClientSocket.open("tcp", connection.ip.family, randomInt(low, high + 1)));
-    socket.withholdAck();
-    return (await attempt(socket, connection, SINGLE_PACKET_MS)) === "connected";
-  } catch (error) {
-    if (hasErrno(error, "EADDRINUSE")) return undefined;
-    throw error;
-  }
+  const open = () => ClientSocket.open("tcp", connection.ip.family, randomInt(low, high + 1));
+  using socket = ignoreErrno(["EADDRINUSE"], () => origin.kernel.enter(open));
+  socket?.withholdAck();
+  return socket && (await attempt(socket, connection, SINGLE_PACKET_MS)) === "connected";
 }

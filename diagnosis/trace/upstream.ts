@@ -6,6 +6,7 @@ import { formatIp } from "../../lib/address.ts";
 import { isConclusive } from "../canary/report.ts";
 import type { CaptureResult } from "../evidence/model.ts";
 import type { TraceContext } from "./context.ts";
+import { takeFirst } from "./context.ts";
 import { type DnsQuestion, type DnsResult, isSilent, queryServer } from "./dns-query.ts";
 import { createHostOrigin } from "./origin.ts";
 import { type Protocol, withSocket } from "./probe.ts";
@@ -33,10 +34,8 @@ export async function traceUpstreams(
   { forwarded }: QueryBody,
 ): Promise<UpstreamReport> {
   const { upstreams = [] } = forwarded ?? {};
-  if (upstreams.length > MAX_UPSTREAMS) context.missing.add(`only ${MAX_UPSTREAMS} upstream resolvers were queried`);
-  const results = await Promise.all(
-    upstreams.slice(0, MAX_UPSTREAMS).map((status) => traceUpstream(context, question, status)),
-  );
+  const selected = takeFirst(context, upstreams, MAX_UPSTREAMS, "upstream resolvers were queried");
+  const results = await Promise.all(selected.map((status) => traceUpstream(context, question, status)));
   const rank = ({ capture }: UpstreamFault) => Number(!isConclusive(capture?.explanation));
   const faults = results.flatMap((fault) => fault ?? []).sort((a, b) => rank(a) - rank(b));
   return { faults, hasWorking: faults.length < results.length };

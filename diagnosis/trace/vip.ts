@@ -1,6 +1,7 @@
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { explainUnshared } from "../../overlay/fence.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import {
   type BackendProbe,
@@ -12,7 +13,7 @@ import {
   withoutVerification,
 } from "./backends.ts";
 import type { QueryAgent } from "./capture.ts";
-import { diagnoseClosedNetwork, diagnoseUnsharedBackend } from "./closed.ts";
+import { diagnoseClosedNetwork } from "./closed.ts";
 import { explainConnection } from "./connect.ts";
 import { type TraceContext, takeFirst } from "./context.ts";
 import { buildDirectHops } from "./direct.ts";
@@ -156,7 +157,7 @@ async function traceService(
     const [reason] = service.backends
       .filter(({ weight, shared }) => weight > 0 && shared !== true)
       .slice(0, MAX_PROBED_BACKENDS)
-      .flatMap((backend) => diagnoseUnsharedBackend(context, origin, parseIp(backend.ip), dialed) ?? []);
+      .flatMap((backend) => diagnoseClosedNetwork(context, origin, parseIp(backend.ip), explainUnshared, dialed) ?? []);
     return reason && buildFailedHop("filter", name, reason);
   };
   // This check needs no probe, which could succeed by chance if only some backends are blocked.

@@ -1,7 +1,7 @@
-import type { Cancel } from "../../lib/clock.ts";
 import type { Edge } from "../../lib/edge.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import {
+  addEdgeCounts,
   type CountingReport,
   type CountingStatus,
   type EdgeTraffic,
@@ -15,23 +15,22 @@ import { MAX_COUNTERS } from "./table.ts";
 /** Receives each reading, including empty ones. A listener must slice work that grows with the edges. */
 type Listener = (reading: TrafficReading) => void | Promise<void>;
 
-const COUNT_NAMES = Object.keys(NO_COUNTS) as (keyof typeof NO_COUNTS)[];
-
-/** Delivers readings to listeners and to the failure tracker. */
+/** Delivers readings to the service map and to the failure tracker. */
 export class TrafficFeed {
   readonly failures = new FailureTracker();
-  readonly #listeners = new Set<Listener>();
+  /** The edges of these addresses are hidden from the listener and the totals. */
+  readonly probeAddresses = new Set<string>();
+  #listener: Listener | undefined;
   readonly #bypassed = new Map<string, Edge & Record<keyof typeof NO_COUNTS, number>>();
-  readonly #exclusions = new Set<(edge: Edge) => boolean>();
+
   readonly #totals = { ...NO_COUNTS, overflow: 0 };
   #activeEdges = 0;
   #status: CountingStatus = { state: "off" };
 
   constructor(private readonly onListenerError: (error: unknown) => void) {}
 
-  subscribe(listener: Listener): Cancel {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+  listen(listener: Listener | undefined): void {
+    this.#listener = listener;
   }
 
   status(): CountingStatus {
@@ -41,12 +40,6 @@ export class TrafficFeed {
   report(): CountingReport {
     const failingEdges = this.failures.listEdges().length;
     return { status: this.#status, totals: this.#totals, activeEdges: this.#activeEdges, failingEdges };
-  }
-
-  /** Hides the matching edges from listeners and totals. */
-  exclude(isExcluded: (edge: Edge) => boolean): Cancel {
-    this.#exclusions.add(isExcluded);
-    return () => this.#exclusions.delete(isExcluded);
   }
 
   setStatus(status: CountingStatus): void {
@@ -73,19 +66,17 @@ export class TrafficFeed {
     const reading = { ...counted, edges };
     this.failures.expire(reading.at);
     await forEachSliced(await this.#addBypassed(counted.edges), (edge) => {
-      if (this.#exclusions.values().some((isExcluded) => isExcluded(edge))) return;
+      if (this.probeAddresses.has(edge.client) || this.probeAddresses.has(edge.backend)) return;
       edges.push(edge);
-      for (const name of COUNT_NAMES) this.#totals[name] += edge[name];
+      addEdgeCounts(this.#totals, edge);
       this.failures.addEdge(edge, reading);
     });
     this.#totals.overflow += reading.overflow;
     this.#activeEdges = edges.length;
-    for (const listener of [...this.#listeners]) {
-      try {
-        await listener(reading);
-      } catch (error) {
-        this.onListenerError(error);
-      }
+    try {
+      await this.#listener?.(reading);
+    } catch (error) {
+      this.onListenerError(error);
     }
   }
 
@@ -95,7 +86,7 @@ export class TrafficFeed {
     this.#bypassed.clear();
     await forEachSliced(counted, (edge) => {
       const sum = sums.getOrInsertComputed(edgeKey(edge), () => ({ ...edge, ...NO_COUNTS }));
-      for (const name of COUNT_NAMES) sum[name] += edge[name];
+      addEdgeCounts(sum, edge);
     });
     return sums.values();
   }

@@ -46,9 +46,16 @@ export interface CountingReport {
 
 export const NO_COUNTS: EdgeCounts = { attempts: 0, accepted: 0, resets: 0, sentBytes: 0, receivedBytes: 0 };
 
+const COUNT_NAMES = Object.keys(NO_COUNTS) as (keyof EdgeCounts)[];
 export const READING_INTERVAL_MS = 10_000;
 
 /** Returns a string that identifies an edge. */
 export function edgeKey({ protocol, client, destination, port, backend }: Edge): string {
   return `${protocol} ${client} ${destination} ${port} ${backend}`;
+}
+
+/** Modifies and returns `sum`. */
+export function addEdgeCounts(sum: Record<keyof EdgeCounts, number>, counts: EdgeCounts): EdgeCounts {
+  for (const name of COUNT_NAMES) sum[name] += counts[name];
+  return sum;
 }

@@ -44,12 +44,9 @@ export function formatTrafficParty({ kind, name }: TrafficParty): string {
 
 /** Returns one line for each cause. */
 export function formatMissingNodes(nodes: readonly MissingNode[]): string[] {
-  const names = new Map<string, string[]>();
-  for (const { name, state, cause } of nodes) {
-    const gap = `${GAPS[state]}: ${cause}`;
-    names.set(gap, [...(names.get(gap) ?? []), name]);
-  }
-  return [...names].map(([gap, all]) => {
+  const byGap = Map.groupBy(nodes, ({ state, cause }) => `${GAPS[state]}: ${cause}`);
+  return [...byGap].map(([gap, group]) => {
+    const all = group.map(({ name }) => name);
     const rest = all.length > MAX_NAMES_SHOWN ? ` and ${all.length - MAX_NAMES_SHOWN} more` : "";
     return `${all.slice(0, MAX_NAMES_SHOWN).join(", ")}${rest}: ${gap}`;
   });

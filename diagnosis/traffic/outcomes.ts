@@ -1,10 +1,10 @@
 import type { EdgeCounts } from "./edge.ts";
+import { addEdgeCounts, NO_COUNTS } from "./edge.ts";
 import { pairKey, zeroCounts } from "./pairs.ts";
 import type { Pair, PairTraffic } from "./report.ts";
 
 /** On a busy pair, some handshakes are in progress at every reading. This share equals a round trip of 100 ms. */
 const IN_FLIGHT_SHARE = 0.01;
-const NO_COUNTS: EdgeCounts = { attempts: 0, accepted: 0, resets: 0, sentBytes: 0, receivedBytes: 0 };
 
 interface Open {
   readonly pair: Pair;
@@ -25,7 +25,7 @@ export class OutcomeTracker {
     for (const [key, { pair }] of this.#open) sums.set(key, { pair, counts: NO_COUNTS });
     for (const [pair, counts] of edges) {
       const key = pairKey(pair);
-      sums.set(key, { pair, counts: addEdgeCounts(sums.get(key)?.counts ?? NO_COUNTS, counts) });
+      sums.set(key, { pair, counts: addEdgeCounts({ ...(sums.get(key)?.counts ?? NO_COUNTS) }, counts) });
       yield;
     }
     const open = new Map<string, Open>();
@@ -52,14 +52,4 @@ function settle(before: number, { attempts, accepted, resets }: EdgeCounts) {
   const after = Math.max(before + change, Math.min(0, change));
   const unanswered = Math.max(0, Math.min(before, after) - Math.floor(attempts * IN_FLIGHT_SHARE));
   return { count: after - unanswered, successes: accepted, failures: resets + unanswered };
-}
-
-function addEdgeCounts(a: EdgeCounts, b: EdgeCounts): EdgeCounts {
-  return {
-    attempts: a.attempts + b.attempts,
-    accepted: a.accepted + b.accepted,
-    resets: a.resets + b.resets,
-    sentBytes: a.sentBytes + b.sentBytes,
-    receivedBytes: a.receivedBytes + b.receivedBytes,
-  };
 }

@@ -11,6 +11,7 @@ import type { DropEvent, PacketFilter } from "./events.ts";
 import { decodePacket, listPatterns, type PacketPattern } from "./headers.ts";
 
 export const KERNEL_BTF = "/sys/kernel/btf/vmlinux";
+export const MAX_BTF_BYTES = 32 << 20;
 const TRACEPOINT = cString("kfree_skb");
 
 /** The struct offsets and drop reasons of the running kernel. Both change between kernel builds. */

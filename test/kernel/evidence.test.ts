@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
+import type { Config } from "../../agent/config/config.ts";
 import type { CaptureCoordinator } from "../../diagnosis/evidence/agent/coordinator.ts";
 import { inspectNat } from "../../diagnosis/evidence/agent/nat-state.ts";
 import type { Scene } from "../../diagnosis/evidence/agent/scene.ts";
@@ -188,7 +189,10 @@ describe("kernel evidence", () => {
 
   it("lists a table that a killed agent left on a kernel without owned tables", async () => {
     network.run("n1", "nft add table inet dcos_trace_2; nft add table bridge dcos_trace_2");
-    const resources = listTraceTables(network.get("n1").kernel);
+    const resources = listTraceTables({
+      config: { migration_mode: "none" } as Config,
+      kernel: network.get("n1").kernel,
+    });
     expect(resources.map(({ what }) => what)).to.deep.equal(["table inet dcos_trace_2", "table bridge dcos_trace_2"]);
     for (const { remove } of resources) await remove();
     expect(listTables()).not.to.include("dcos_trace");

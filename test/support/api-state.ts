@@ -217,7 +217,7 @@ export function sampleState(): SampleState {
       ...CNI_SERVER_STATE.provide(() => undefined),
       ...LISTENER_STATE.provide(() => []),
       ...PATH_STATE.provide(() => []),
-      ...CAPTURE_STATE.provide(() => ({
+      ...CAPTURE_STATE.provide(() => async () => ({
         start: async () => ({ id: "capture-1" }),
         finish: async () => ({
           evidence: { flow: { protocol: "tcp", source: "9.0.0.2", sourcePort: 40_000 }, nodes: [] },

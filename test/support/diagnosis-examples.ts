@@ -20,6 +20,7 @@ import type { VipObservations } from "../../l4lb/agent/rules/vips.ts";
 import type { BalancerObservations } from "../../l7lb/agent/rules/balancers.ts";
 import type { TlsObservations } from "../../l7lb/agent/rules/certificates.ts";
 import type { PoolObservations } from "../../l7lb/agent/rules/pools.ts";
+import { parseIp } from "../../lib/address.ts";
 import type { NetworkObservations } from "../../overlay/agent/networks/rules.ts";
 import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
 import type { TunnelFilterObservations } from "../../overlay/guard/agent/rules.ts";
@@ -63,7 +64,7 @@ export const SEEN_AT = Date.parse("2026-01-01T12:00:00Z");
 const PATH: PathObservation = {
   node: "n2-84c6",
   name: "n2",
-  endpoint: "44.128.0.2",
+
   sent: 40,
   lost: 0,
   delayMs: 0.3,
@@ -110,7 +111,7 @@ const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals:
 const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
 const DNS = { unboundAddresses: [], problems: [], hasDefaultRoute: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
 const EXPECTED_LISTENER = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as const };
-const LISTENING = { protocol: "tcp" as const, ip: "0.0.0.0", port: 80, isDual: false };
+const LISTENING = { protocol: "tcp" as const, ip: parseIp("0.0.0.0"), port: 80, isDual: false };
 const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost: 0 };
 
 const NO_KEY = "the certificate has no private key";
@@ -361,10 +362,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "not-listening": [
     { missingListeners: [{ ...EXPECTED_LISTENER, listening: [] }] },
-    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "127.0.0.1" }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: parseIp("127.0.0.1") }] }] },
     { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, port: 8080 }] }] },
-    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "::" }] }] },
-    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: "9.0.1.9" }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: parseIp("::") }] }] },
+    { missingListeners: [{ ...EXPECTED_LISTENER, listening: [{ ...LISTENING, ip: parseIp("9.0.1.9") }] }] },
   ],
   "vips-failing": [{ vips: { labels: [], idle: [], problem: "the kernel has neither nft_nat nor ip_vs" } }],
   "vip-idle": [

@@ -15,9 +15,7 @@ const OBSERVERS = 3;
 const MAX_PROBED = 8;
 const MAX_SCANNED = 256;
 
-export interface CanaryBackend {
-  readonly ip: Ip;
-  readonly port: number;
+export interface CanaryBackend extends Pick<Backend, "ip" | "port"> {
   /** The ID of the node that has the address. */
   readonly node: string;
   readonly name: string;

@@ -11,7 +11,6 @@ import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
 import { computeTableInput } from "../../traffic/agent/table-input.ts";
 
-const MAX_BTF_BYTES = 32 << 20;
 /** Multicast, broadcast and link-local destinations. */
 const NOT_ROUTED = /^(?:22[4-9]\.|2[3-5]\d\.|ff..:|fe80:)/;
 
@@ -68,7 +67,7 @@ export class ContainerDrops {
 
   async #open(): Promise<void> {
     const { files, clock } = this.#context;
-    const { KERNEL_BTF, parseDropLayout } = await import("../../../kernel/trace/drop-trace.ts");
+    const { KERNEL_BTF, MAX_BTF_BYTES, parseDropLayout } = await import("../../../kernel/trace/drop-trace.ts");
     const { DropWatch } = await import("../../../kernel/trace/drop-watch.ts");
     const layout = await runSliced(parseDropLayout(files.read(KERNEL_BTF, MAX_BTF_BYTES)), clock);
     if (this.#watch === undefined) this.#watch = new DropWatch(layout);

@@ -27,7 +27,7 @@ const findings: FeatureFindings<CanaryObservations> = {
   observe(state) {
     const canary = CANARY.read(state);
     if (canary === undefined) return {};
-    return { canary: { ...canary.report(), failures: canary.failures(), problem: canary.problem() } };
+    return { canary: { ...canary.report(), failures: canary.monitor.failures(), problem: canary.problem() } };
   },
 };
 

@@ -26,7 +26,7 @@ export const CANARY_METRICS: readonly Metric[] = [
     help: "Number of canary probes by result (passed or failed).",
     labels: ["check", "result"],
     read: ({ state }) =>
-      [...(CANARY.read(state)?.attempts() ?? [])].flatMap(([check, counts]) =>
+      [...(CANARY.read(state)?.monitor.attempts ?? [])].flatMap(([check, counts]) =>
         Object.entries(counts).map(([result, value]) => ({ labels: { check, result }, value })),
       ),
   },

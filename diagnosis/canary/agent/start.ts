@@ -15,7 +15,7 @@ import { REST_MS } from "../../../lib/rest.ts";
 import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 import { CanaryMonitor } from "../monitor.ts";
-import type { CanaryReport, CanaryState } from "../report.ts";
+import type { CanaryReport } from "../report.ts";
 import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
 import { buildCanaryService, CanaryChecks, type CanarySite } from "./checks.ts";
 import { ContainerDrops } from "./drops.ts";
@@ -29,11 +29,11 @@ const ROUND_MS = 6000;
 const FIRST_ROUND_MS = 500;
 
 /** Keeps the canary attached and runs its checks. */
-export class RunningCanary implements CanaryState, RunningFeature {
+export class RunningCanary implements RunningFeature {
   readonly state: SlotValues = CANARY.provide(() => this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
-  readonly #monitor: CanaryMonitor;
+  readonly monitor: CanaryMonitor;
   #overlay: AppliedOverlay | undefined;
   #current: { site: CanarySite; readonly checks: CanaryChecks } | undefined;
   readonly #problem = new ProblemRegistry();
@@ -44,8 +44,8 @@ export class RunningCanary implements CanaryState, RunningFeature {
     const { clock } = context;
     this.#context = context;
     this.#source = context.get(clusterFeature).source;
-    this.#monitor = new CanaryMonitor(clock);
-    this.#monitor.reset("the agent is starting");
+    this.monitor = new CanaryMonitor(clock);
+    this.monitor.reset("the agent is starting");
     const drops = new ContainerDrops(context);
     every(clock, [ROUND_MS, REST_MS], () => {
       this.#runRound();
@@ -66,17 +66,9 @@ export class RunningCanary implements CanaryState, RunningFeature {
 
   report(): CanaryReport {
     const attachment = this.#current?.site.attachment;
-    if (attachment === undefined) return { checks: this.#monitor.report() };
+    if (attachment === undefined) return { checks: this.monitor.report() };
     const { network, bridge } = attachment.spec;
-    return { attachment: { network, bridge, addresses: attachment.addresses }, checks: this.#monitor.report() };
-  }
-
-  failures(): ReturnType<CanaryState["failures"]> {
-    return this.#monitor.failures();
-  }
-
-  attempts(): ReturnType<CanaryState["attempts"]> {
-    return this.#monitor.attempts;
+    return { attachment: { network, bridge, addresses: attachment.addresses }, checks: this.monitor.report() };
   }
 
   problem(): string | undefined {
@@ -109,7 +101,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
     } catch (error) {
       const problem = messageOf(error);
       if (this.#problem.note(problem)) log.warn("canary failed", { problem });
-      this.#monitor.reset(problem);
+      this.monitor.reset(problem);
     }
   }
 
@@ -128,7 +120,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
     this.#detach("the canary has just been attached");
     const site = { ...placement, attachment: new CanaryAttachment(this.#context, spec) };
     for (const address of site.attachment.addresses) TRAFFIC_SINK.get(this.#context.state).probeAddresses.add(address);
-    this.#current = { site, checks: new CanaryChecks(this.#context, this.#source, this.#monitor, site) };
+    this.#current = { site, checks: new CanaryChecks(this.#context, this.#source, this.monitor, site) };
     this.#context.find(l4lbFeature)?.setLocalService(buildCanaryService(site.v4));
   }
 
@@ -159,7 +151,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
   #detach(reason: string): void {
     const attachment = this.#current?.site.attachment;
     this.#current = undefined;
-    this.#monitor.reset(reason);
+    this.monitor.reset(reason);
     if (attachment !== undefined) {
       this.#mayHaveLeftovers = true;
       this.#context.find(l4lbFeature)?.setLocalService(undefined);

@@ -1,11 +1,20 @@
 import { SocketDiag } from "../../../kernel/socket-diag.ts";
 import type { Direction, Packet } from "../../../kernel/trace/events.ts";
-import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
+import { formatIp, parseIp } from "../../../lib/address.ts";
 import { inspectDrops, listIngressPrograms } from "./drop-sources.ts";
 import { inspectSegment, openEndpoint } from "./link-layer.ts";
 import { inspectNat } from "./nat-state.ts";
 import { inspectReturnRoute, inspectRouting, inspectUnsent } from "./routing.ts";
-import { findLink, findOwnAddress, listSightings, type Observation, observe, type Scene, type Site } from "./scene.ts";
+import {
+  describeAddress,
+  findLink,
+  findOwnAddress,
+  listSightings,
+  type Observation,
+  observe,
+  type Scene,
+  type Site,
+} from "./scene.ts";
 
 // The kernel stops some packets without a drop reason, or with one that has several meanings. These functions read the
 // state that applies at the packet's last point. They also work on kernels without drop reasons.
@@ -99,16 +108,7 @@ function inspectEnds(scene: Scene): Observation[] {
   const source = flow.source ?? (destination.includes(":") ? "::" : "0.0.0.0");
   const packet = { direction: "request", isTunnel: false, source, destination, sourcePort, destinationPort } as const;
   const own = findOwnAddress(host, destination);
-  const found =
-    own === undefined
-      ? []
-      : [
-          observe(host, packet, "local-address", {
-            device: own.dev,
-            address: destination,
-            value: formatPrefix(own.address),
-          }),
-        ];
+  const found = own === undefined ? [] : [observe(host, packet, "local-address", describeAddress(own))];
   if (sites.some(({ events }) => events.length > 0)) return found;
   const client = flow.source === undefined ? host : sites.find((site) => findOwnAddress(site, source) !== undefined);
   return [

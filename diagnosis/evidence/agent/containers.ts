@@ -3,6 +3,7 @@ import type { Kernel, Link, Netns } from "../../../kernel/kernel.ts";
 import { listPeerNetnsIds, readNetnsId } from "../../../kernel/link-netns.ts";
 import { listNetnsPaths, tryOpenNetns } from "../../../kernel/netns-list.ts";
 import { contains, formatIp, type Prefix, parseIp } from "../../../lib/address.ts";
+import { tryOr } from "../../../lib/error.ts";
 
 /** A namespace with a display name, such as the canary's. */
 export interface NamedNamespace {
@@ -63,14 +64,8 @@ function belongsToBridge(ports: readonly Link[], addresses: readonly string[], s
 /** Lists the namespaces that this process holds open. The canary's namespace has no other path. */
 function listHeldNamespaces(): string[] {
   const directory = `/proc/${process.pid}/fd`;
-  const isNetns = (path: string): boolean => {
-    try {
-      return readlinkSync(path).startsWith("net:");
-    } catch {
-      // The descriptor was closed after it was listed.
-      return false;
-    }
-  };
+  // A descriptor can be closed after it was listed.
+  const isNetns = (path: string): boolean => tryOr(() => readlinkSync(path).startsWith("net:"), false);
   return readdirSync(directory)
     .map((descriptor) => `${directory}/${descriptor}`)
     .filter(isNetns);

@@ -1,8 +1,7 @@
 import { listForeignPriorities } from "../../../kernel/clsact.ts";
-import { readLinkFlags } from "../../../kernel/link-state.ts";
 import type { DropEvent, Packet } from "../../../kernel/trace/events.ts";
 import { inspectSent } from "./routing.ts";
-import { type Observation, observe, type Scene, type Site } from "./scene.ts";
+import { type Observation, observe, readFlags, type Scene, type Site } from "./scene.ts";
 
 // A drop reason names a subsystem. These functions find the responsible object in it.
 
@@ -26,7 +25,7 @@ function inspectQueue(scene: Scene, site: Site, drop: DropEvent): (Observation |
 
 function findQdisc(site: Site, { device = "lo", packet }: DropEvent): Observation | undefined {
   const link = site.kernel.link(device);
-  const value = link && site.kernel.enter(() => readLinkFlags(link.index))?.qdisc;
+  const value = link && readFlags(site, link)?.qdisc;
   return LIMITING_QDISCS.includes(value ?? "") ? observe(site, packet, "qdisc", { device, value }) : undefined;
 }
 
@@ -36,8 +35,7 @@ export function listIngressPrograms(host: Site, packet: Packet): Observation[] {
   const addressed = new Set(kernel.addresses().flatMap(({ dev, scope }) => (scope === "global" ? dev : [])));
   return kernel.links().flatMap((link) => {
     if (!addressed.has(link.name)) return [];
-    if (kernel.enter(() => readLinkFlags(link.index))?.xdp)
-      return [observe(host, packet, "xdp", { device: link.name })];
+    if (readFlags(host, link)?.xdp) return [observe(host, packet, "xdp", { device: link.name })];
     const isFiltered = listForeignPriorities(kernel, link, "ingress").length > 0;
     return isFiltered ? [observe(host, packet, "tc-ingress", { device: link.name })] : [];
   });

@@ -1,7 +1,5 @@
-import type { Host } from "../../../agent/cleanup/host.ts";
-import { type ManagedResource, removeUnused } from "../../../agent/cleanup/resource.ts";
+import { removeUnused } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { post } from "../../../agent/http/route-builders.ts";
 import { messageOf } from "../../../lib/error.ts";
@@ -16,18 +14,14 @@ export const evidenceFeature: Feature<RunningEvidence> = {
   needs: [clusterFeature],
   async start(context) {
     const { log } = context;
-    await removeUnused(listResources(context), log).catch((error: unknown) =>
+    await removeUnused(listTraceTables(context), log).catch((error: unknown) =>
       log.warn("a capture's table could not be removed", { error: messageOf(error) }),
     );
     return new RunningEvidence(context, context.get(clusterFeature).source);
   },
-  resources: async (host) => listResources(host),
+  resources: async (host) => listTraceTables(host),
   routes: (state) => [
-    post("/v1/captures", (body) => CAPTURE_STATE.get(state).start(body)),
-    post("/v1/captures/result", (body) => CAPTURE_STATE.get(state).finish(body)),
+    post("/v1/captures", async (body) => (await CAPTURE_STATE.get(state)()).start(body)),
+    post("/v1/captures/result", async (body) => (await CAPTURE_STATE.get(state)()).finish(body)),
   ],
 };
-
-function listResources({ config, kernel }: Host): ManagedResource[] {
-  return isDcosMode(config) ? [] : listTraceTables(kernel);
-}

@@ -1,12 +1,13 @@
 import { randomBytes } from "node:crypto";
 import type { Link } from "../../../kernel/kernel.ts";
 import { readPeerMac } from "../../../kernel/link-netns.ts";
-import { type NeighborState, readBridgeEntry, readLinkFlags, readNeighborState } from "../../../kernel/link-state.ts";
+import { type NeighborState, readBridgeEntry, readNeighborState } from "../../../kernel/link-state.ts";
 import type { Packet } from "../../../kernel/trace/events.ts";
 import { formatMac, formatPrefix, parseIp } from "../../../lib/address.ts";
 import type { AttachedContainer } from "./containers.ts";
 import { findNextHop } from "./routing.ts";
 import {
+  describeAddress,
   findGateway,
   findLink,
   findMissingGateway,
@@ -14,6 +15,7 @@ import {
   listSightings,
   type Observation,
   observe,
+  readFlags,
   type Scene,
   type Site,
 } from "./scene.ts";
@@ -132,9 +134,9 @@ function findResolutionFault(
 ): Observation | undefined {
   if (neighbor === undefined) return undefined;
   const [device, isIpv6] = [link.name, hop.includes(":")];
-  if (site.kernel.enter(() => readLinkFlags(link.index))?.isArpOff) return observe(site, packet, "arp-off", { device });
+  if (readFlags(site, link)?.isArpOff) return observe(site, packet, "arp-off", { device });
   const option = isIpv6 ? "mcast_flood" : "bcast_flood";
-  if (port !== undefined && scene.host.kernel.enter(() => readLinkFlags(port.index))?.floodingOff.includes(option))
+  if (port !== undefined && readFlags(scene.host, port)?.floodingOff.includes(option))
     return observe(scene.host, packet, "flooding-off", { device: port.name, value: option });
   const own = findOwnAddress(site, hop);
   if (own?.dadFailed) return observe(site, packet, "dad-failed", { device, value: formatPrefix(own.address) });
@@ -166,8 +168,7 @@ function findAddressingFault(segment: Segment, bridge: Link, { link, port }: End
     const details = { device: port.name, value: host.kernel.linkAt(entry)?.name };
     return observe(host, { ...packet, destinationMac: link.mac }, "wrong-port", details);
   }
-  const isUnknown =
-    entry === undefined && host.kernel.enter(() => readLinkFlags(port.index))?.floodingOff.includes("flood");
+  const isUnknown = entry === undefined && readFlags(host, port)?.floodingOff.includes("flood");
   return isUnknown ? observe(host, packet, "flooding-off", { device: port.name, value: "flood" }) : undefined;
 }
 
@@ -179,11 +180,7 @@ function inspectResolution({ packet, sender, hop, neighbor }: Segment, receiver?
   const { site, link } = sender;
   const details = { device: link.name, address: hop };
   if (!link.running && link.kind !== "bridge") return [observe(site, packet, "no-carrier", details)];
-  if (
-    site.kernel.enter(() => readLinkFlags(link.index))?.isArpOff &&
-    (link.kind === "veth" || link.kind === "bridge") &&
-    neighbor?.mac === link.mac
-  )
+  if (readFlags(site, link)?.isArpOff && (link.kind === "veth" || link.kind === "bridge") && neighbor?.mac === link.mac)
     return [observe(site, packet, "arp-off", details)];
   if (neighbor === undefined) return [];
   const ports = [sender.port, receiver?.port].flatMap((port) => port?.name ?? []);
@@ -203,14 +200,7 @@ function describeDuplicateAddress({ scene, packet, hop }: Segment, ...owners: At
   const own = site && findOwnAddress(site, hop);
   if (site === undefined || own === undefined) return [];
   const ports = [suspect, other].flatMap((container) => container?.ports[0]?.name ?? []);
-  return [
-    observe(site, packet, "duplicate-address", {
-      address: hop,
-      device: own.dev,
-      value: formatPrefix(own.address),
-      ports,
-    }),
-  ];
+  return [observe(site, packet, "duplicate-address", { ...describeAddress(own), ports })];
 }
 
 /** Identifies the container that has lost the address by its task's other addresses, or by the neighbor entry. */

@@ -3,15 +3,14 @@ import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { RULE_VERDICTS } from "../../../kernel/trace/events.ts";
 import { formatIp, parseIp, tryParseIp } from "../../../lib/address.ts";
 import { strictObject } from "../../../lib/schema.ts";
-import { type CapturedFlow, CONDITIONS } from "../model.ts";
+import { type CapturedFlow, CONDITIONS, MAX_PEERS, MAX_SERVERS } from "../model.ts";
 
 // The schemas of the capture routes and of the peer RPC.
 
 export const DEFAULT_DURATION_MS = 10_000;
 export const MAX_DURATION_MS = 30_000;
 export const CALL_TIMEOUT_MS = 3000;
-const MAX_PEERS = 4;
-const MAX_SERVERS = 8;
+
 const MAX_SERVER_PORTS = 3;
 const MAX_TEXT = 300;
 /** These bounds exceed what a capture produces, so that a later release can raise its limits. */
@@ -42,24 +41,25 @@ const flowFields = {
   serverPorts: v.optional(list(port, MAX_SERVER_PORTS)),
   destination: v.optional(address),
 };
-const NO_ADDRESS = "needs a source or a destination, both of one address family";
-
-function hasAddresses({ source, destination }: CapturedFlow): boolean {
-  return new Set([source, destination].flatMap((each) => each?.includes(":") ?? [])).size === 1;
-}
-
-const NO_PORT = "needs a sourcePort, or a destinationPort for TCP or UDP";
-
-function hasPort({ protocol, sourcePort, destinationPort }: CapturedFlow): boolean {
-  return sourcePort !== undefined || (protocol !== "icmp" && destinationPort !== undefined);
+/** Requires the fields that identify a flow. */
+function checkFlow<Flow extends CapturedFlow>(schema: v.GenericSchema<unknown, Flow>) {
+  return v.pipe(
+    schema,
+    v.check(
+      ({ source, destination }) =>
+        new Set([source, destination].flatMap((each) => each?.includes(":") ?? [])).size === 1,
+      "needs a source or a destination, both of one address family",
+    ),
+    v.check(
+      ({ protocol, sourcePort, destinationPort }) =>
+        sourcePort !== undefined || (protocol !== "icmp" && destinationPort !== undefined),
+      "needs a sourcePort, or a destinationPort for TCP or UDP",
+    ),
+  );
 }
 
 export const captureRequest = strictObject({
-  flow: v.pipe(
-    strictObject(flowFields),
-    v.check((flow) => hasAddresses(flow), NO_ADDRESS),
-    v.check((flow) => hasPort(flow), NO_PORT),
-  ),
+  flow: checkFlow(strictObject(flowFields)),
   peers: v.optional(list(name, MAX_PEERS), []),
   clientNode: v.optional(name),
   servers: v.optional(list(address, MAX_SERVERS), []),
@@ -132,11 +132,7 @@ const event = v.variant("type", [
 export const START_CAPTURE = defineMethod({
   name: "capture.start",
   request: v.object({
-    flow: v.pipe(
-      v.object(flowFields),
-      v.check((flow) => hasAddresses(flow), NO_ADDRESS),
-      v.check((flow) => hasPort(flow), NO_PORT),
-    ),
+    flow: checkFlow(v.object(flowFields)),
     servers: list(address, MAX_SERVERS),
     durationMs: integer(100, MAX_DURATION_MS + CALL_TIMEOUT_MS),
   }),

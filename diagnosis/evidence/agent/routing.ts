@@ -3,12 +3,13 @@ import { readNeighborState } from "../../../kernel/link-state.ts";
 import { lookUpRoutes, type RoutedPacket } from "../../../kernel/route-lookup.ts";
 import type { Direction, Packet, SeenEvent } from "../../../kernel/trace/events.ts";
 import { TCP, UDP } from "../../../kernel/trace/headers.ts";
-import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
+import { formatIp, parseIp } from "../../../lib/address.ts";
 import { VIP_ROUTE_PROTOCOL } from "../../../lib/dcos-names.ts";
 import { KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "../../../overlay/table.ts";
 import { CLUSTER_LINK, FAULTS } from "../model.ts";
 import {
   type Details,
+  describeAddress,
   findLink,
   findMissingGateway,
   findOwnAddress,
@@ -71,13 +72,13 @@ export function inspectRouting(scene: Scene, site: Site, direction: Direction): 
 export function inspectUnsent(scene: Scene, site: Site, packet: Packet): Observation[] {
   const query = toQuery(scene, packet);
   // A client that is not bound to an address gets one from the route.
-  const lookup = { scene, site, packet, query: { ...query, from: undefined } };
-  const found = inspectLookup(lookup).filter(
-    ([, { condition }]) => condition === "no-route" || condition === "route-rejects",
-  );
-  return found.length > 0 || query.from?.value === 0n
-    ? found
-    : inspectLookup({ ...lookup, query }).filter(([, { condition }]) => condition === "route-rejects");
+  const found = inspectLookup({ scene, site, packet, query: { ...query, from: undefined } }).filter(isUnroutable);
+  if (found.length > 0 || query.from?.value === 0n) return found;
+  return inspectSent(scene, site, packet).filter(([, { condition }]) => condition === "route-rejects");
+}
+
+function isUnroutable([, { condition }]: Observation): boolean {
+  return condition === "no-route" || condition === "route-rejects";
 }
 
 /** Examines the route of a packet that a namespace without a trace has sent. */
@@ -88,7 +89,7 @@ export function inspectSent(scene: Scene, site: Site, packet: Packet): Observati
 /** Examines the route of the reply that the namespace has not sent. */
 export function inspectReturnRoute(scene: Scene, site: Site, packet: Packet): Observation[] {
   const found = inspectLookup({ scene, site, packet, query: reverse(toQuery(scene, packet)), isReturn: true });
-  return found.filter(([, { condition }]) => condition === "no-route" || condition === "route-rejects");
+  return found.filter(isUnroutable);
 }
 
 /** Returns the address that the namespace resolves to send the packet through `device`. */
@@ -220,17 +221,10 @@ function inspectPortRoute(lookup: Lookup, outcome: Outcome, link: number): Obser
 }
 
 function observeLocalDestination({ site, packet, query, isReturn }: Lookup): Observation[] {
-  const address = formatIp(query.to);
-  const own = findOwnAddress(site, address);
-  if (own === undefined) return [];
-  return [
-    observe(site, packet, "destination-is-local", {
-      address,
-      isReturn,
-      device: own.dev,
-      value: formatPrefix(own.address),
-    }),
-  ];
+  const own = findOwnAddress(site, formatIp(query.to));
+  return own === undefined
+    ? []
+    : [observe(site, packet, "destination-is-local", { ...describeAddress(own), isReturn })];
 }
 
 /** Examines a packet that passed the prerouting hook and reached no further hook. */
@@ -256,8 +250,8 @@ function inspectSource(lookup: Lookup, { route }: Outcome, device: string): Obse
     const hasReturned = listSightings(site, packet.direction).some(
       (each) => each.hook === "postrouting" && each.packet.source === packet.source,
     );
-    const details = { address: packet.source, device: own.dev, value: formatPrefix(own.address) };
-    return hasReturned ? [] : [observe(site, packet, "source-is-local", details)];
+
+    return hasReturned ? [] : [observe(site, packet, "source-is-local", describeAddress(own))];
   }
   const read = (name: string) =>
     ["all", device].map((each) => Number(site.kernel.sysctl(`net/ipv4/conf/${each}/${name}`) ?? 0));

@@ -1,6 +1,7 @@
-import type { Kernel, Link } from "../../../kernel/kernel.ts";
+import type { Kernel, Link, LinkAddress } from "../../../kernel/kernel.ts";
+import { readLinkFlags } from "../../../kernel/link-state.ts";
 import type { Direction, Packet, SeenEvent } from "../../../kernel/trace/events.ts";
-import { contains, formatIp, type Prefix, parseIp } from "../../../lib/address.ts";
+import { contains, formatIp, formatPrefix, type Prefix, parseIp } from "../../../lib/address.ts";
 import type { CapturedFlow, ConditionEvent, EvidenceEvent } from "../model.ts";
 import type { AttachedContainer } from "./containers.ts";
 
@@ -55,8 +56,20 @@ export function findOwnAddress({ kernel }: Site, address: string) {
   return kernel.addresses().find((each) => formatIp(each.address.ip) === address);
 }
 
+/** Returns the details of a condition that concerns one of a namespace's addresses. */
+export function describeAddress({ dev, address }: LinkAddress): Details {
+  return { address: formatIp(address.ip), device: dev, value: formatPrefix(address) };
+}
+
+export function readFlags({ kernel }: Site, link: Link) {
+  return kernel.enter(() => readLinkFlags(link.index));
+}
+
 /** Returns the host's address on a bridge whose subnet contains `address`. */
-export function findGateway({ kernel }: Site, address: string): { bridge: Link; gateway: Prefix } | undefined {
+export function findGateway(
+  { kernel }: Pick<Site, "kernel">,
+  address: string,
+): { bridge: Link; gateway: Prefix } | undefined {
   const ip = parseIp(address);
   for (const { dev, address: gateway } of kernel.addresses()) {
     const bridge = contains(gateway, ip) ? kernel.link(dev) : undefined;

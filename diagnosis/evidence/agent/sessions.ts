@@ -1,10 +1,10 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { type DropLayout, KERNEL_BTF, parseDropLayout } from "../../../kernel/trace/drop-trace.ts";
+import { type DropLayout, KERNEL_BTF, MAX_BTF_BYTES, parseDropLayout } from "../../../kernel/trace/drop-trace.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
 import type { CapturedFlow, NodeCapture } from "../model.ts";
-import { LocalCapture } from "./capture.ts";
+import { type CaptureOptions, LocalCapture } from "./capture.ts";
 import { listAttachedContainers, type NamedNamespace } from "./containers.ts";
 import type { Scene } from "./scene.ts";
 import { TRACE_TABLES } from "./tables.ts";
@@ -12,11 +12,8 @@ import { TRACE_TABLES } from "./tables.ts";
 /** A capture that has reached its time limit keeps its result for this long. */
 export const RESULT_LIFETIME_MS = 30_000;
 const MAX_SESSIONS = 16;
-const MAX_BTF_BYTES = 32 << 20;
 
-export interface SessionRequest {
-  readonly flow: CapturedFlow;
-  readonly servers: readonly string[];
+export interface SessionRequest extends Pick<CaptureOptions, "flow" | "servers"> {
   readonly durationMs: number;
 }
 

@@ -19,10 +19,7 @@ interface Loaded {
 
 /** Serves captures to other features, the API and peers. Loads their implementation on first use. */
 export class RunningEvidence implements RunningFeature {
-  readonly state = CAPTURE_STATE.provide(() => ({
-    start: async (request: unknown) => (await this.#load()).coordinator.start(request),
-    finish: async (request: unknown) => (await this.#load()).coordinator.finish(request),
-  }));
+  readonly state = CAPTURE_STATE.provide(() => async () => (await this.#load()).coordinator);
   #loaded: Promise<Loaded> | undefined;
 
   constructor(

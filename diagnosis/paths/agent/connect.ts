@@ -1,9 +1,10 @@
 import { findNodeByAddress, listNodeEntries } from "../../../agent/http/nodes.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
 import { ClientSocket } from "../../../kernel/client-socket.ts";
+import type { ProbeResult } from "../../../kernel/probe.ts";
 import { contains, formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
-import type { PeerProbeBody, PeerProbeRequest } from "./peer-probe.ts";
+import type { PeerProbeRequest } from "./peer-probe.ts";
 
 const CONNECT_MS = 2000;
 /** A node reports its own addresses, so it could claim one that leads to a service of the probing host. */
@@ -15,7 +16,7 @@ export async function connectBack(
   slots: { free: number },
   caller: string,
   { address, port, sourcePort }: Omit<PeerProbeRequest, "node">,
-): Promise<PeerProbeBody> {
+): Promise<ProbeResult> {
   const ip = parseIp(address);
   const tried = `connect to ${address} port ${port}`;
   const owner = findNodeByAddress(listNodeEntries(state), formatIp(ip));

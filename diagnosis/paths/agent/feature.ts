@@ -1,46 +1,12 @@
-import * as v from "valibot";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
 import { post } from "../../../agent/http/route-builders.ts";
-import { defineMethod } from "../../../cluster/rpc/rpc.ts";
-import { PROBE_PORTS } from "../../../lib/probe-ports.ts";
-import { strictObject } from "../../../lib/schema.ts";
-import { MAX_FLOW_TARGETS, PEER_PROBE_STATE } from "./peer-probe.ts";
+import { CONNECT_BACK, COUNT_FLOWS, flowsRequest, PEER_PROBE_STATE, probeRequest } from "./peer-probe.ts";
 
 const MAX_CONCURRENT_PROBES = 16;
 const MAX_CONCURRENT_COUNTS = 4;
 const EXAMPLE = '{"node": "ID", "address": "9.0.0.2", "port": 80}';
-
-const portBetween = (min: number, max: number) => v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
-const NODE = v.pipe(v.string(), v.maxLength(200));
-const DESTINATION = { address: v.pipe(v.string(), v.ip()), port: portBetween(1, 65_535) };
-const TARGET = {
-  ...DESTINATION,
-  sourcePort: v.optional(portBetween(PROBE_PORTS.trace.min, PROBE_PORTS.trace.max)),
-};
-const probeRequest = strictObject({ node: NODE, ...TARGET });
-const flowsRequest = strictObject({ node: NODE, ...DESTINATION });
-
-const CONNECT_BACK = defineMethod({
-  name: "trace.connect",
-  request: v.object(TARGET),
-  response: v.object({ result: v.pipe(v.string(), v.regex(/^[\w ]{1,40}$/)), milliseconds: v.number() }),
-  timeoutMs: 6000,
-});
-
-const COUNT_FLOWS = defineMethod({
-  name: "trace.udp-flows",
-  request: v.object(DESTINATION),
-  response: v.object({
-    targets: v.pipe(
-      v.array(v.object({ address: DESTINATION.address, count: v.number() })),
-      v.maxLength(MAX_FLOW_TARGETS),
-    ),
-    hasListener: v.boolean(),
-  }),
-  timeoutMs: 6000,
-});
 
 /**
  * Lets `trace` test a local destination from another node, because local connections skip the ingress path, and read a

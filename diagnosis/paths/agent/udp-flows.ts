@@ -1,10 +1,9 @@
+import { listListeningSockets } from "../../../agent/host/socket-table.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
-import { SocketDiag } from "../../../kernel/socket-diag.ts";
+import { UDP } from "../../../kernel/trace/headers.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { MAX_FLOW_TARGETS, type UdpFlowsBody, type UdpFlowsRequest } from "./peer-probe.ts";
-
-const UDP = 17;
 
 /** Counts the tracked UDP flows to a destination. The kernel filters the table, and a worker thread reads it. */
 export async function countUdpFlows(
@@ -24,13 +23,9 @@ export async function countUdpFlows(
     const targets = [...Map.groupBy(flows, ({ replySource }) => formatIp(replySource))]
       .slice(0, MAX_FLOW_TARGETS)
       .map(([target, groups]) => ({ address: target, count: groups.reduce((sum, { count }) => sum + count, 0) }));
-    return { targets, hasListener: hasListener(kernel, port) };
+    const sockets = kernel.enter(listListeningSockets);
+    return { targets, hasListener: sockets.some((socket) => socket.protocol === "udp" && socket.port === port) };
   } finally {
     slots.free++;
   }
-}
-
-function hasListener(kernel: Kernel, port: number): boolean {
-  using diag = kernel.enter(() => SocketDiag.open());
-  return diag.listening().some((socket) => socket.protocol === "udp" && socket.port === port);
 }

@@ -9,14 +9,13 @@ export interface RunningTraffic extends RunningFeature {
   readonly feed: TrafficFeed;
 }
 
-/** Passes traffic readings to their listeners, which stay subscribed while the counters are off. */
+/** Passes traffic readings to the service map, which stays subscribed while the counters are off. */
 export const trafficFeature: Feature<RunningTraffic> = {
   name: "traffic",
   since: "0.3.0",
   async start({ config, log }) {
     const feed = new TrafficFeed((error) => log.warn("traffic listener failed", { problem: messageOf(error) }));
-    const probeAddresses = new Set<string>();
-    feed.exclude(({ client, backend }) => probeAddresses.has(client) || probeAddresses.has(backend));
+    const { probeAddresses } = feed;
     const addBytes: TrafficSink["addBytes"] = (edge, sentBytes, receivedBytes) => {
       if (config.traffic_counters === "on") feed.addBytes(edge, sentBytes, receivedBytes);
     };

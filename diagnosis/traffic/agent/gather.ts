@@ -1,8 +1,8 @@
 import type { Rpc } from "../../../cluster/rpc/rpc.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { compareText } from "../../../lib/compare-text.ts";
-import { messageOf, NetError } from "../../../lib/error.ts";
 import { forEachSliced } from "../../../lib/time-slice.ts";
+import { type QueriedNode, queryNodes } from "../../../policy/agent/query-nodes.ts";
 import { addCounts, compareTraffic, pairKey, weigh, zeroCounts } from "../pairs.ts";
 import {
   type Counts,
@@ -17,19 +17,11 @@ import {
 import { type NodeAnswer, READ_TRAFFIC, unpackCounts } from "./rpc.ts";
 import { MAX_NODES_WITH_VISITORS } from "./table-input.ts";
 
-export const CONCURRENCY = 16;
 /** No further node is queried after this time. */
 export const GATHER_LIMIT_MS = 8000;
 const MAX_MERGED_PAIRS = 10_000;
 
-export interface QueriedNode {
-  readonly id: string;
-  readonly name: string;
-  /** Set if a call is known to be useless. */
-  readonly gap?: Gap | undefined;
-}
-
-type Gap = Pick<MissingNode, "state" | "cause">;
+export type Gap = Pick<MissingNode, "state" | "cause">;
 
 const NO_BYTES = "bytes, because traffic_counters is set to connections";
 const NO_VISITORS = `outside visitors, whose number is unknown in a cluster of more than ${MAX_NODES_WITH_VISITORS} nodes`;
@@ -38,36 +30,20 @@ export const OLDER_RELEASE: Gap = { state: "not-counting", cause: "the node runs
 /** Queries the nodes and adds up their traffic. A node that fails is listed and does not fail the query. */
 export async function gatherTraffic(
   { rpc, clock }: { readonly rpc: Pick<Rpc, "call">; readonly clock: Pick<Clock, "monotonic" | "now"> },
-  nodes: readonly QueriedNode[],
+  nodes: readonly QueriedNode<Gap>[],
   query: TrafficQuery,
 ): Promise<TrafficReport> {
-  const deadline = clock.monotonic() + GATHER_LIMIT_MS;
   const merger = new Merger(clock.now());
-  const incomplete: MissingNode[] = [];
-  const queryNode = async (node: QueriedNode): Promise<Gap | undefined> => {
-    if (node.gap !== undefined) return node.gap;
-    if (clock.monotonic() > deadline) return { state: "no-response", cause: "other nodes used up the time limit" };
+  const options = { clock, limitMs: GATHER_LIMIT_MS, unsupported: OLDER_RELEASE };
+  const incomplete = await queryNodes(nodes, options, async (node): Promise<Gap | undefined> => {
     const answer = await rpc.call(node.id, READ_TRAFFIC, query);
     if (answer.problem === undefined || answer.pairs.length > 0) await merger.add(node, answer);
     if (answer.problem !== undefined) return { state: "not-counting", cause: answer.problem };
     if (answer.overflow !== undefined) return { state: "overflowed", cause: answer.overflow };
     const cause = [answer.omitsBytes && NO_BYTES, answer.omitsVisitors && NO_VISITORS].filter(Boolean).join("; ");
     return cause === "" ? undefined : { state: "not-counting", cause };
-  };
-  const queue = nodes.values();
-  const work = async (): Promise<void> => {
-    for (const node of queue) {
-      const gap = await queryNode(node).catch(describeFailure);
-      if (gap !== undefined) incomplete.push({ id: node.id, name: node.name, ...gap });
-    }
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, work));
-  return { ...(await merger.finish(query.limit)), incomplete: incomplete.sort((a, b) => compareText(a.name, b.name)) };
-}
-
-function describeFailure(error: unknown): Gap {
-  if (!(error instanceof NetError)) return { state: "no-response", cause: messageOf(error) };
-  return error.code === "unsupported" ? OLDER_RELEASE : { state: "no-response", cause: error.said ?? error.message };
+  });
+  return { ...(await merger.finish(query.limit)), incomplete };
 }
 
 class Merger {
@@ -86,7 +62,7 @@ class Merger {
     this.#minute = Math.floor(now / MINUTE_MS);
   }
 
-  async add({ id, name }: QueriedNode, answer: NodeAnswer): Promise<void> {
+  async add({ id, name }: QueriedNode<Gap>, answer: NodeAnswer): Promise<void> {
     const total = unpackCounts(answer.other);
     addCounts(this.#other, total);
     await forEachSliced(answer.pairs, ({ counts: packed, ...pair }) => {

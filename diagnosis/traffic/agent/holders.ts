@@ -11,6 +11,7 @@ import {
   describeFact,
   type WorkloadFact,
 } from "../../../policy/workload-claims.ts";
+import { listAddresses } from "../../paths/task-targets.ts";
 import { portKey, type Target } from "./targets.ts";
 
 const TABLES = ["tasks", "endpoints", "attachments"] as const;
@@ -116,9 +117,4 @@ export class HolderFinder {
         if (keys.has(key)) holders.set(key, { name: formatWorkload(describeFact(fact, this.#context)), port });
     }
   }
-}
-
-function listAddresses({ kind, body }: WorkloadFact): readonly string[] {
-  if (kind === "task") return body.addresses.map(({ address }) => address);
-  return kind === "attachment" ? body.addresses : body.networks.flatMap(({ addresses }) => addresses);
 }

@@ -4,11 +4,12 @@ import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { NetError } from "../../../lib/error.ts";
+import type { QueriedNode } from "../../../policy/agent/query-nodes.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
 import { SERVICE_MAP_STATE, type ServiceMapState } from "../api/service-map.ts";
 import type { TrafficFeed } from "../counters-feed.ts";
 import type { TrafficQuery, TrafficReport } from "../report.ts";
-import { gatherTraffic, OLDER_RELEASE, type QueriedNode } from "./gather.ts";
+import { type Gap, gatherTraffic, OLDER_RELEASE } from "./gather.ts";
 import { TrafficRecorder } from "./recorder.ts";
 import { type NodeAnswer, READ_TRAFFIC } from "./rpc.ts";
 import { MAX_NODES_WITH_VISITORS } from "./table-input.ts";
@@ -31,10 +32,8 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     this.#context = context;
     this.#source = source;
     this.#counters = counters;
-    context.own(
-      counters.subscribe((reading) => this.#syncRecorder()?.record(reading)),
-      source.rpc.handle(READ_TRAFFIC, (query) => this.#answer(query)),
-    );
+    counters.listen((reading) => this.#syncRecorder()?.record(reading));
+    context.own(source.rpc.handle(READ_TRAFFIC, (query) => this.#answer(query)));
     this.#syncRecorder();
   }
 
@@ -66,6 +65,7 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
   }
 
   stop(): void {
+    this.#counters.listen(undefined);
     this.#recorder?.stop();
   }
 
@@ -91,7 +91,7 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     return { ...answer, omitsBytes: this.#context.config.traffic_counters === "connections", omitsVisitors };
   }
 
-  #selectNodes(wanted: string | undefined): QueriedNode[] {
+  #selectNodes(wanted: string | undefined): QueriedNode<Gap>[] {
     const all = this.#listNodes();
     const selected = all.filter(({ id, name }) => wanted === undefined || id === wanted || name === wanted);
     if (selected.length > 0) return selected;
@@ -103,19 +103,19 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
   }
 
   /** This node is first, so that the time limit never excludes it. */
-  #listNodes(): QueriedNode[] {
+  #listNodes(): QueriedNode<Gap>[] {
     const { id: self, name } = this.#context.state.self;
     const peers = this.#context.isStatic ? this.#listStaticPeers() : this.#listGossipPeers();
     return [{ id: self, name }, ...peers.filter(({ id }) => id !== self)];
   }
 
-  #listStaticPeers(): QueriedNode[] {
+  #listStaticPeers(): QueriedNode<Gap>[] {
     const gap = { state: "no-response", cause: "the nodes of a static cluster cannot query each other" } as const;
     return (this.#source.current()?.cluster.nodes ?? []).map(({ name }) => ({ id: name, name, gap }));
   }
 
-  #listGossipPeers(): QueriedNode[] {
-    return [...this.#source.facts.view.snapshot().nodes].map(([id, { fact, liveness }]): QueriedNode => {
+  #listGossipPeers(): QueriedNode<Gap>[] {
+    return [...this.#source.facts.view.snapshot().nodes].map(([id, { fact, liveness }]): QueriedNode<Gap> => {
       const node = { id, name: fact.body.name };
       if (liveness !== "alive") return { ...node, gap: { state: "no-response", cause: "the node is unreachable" } };
       return supportsDefinition(fact.body) ? node : { ...node, gap: OLDER_RELEASE };

@@ -8,7 +8,7 @@ import type { TaskFact } from "../../../facts/fact.ts";
 import { TrieMap } from "../../../facts/trie.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
-import { formatIp, hostPrefix, networkPrefix, overlaps, type Prefix, parseIp } from "../../../lib/address.ts";
+import { formatIp, hostPrefix, networkPrefix, overlaps, parseIp } from "../../../lib/address.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos-ports.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
 import { memoLast } from "../../../lib/memo.ts";
@@ -62,11 +62,11 @@ export function computeTableInput(
   const isOtherBridge = ({ dev, address }: LinkAddress): boolean =>
     dev !== uplink?.dev && !ranges.some((range) => overlaps(range, address)) && kernel.link(dev)?.kind === "bridge";
   const isSubnet = ({ address }: LinkAddress): boolean => address.length < hostPrefix(address.ip).length;
-  const bridges: Prefix[] = self === undefined ? [] : addresses.filter(isSubnet).filter(isOtherBridge).map(toSubnet);
+  const bridges = self === undefined ? [] : addresses.filter(isSubnet).filter(isOtherBridge);
   const vxlanPort = cluster?.port ?? config.vxlan_port;
   const tunnelPorts = [vxlanPort, overlay?.encryption?.port ?? DEFAULT_ENCRYPTION_PORT];
   return {
-    containers: [...subnets, ...statics.map(hostPrefix), ...bridges],
+    containers: [...subnets, ...statics.map(hostPrefix), ...bridges.map(({ address }) => networkPrefix(address))],
     host: addresses.map(({ address }) => address.ip),
     cluster: cluster && self && listClusterAddresses(cluster.nodes, cluster.overlays),
     hostClients,
@@ -75,8 +75,4 @@ export function computeTableInput(
     vxlanPort,
     countsBytes: config.traffic_counters === "on",
   };
-}
-
-function toSubnet({ address }: LinkAddress): Prefix {
-  return networkPrefix(address);
 }

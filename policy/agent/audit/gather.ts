@@ -1,17 +1,15 @@
 import * as v from "valibot";
 import { defineMethod, type Rpc } from "../../../cluster/rpc/rpc.ts";
 import type { Clock } from "../../../lib/clock.ts";
-import { compareText } from "../../../lib/compare-text.ts";
-import { messageOf, NetError } from "../../../lib/error.ts";
 import { forEachSliced } from "../../../lib/time-slice.ts";
 import type { NodeEnforcement } from "../../api/policies.ts";
 import type { AuditCoverage, IncompleteNode } from "../../api/policy-audit.ts";
 import { addDenials, type Denial, type DenialFilter, denialKey, matchesFilter } from "../../denials/denial.ts";
 import type { DenialLog } from "../../denials/log.ts";
 import { packDenials, unpackDenials } from "../../denials/packed.ts";
+import { queryNodes } from "../query-nodes.ts";
 
 const MAX_RESPONSE_BYTES = 3 * 1024 * 1024;
-const CONCURRENCY = 16;
 /** No further node is queried after this time, so that the last response still precedes the API's timeout. */
 const GATHER_LIMIT_MS = 12_000;
 export const MAX_GATHERED = 50_000;
@@ -61,16 +59,13 @@ export async function gatherDenials(
   nodes: readonly NodeEnforcement[],
   filter: DenialFilter,
 ): Promise<Gathered> {
-  const deadline = clock.monotonic() + GATHER_LIMIT_MS;
   const merged = new Map<string, GatheredDenial>();
-  const incomplete: IncompleteNode[] = [];
+
   let responded = 0;
 
   const query = async ({ id, name, state, problem }: NodeEnforcement): Promise<Gap | undefined> => {
     const cause = problem?.cause ?? "";
-    if (state === "older-release" || state === "dcos-mode") return { state: "not-enforcing", cause };
-    if (state === "unreachable") return { state: "no-response", cause: "the node is unreachable" };
-    if (clock.monotonic() > deadline) return { state: "no-response", cause: "other nodes used up the time limit" };
+
     const { hasTable, hasOverflowed, packed } = await rpc.call(id, LIST_DENIALS, filter);
     let isCut = false;
     await forEachSliced(unpackDenials(packed), (denial) => {
@@ -88,23 +83,18 @@ export async function gatherDenials(
     return hasOverflowed ? { state: "overflowed", cause: "the node has lost some of its records" } : undefined;
   };
 
-  const queue = nodes.values();
-  const work = async (): Promise<void> => {
-    for (const node of queue) {
-      const gap = await query(node).catch(describeFailure);
-      if (gap !== undefined) incomplete.push({ id: node.id, name: node.name, ...gap });
-    }
-  };
-  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  const unsupported: Gap = { state: "not-enforcing", cause: "the node has not received any policy" };
+  const queried = nodes.map((node) => ({ ...node, gap: findKnownGap(node) }));
+  const incomplete = await queryNodes(queried, { clock, limitMs: GATHER_LIMIT_MS, unsupported }, query);
   return {
     responded,
-    incomplete: incomplete.sort((a, b) => compareText(a.name, b.name)),
+    incomplete,
     entries: [...merged.values()].sort((a, b) => b.denial.lastSeen - a.denial.lastSeen),
   };
 }
 
-function describeFailure(error: unknown): Gap {
-  if (!(error instanceof NetError)) return { state: "no-response", cause: messageOf(error) };
-  if (error.code === "unsupported") return { state: "not-enforcing", cause: "the node has not received any policy" };
-  return { state: "no-response", cause: error.said ?? error.message };
+function findKnownGap({ state, problem }: NodeEnforcement): Gap | undefined {
+  if (state === "older-release" || state === "dcos-mode")
+    return { state: "not-enforcing", cause: problem?.cause ?? "" };
+  return state === "unreachable" ? { state: "no-response", cause: "the node is unreachable" } : undefined;
 }

@@ -11,7 +11,7 @@ import { FailedAdds } from "../../../../diagnosis/agent/failed-adds.ts";
 import { KernelTables } from "../../../../diagnosis/agent/kernel-tables.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import type { Link } from "../../../../kernel/kernel.ts";
-import { parsePrefix } from "../../../../lib/address.ts";
+import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 
 describe("the kernel table watch", () => {
   const MAX = "sys/net/netfilter/nf_conntrack_max";
@@ -74,7 +74,7 @@ describe("the backend checks", () => {
   });
 
   it("report a port without a socket only if it refuses a connection", async () => {
-    const listening = [{ protocol: "tcp", ip: "0.0.0.0", port: 15_006, isDual: false }] as const;
+    const listening = [{ protocol: "tcp", ip: parseIp("0.0.0.0"), port: 15_006, isDual: false }] as const;
     const mismatches = [80, 81].map((port) => ({
       task: "web.1",
       address: "9.0.1.2",

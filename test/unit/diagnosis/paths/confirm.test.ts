@@ -4,7 +4,7 @@ import type { PathObservation } from "../../../../diagnosis/observations.ts";
 import { confirmPath } from "../../../../diagnosis/paths/confirm.ts";
 import { PATH_RULES } from "../../../../diagnosis/rules/paths.ts";
 
-const GOOD: PathObservation = { node: "n2", name: "n2", endpoint: "44.128.0.2", sent: 40, lost: 0 };
+const GOOD: PathObservation = { node: "n2", name: "n2", sent: 40, lost: 0 };
 const LOSSY = { ...GOOD, lost: 12 };
 const SILENT = { ...GOOD, lost: 40, silentMs: 9000 };
 const NARROW = { ...GOOD, full: { bytes: 1450, passes: false } };

@@ -58,7 +58,7 @@ describe("tunnel probes", () => {
     const { clock, network, prober } = started();
     await clock.advance(20_000);
     const [path] = prober.report();
-    expect(path).to.deep.include({ node: "n2", name: "host2", endpoint: "44.128.0.2", lost: 0 });
+    expect(path).to.deep.include({ node: "n2", name: "host2", lost: 0 });
     expect(path).to.not.have.property("silentMs");
     expect(path?.delayMs).to.be.closeTo(3, 0.01);
     expect(path?.full).to.deep.equal({ bytes: FULL, passes: true });

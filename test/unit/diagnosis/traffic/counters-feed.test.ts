@@ -92,14 +92,16 @@ describe("the traffic feed", () => {
     expect(feed.failures.listPaths(32_000).map(({ port }) => port)).to.deep.equal([80, 81]);
   });
 
-  it("hides excluded edges, and serves the other listeners if one fails", async () => {
+  it("hides excluded edges, and keeps delivering if the listener fails", async () => {
     const seen: number[] = [];
-    feed.subscribe(() => Promise.reject("broken"));
-    feed.subscribe(({ edges }) => void seen.push(edges.length));
-    const cancel = feed.exclude(({ client }) => client === ENDS.client);
+    feed.listen(({ edges }) => {
+      seen.push(edges.length);
+      return Promise.reject("broken");
+    });
+    feed.probeAddresses.add(ENDS.client);
     await feed.publish(reading(10, { attempts: 9 }));
     expect(feed.report()).to.deep.include({ failingEdges: 0, totals: { ...NO_COUNTS, overflow: 0 } });
-    cancel();
+    feed.probeAddresses.clear();
     await feed.publish(reading(20, { attempts: 1 }));
     expect([seen, errors]).to.deep.equal([
       [0, 1],

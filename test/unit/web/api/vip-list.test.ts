@@ -58,7 +58,7 @@ describe("the virtual IP list", () => {
     const before = summarize();
     state = {
       ...state,
-      ...PATH_STATE.provide(() => [{ node: "n2", name: "n2", endpoint: "", sent: 20, lost: 20, silentMs: 9000 }]),
+      ...PATH_STATE.provide(() => [{ node: "n2", name: "n2", sent: 20, lost: 20, silentMs: 9000 }]),
     };
     const failure = "no working backends: no tunnel to n2.example";
     expect(summarize()).to.deep.equal([`a tcp 1 0/1 ${failure}`, `b tcp 1 0/2 ${failure}`]);

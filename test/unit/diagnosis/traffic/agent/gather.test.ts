@@ -1,10 +1,11 @@
 import { expect } from "chai";
 import type { Rpc } from "../../../../../cluster/rpc/rpc.ts";
-import { CONCURRENCY, GATHER_LIMIT_MS, gatherTraffic } from "../../../../../diagnosis/traffic/agent/gather.ts";
+import { GATHER_LIMIT_MS, gatherTraffic } from "../../../../../diagnosis/traffic/agent/gather.ts";
 import { type NodeAnswer, packCounts } from "../../../../../diagnosis/traffic/agent/rpc.ts";
 import { formatMissingNodes } from "../../../../../diagnosis/traffic/format.ts";
 import { MINUTE_MS, type PairTraffic } from "../../../../../diagnosis/traffic/report.ts";
 import { NetError } from "../../../../../lib/error.ts";
+import { CONCURRENCY } from "../../../../../policy/agent/query-nodes.ts";
 import { fakeClock } from "../../../../support/fake-clock.ts";
 import { samplePair } from "../../../../support/traffic-pairs.ts";
 
