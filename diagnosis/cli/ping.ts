@@ -10,8 +10,8 @@ import { formatIp, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { formatHost } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
-import { type OriginOptions, openOrigin } from "../trace/origin.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
+import { type OriginOptions, openOrigin } from "./origin.ts";
 import { FROM_HELP, splitPort } from "./trace.ts";
 
 const CONNECT_TIMEOUT_MS = 2000;

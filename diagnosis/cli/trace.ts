@@ -9,11 +9,11 @@ import { fetchTraceContext } from "../trace/context.ts";
 import { type Destination, traceDestination } from "../trace/destination.ts";
 import { noteFlowCache } from "../trace/flow-cache.ts";
 import { NameTracer } from "../trace/name.ts";
-import { type OriginOptions, openOrigin } from "../trace/origin.ts";
 import { showHops } from "../trace/output.ts";
 import { traceProxy } from "../trace/proxy.ts";
 import { explainBindError } from "../trace/source-ports.ts";
 import { fetchVipTrace, isRuledOut, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
+import { type OriginOptions, openOrigin } from "./origin.ts";
 import { addTraceL7 } from "./trace-l7.ts";
 
 interface Options extends OriginOptions {

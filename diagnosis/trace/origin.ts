@@ -1,12 +1,7 @@
-import type { ApiOptions } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/feature.ts";
-import { netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
-import { findContainerNetns, openContainerKernel } from "../../l4lb/agent/container-netns.ts";
 import type { Family, Ip } from "../../lib/address.ts";
-import { resolveContainer } from "../cli/container-name.ts";
-import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
+import { type ResolverFiles, readHostFiles } from "./resolver-files.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
 export interface TraceOrigin extends Disposable {
@@ -21,10 +16,6 @@ export interface TraceOrigin extends Disposable {
   readonly files: ResolverFiles;
 }
 
-export interface OriginOptions extends ApiOptions {
-  readonly from?: string;
-}
-
 export function createHostOrigin(kernel: Kernel): TraceOrigin {
   return {
     name: "this node",
@@ -34,30 +25,6 @@ export function createHostOrigin(kernel: Kernel): TraceOrigin {
       return readHostFiles();
     },
     [Symbol.dispose]() {},
-  };
-}
-
-/** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
-export async function openOrigin(app: App, options: OriginOptions): Promise<TraceOrigin> {
-  const { kernel } = app;
-  const { from } = options;
-  if (from === undefined) return createHostOrigin(kernel);
-  const container = await resolveContainer(app, options, from);
-  const inside = openContainerKernel(kernel, container);
-  const netns = findContainerNetns(kernel, container);
-
-  let files: ResolverFiles | undefined;
-  return {
-    name: `container ${from}`,
-    kernel: inside,
-    // A container with host networking sends from the node's addresses.
-    isContainer: netnsIdentity(netns) !== netnsIdentity("/proc/self/ns/net"),
-    netns,
-    get files() {
-      files ??= readContainerFiles(netns);
-      return files;
-    },
-    [Symbol.dispose]: () => inside.close(),
   };
 }
 

@@ -19,7 +19,7 @@ function isKnown(keyword: string): keyword is UplinkObstacle {
   return Object.hasOwn(OBSTACLES, keyword);
 }
 
-/** Suggests no command, because loose filtering would also admit spoofed packets, and the tunnel carries the traffic. */
+/** Suggests no command, because loose filtering admits spoofed packets, and the tunnel carries the traffic. */
 export function describeOwnObstacle(obstacle: UplinkObstacle, dev: string): string {
   return `${dev} on this node ${OBSTACLES[obstacle].cause}`;
 }
