@@ -168,7 +168,7 @@ export const FAULTS: readonly Fault[] = [
     on: 1,
     breaks: `${VPN} && ip route add 9.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
     cause:
-      /^9\.0\.\d\.0\/24: packets .* are routed through tun0 instead of the tunnel, because of policy routing rule 5270/,
+      /^9\.0\.0\.0\/8: packets for containers on n2, n3 are routed through tun0 .* because of policy routing rule 5270/,
     after: "ip rule del priority 5269; ip rule del priority 5270; ip link del tun0",
   },
   {
