@@ -169,7 +169,6 @@ export interface LocalPeerAddress {
 export interface PathObservation {
   readonly node: string;
   readonly name: string;
-
   /** `sent` is the number of recent small probes, and `lost` is the number of those probes that got no reply. */
   readonly sent: number;
   readonly lost: number;

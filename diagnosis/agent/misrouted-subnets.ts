@@ -24,7 +24,6 @@ export interface MisroutePoll {
 
 interface OverlayPath {
   readonly node: string;
-
   readonly range: Prefix;
   readonly subnet: Prefix;
   readonly packet: RoutedPacket;
@@ -115,7 +114,6 @@ function describeMisroute(
     subnet: formatPrefix(subnet),
     range: formatPrefix(range),
     ...(link !== undefined && { link }),
-
     ...(rule?.priority !== undefined && { rule: { priority: rule.priority } }),
     ...(route && { route: route.words.map(quoteWord).join(" "), isInRange: covers(range, route.dst) }),
   };

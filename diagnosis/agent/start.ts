@@ -97,7 +97,6 @@ export class RunningDiagnosis {
   /** Number of consecutive polls in which each node was misrouted. */
   #misroutedPolls = new Map<string, number>();
   #isInspectingContainers = false;
-
   #hasDefaultRoute = false;
 
   constructor(dependencies: DiagnosisDependencies) {
@@ -121,7 +120,6 @@ export class RunningDiagnosis {
     this.#startRouteRound = memoUntilChange(kernel, (cluster: Cluster, _hasWireguard: boolean) => ({
       remaining: countBatches(cluster),
     }));
-
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
       clock,

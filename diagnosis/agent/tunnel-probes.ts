@@ -23,7 +23,6 @@ export function limitProbeSize(config: Pick<Config, "migration_mode" | "overlay_
 /** Connection attempts that distinguish a stopped agent from a firewall. */
 export class ConnectionProbes {
   readonly #host: Host;
-
   readonly #results = new Map<string, { readonly at: number; readonly result: string }>();
   readonly #running = new Set<string>();
 

@@ -8,7 +8,6 @@ export interface TraceOrigin extends Disposable {
   /** For messages: `this node` or `container web`. */
   readonly name: string;
   readonly kernel: Kernel;
-
   readonly isContainer: boolean;
   /** The path of the container's network namespace. */
   readonly netns?: string;

@@ -22,7 +22,6 @@ export class TrafficFeed {
   readonly probeAddresses = new Set<string>();
   #listener: Listener | undefined;
   readonly #bypassed = new Map<string, Edge & Record<keyof typeof NO_COUNTS, number>>();
-
   readonly #totals = { ...NO_COUNTS, overflow: 0 };
   #activeEdges = 0;
   #status: CountingStatus = { state: "off" };

@@ -10,7 +10,6 @@ import { type CapturedFlow, CONDITIONS, MAX_PEERS, MAX_SERVERS } from "../model.
 export const DEFAULT_DURATION_MS = 10_000;
 export const MAX_DURATION_MS = 30_000;
 export const CALL_TIMEOUT_MS = 3000;
-
 const MAX_SERVER_PORTS = 3;
 const MAX_TEXT = 300;
 /** These bounds exceed what a capture produces, so that a later release can raise its limits. */

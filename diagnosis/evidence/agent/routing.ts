@@ -250,7 +250,6 @@ function inspectSource(lookup: Lookup, { route }: Outcome, device: string): Obse
     const hasReturned = listSightings(site, packet.direction).some(
       (each) => each.hook === "postrouting" && each.packet.source === packet.source,
     );
-
     return hasReturned ? [] : [observe(site, packet, "source-is-local", describeAddress(own))];
   }
   const read = (name: string) =>

@@ -60,12 +60,10 @@ export async function gatherDenials(
   filter: DenialFilter,
 ): Promise<Gathered> {
   const merged = new Map<string, GatheredDenial>();
-
   let responded = 0;
 
   const query = async ({ id, name, state, problem }: NodeEnforcement): Promise<Gap | undefined> => {
     const cause = problem?.cause ?? "";
-
     const { hasTable, hasOverflowed, packed } = await rpc.call(id, LIST_DENIALS, filter);
     let isCut = false;
     await forEachSliced(unpackDenials(packed), (denial) => {
