@@ -1,5 +1,6 @@
 import { apiFeature } from "../agent/api/feature.ts";
 import { clusterFeature } from "../agent/cluster/feature.ts";
+import { natFeature } from "../agent/cluster/nat-feature.ts";
 import { buildSchema, listKeys } from "../agent/config/schema.ts";
 import { definitionFeature } from "../agent/definition/feature.ts";
 import { errorsFeature } from "../agent/errors/feature.ts";
@@ -60,6 +61,7 @@ export const FEATURES: readonly Feature[] = [
   // Host processes can send plaintext until these two features have started.
   encryptionFeature,
   bootBarrierFeature,
+  natFeature,
   reachabilityFeature,
   cniDnsOptOutFeature,
   staleDirectRoutesFeature,

@@ -24,6 +24,7 @@ import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { InitialSync } from "./initial-sync.ts";
 import { Masters } from "./masters/masters.ts";
 import type { ClusterMember, KnownMember } from "./member.ts";
+import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
 import { listNodeFeatures } from "./node-features.ts";
 import { buildL7Field } from "./node-l7.ts";
@@ -88,6 +89,7 @@ interface ClusterModeDependencies extends ClusterModeOptions {
   readonly seedWatch: SeedWatch;
   readonly masterList: DcosMasterList | undefined;
   readonly member: ClusterMember;
+  readonly nat: NatPaths;
   readonly rpc: Rpc;
   readonly definition: ClusterDefinition;
   readonly peers: PeerServices;
@@ -147,6 +149,7 @@ export class ClusterMode implements ClusterSource {
       bootId: options.bootId,
       features: listNodeFeatures(config),
       ...buildL7Field(config),
+      ...(options.nat.own && { nat: options.nat.own }),
     };
     this.#ownFacts = new OwnFacts(
       member,
@@ -204,6 +207,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, [CONTAINERS_POLL_MS, REST_MS], () => this.#ownFacts.publishStatuses()),
       every(this.#clock, [HOST_POLL_MS, WATCHFUL_REST_MS], () => void this.#host.poll()),
       options.seedWatch.watch(member),
+      options.nat.watch(member.view),
       rpc.handle(PROBE_CALLER, ({ endpoint }, caller) => probeCaller(this, caller, endpoint)),
       definition.subscribe(earlyHostKind, () => this.onChange()),
     );
@@ -215,6 +219,10 @@ export class ClusterMode implements ClusterSource {
 
   get definition(): ClusterDefinition {
     return this.#options.definition;
+  }
+
+  get nat(): NatPaths {
+    return this.#options.nat;
   }
 
   get legacyRpc(): LegacyRpc {

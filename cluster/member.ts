@@ -3,10 +3,11 @@ import { changesFromGossip, type GossipedValue } from "../facts/gossiped.ts";
 import { Publisher } from "../facts/publisher.ts";
 import { type FactChange, FactView } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
+import type { GossipEvent } from "../gossip/events.ts";
 import type { KeyRing } from "../gossip/key.ts";
 import type { MemberRecord } from "../gossip/member.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
-import { type GossipEvent, GossipNode, type NodeOptions } from "../gossip/node.ts";
+import { GossipNode, type NodeOptions } from "../gossip/node.ts";
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type Transport, type TransportOptions } from "../gossip/transport.ts";
 import { limitSegmentSize } from "../kernel/socket-options.ts";
@@ -48,6 +49,7 @@ export interface MemberOptions extends Pick<Services, "log" | "clock" | "random"
   readonly onChange: () => void;
   /** Handles join and peer RPC connections. */
   readonly visit?: TransportOptions["visit"];
+  readonly translation?: TransportOptions["translation"];
 }
 
 /** This node's current view of a member. */
@@ -115,6 +117,7 @@ export class ClusterMember {
       clock,
       random,
       contacts: options.contacts,
+      translation: options.translation,
       emit: (event) => this.#onEvent(event),
       decoded: (owner, name) => this.view.getFact(owner, name),
       isInUse: (node) => this.view.isServing(node),
@@ -128,7 +131,7 @@ export class ClusterMember {
   /** Restores the saved state, then listens and joins. Throws a NetError if the port is in use. */
   static async start(options: MemberOptions, openTransport = startTransport): Promise<ClusterMember> {
     const member = new ClusterMember(options);
-    const { listen, keys, clock, log, visit } = options;
+    const { listen, keys, clock, log, visit, translation } = options;
     const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
     member.#transport = await openTransport({
       node: member.gossip,
@@ -138,6 +141,7 @@ export class ClusterMember {
       log,
       randomBytes,
       visit,
+      translation,
       configureListener: (fd) => limitSegmentSize(fd, MAX_SEGMENT_BYTES),
     });
     return member;

@@ -1,6 +1,7 @@
 import { POLICY_FEATURE } from "./definition/kinds/policy.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { listEncryptionFeatures } from "./encryption/support.ts";
+import { NAT_FEATURE } from "./nat/support.ts";
 
 /** Announced by nodes whose release has a canary, even while it is turned off. */
 export const CANARY_FEATURE = "canary";
@@ -11,6 +12,6 @@ export const ISOLATION_FEATURE = "isolation";
 /** Returns the optional features that this node announces in its node fact. */
 export function listNodeFeatures(config: { readonly migration_mode: string }): string[] {
   // The DC/OS mode does not use nftables.
-  const optional = config.migration_mode === "dcos" ? [] : [POLICY_FEATURE, CANARY_FEATURE];
+  const optional = config.migration_mode === "dcos" ? [] : [POLICY_FEATURE, CANARY_FEATURE, NAT_FEATURE];
   return [DEFINITION_FEATURE, ISOLATION_FEATURE, ...listEncryptionFeatures(config), ...optional];
 }

@@ -1,5 +1,5 @@
 import type { Kernel, LinkAddress } from "../kernel/kernel.ts";
-import { equalIp, formatIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { contains, equalIp, formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { memoLast } from "../lib/memo.ts";
 
@@ -130,6 +130,11 @@ function hasUplinkPort(kernel: Kernel, bridge: string): boolean {
   return kernel
     .links()
     .some(({ master, kind }) => master !== undefined && master === index && !GUEST_LINK_KINDS.has(kind));
+}
+
+/** Returns true if the address is in the subnet of one of these addresses. */
+export function isOnLink(present: readonly LinkAddress[], ip: Ip): boolean {
+  return present.some(({ address }) => contains(address, ip));
 }
 
 /** Lists the global addresses on links that dcos-net does not manage. */

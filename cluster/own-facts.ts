@@ -8,7 +8,18 @@ import type { TaskAuthority } from "./task-sources.ts";
 /** The descriptive fields of a node fact. */
 export type NodeInfo = Pick<
   NodeBody,
-  "name" | "role" | "addresses" | "wish" | "allocated" | "versions" | "bootId" | "keys" | "features" | "l7" | "dcos"
+  | "name"
+  | "role"
+  | "addresses"
+  | "wish"
+  | "allocated"
+  | "versions"
+  | "bootId"
+  | "keys"
+  | "features"
+  | "l7"
+  | "dcos"
+  | "nat"
 >;
 
 /** Publishes this node's node fact and the local status of each overlay. */

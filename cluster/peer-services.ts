@@ -2,11 +2,13 @@ import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Wire } from "../gossip/connection.ts";
 import type { RpcHandler } from "../gossip/transport.ts";
 import { equalBytes } from "../lib/bytes.ts";
+import { NetError } from "../lib/error.ts";
 import type { ConnectionSlot } from "../lib/listeners/limiter.ts";
 import type { Services } from "../lib/services.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import { JoinTokens } from "./join/tokens.ts";
 import type { ClusterMember } from "./member.ts";
+import type { NatPaths } from "./nat/paths.ts";
 import { LegacyRpc } from "./rpc/legacy.ts";
 import { TLS_MARKER } from "./rpc/protocol.ts";
 import type { Rpc } from "./rpc/rpc.ts";
@@ -25,6 +27,7 @@ interface ServiceHost {
 
 export interface PeerServicesOptions extends Pick<Services, "files" | "log" | "clock" | "retries"> {
   readonly member: ClusterMember;
+  readonly nat: Pick<NatPaths, "isSeparated" | "routeConnection">;
   readonly definition: ClusterDefinition;
   readonly identityKey: IdentityKey;
   readonly keyring: Keyring;
@@ -48,7 +51,7 @@ export class PeerServices {
       key: identityKey,
       keyring,
       identities: () => this.trust.identities,
-      endpointOf: (node) => this.trust.endpointOf(node),
+      endpointOf: (node) => routeCall(options.nat, node, this.trust.endpointOf(node)),
       clock,
       log,
     });
@@ -96,4 +99,15 @@ export class PeerServices {
     this.#tls.stop();
     await this.trust.stop();
   }
+}
+
+function routeCall(nat: PeerServicesOptions["nat"], node: string, advertised: string): string {
+  const tried = `query node ${node}`;
+  if (nat.isSeparated(node)) {
+    const remedy = "run the command on a node with a public address";
+    throw new NetError("unavailable", { tried, said: "that node and this node are behind different NATs", remedy });
+  }
+  const endpoint = nat.routeConnection(advertised);
+  if (endpoint !== undefined) return endpoint;
+  throw new NetError("unavailable", { tried, said: "the node is behind NAT, and no path to it is known yet" });
 }

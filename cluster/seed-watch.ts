@@ -31,6 +31,8 @@ type Member = Pick<ClusterMember, "members" | "hasLivePeer" | "setSeeds">;
 export class SeedWatch {
   readonly #options: SeedWatchOptions;
   #seeds: readonly string[];
+  /** The public endpoints of the nodes behind NAT. */
+  #published: readonly string[] = [];
   /** The last successful result for each hostname, which stays in use while DNS is down. */
   readonly #resolved = new Map<string, readonly string[]>();
   readonly #lookupErrors = new Map<string, string>();
@@ -46,7 +48,7 @@ export class SeedWatch {
 
   /** The current `address:port` of each seed. */
   get endpoints(): string[] {
-    return [...new Set(this.#seeds.flatMap((seed) => this.#listEndpoints(seed)))];
+    return [...new Set([...this.#seeds, ...this.#published].flatMap((seed) => this.listEndpoints(seed)))];
   }
 
   /** True if a seed has never been resolved, so the cluster may have nodes that {@link endpoints} omits. */
@@ -66,6 +68,13 @@ export class SeedWatch {
     void this.#resolveAll();
   }
 
+  /** Treats the public endpoints that nodes have published as further seeds. */
+  setPublished(seeds: readonly string[]): void {
+    if (Bun.deepEquals(seeds, this.#published)) return;
+    this.#published = seeds;
+    this.reconfigure(this.#seeds);
+  }
+
   /** Keeps the seeds of `member` up to date until canceled. */
   watch(member: Member): Cancel {
     const { clock, retries } = this.#options;
@@ -82,14 +91,15 @@ export class SeedWatch {
     });
   }
 
-  #listEndpoints(seed: string): readonly string[] {
+  listEndpoints(seed: string): readonly string[] {
     const endpoints = isNamedSeed(seed) ? (this.#resolved.get(seed) ?? []) : [seed];
     return endpoints.filter((endpoint) => this.#options.isExcluded?.(endpoint) !== true);
   }
 
   async #resolveAll(): Promise<void> {
     this.#resolvedAt = this.#options.clock.monotonic();
-    const due = this.#seeds.filter((seed) => isNamedSeed(seed) && !this.#pending.has(seed));
+    const seeds = new Set([...this.#seeds, ...this.#published]);
+    const due = [...seeds].filter((seed) => isNamedSeed(seed) && !this.#pending.has(seed));
     await Promise.all(due.map((seed) => this.#resolve(seed)));
   }
 
@@ -121,7 +131,7 @@ export class SeedWatch {
     const contacted = [...member.members()].filter(({ status }) => status !== "remembered");
     const known = new Set(contacted.map(({ address }) => address));
     const silent = this.#seeds.flatMap((seed) =>
-      this.#listEndpoints(seed)
+      this.listEndpoints(seed)
         .filter((endpoint) => !known.has(endpoint))
         .map((endpoint) => (endpoint === seed ? seed : `${parseEndpoint(seed).host} (${endpoint})`)),
     );

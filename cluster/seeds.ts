@@ -35,7 +35,7 @@ function parseSeed(entry: string, port: number): string {
   return formatEndpoint(host, seedPort);
 }
 
-function isHostname(text: string): boolean {
+export function isHostname(text: string): boolean {
   const labels = text.replace(/\.$/, "").split(".");
   return (
     text.length <= MAX_HOSTNAME_LENGTH &&

@@ -1,3 +1,5 @@
+import type { NatSettings } from "./nat/support.ts";
+
 /** Task source settings. All settings in this file are described in docs/reference/configuration.md. */
 export interface TaskSettings {
   readonly task_dir: string;
@@ -43,7 +45,7 @@ export interface DcosSettings {
 }
 
 /** Settings for a node that uses gossip. */
-export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings {
+export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings, NatSettings {
   readonly role: "master" | "agent";
   readonly state_dir: string;
   readonly data_dir: string;

@@ -10,6 +10,7 @@ import type { DcosCluster } from "./dcos/dcos-cluster.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import type { Drains } from "./drains.ts";
 import type { KnownMember, MemberCounts } from "./member.ts";
+import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PoolDocuments } from "./pool-documents.ts";
@@ -111,6 +112,8 @@ export interface ClusterSource {
   readonly trust?: Pick<NodeTrust, "commands" | "isLegacy">;
   /** Absent in a static cluster. */
   readonly tunnelKeys?: TunnelKeyAccess;
+  /** Absent in a static cluster. */
+  readonly nat?: Pick<NatPaths, "own" | "paths">;
   /** Certificate transfer with older releases. Unavailable in a static cluster. */
   readonly legacyRpc: Pick<LegacyRpc, "call" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */

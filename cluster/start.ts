@@ -1,3 +1,5 @@
+import { parseIp } from "../lib/address.ts";
+import { memoUntilChange } from "../lib/memo.ts";
 import { ClusterMode, type ClusterModeOptions } from "./cluster-mode.ts";
 import { isDiscovered } from "./dcos/discovery.ts";
 import { DcosMasterList } from "./dcos/master-list.ts";
@@ -7,6 +9,9 @@ import { contactKind } from "./definition/kinds/contact.ts";
 import { createJoinServer } from "./join/response.ts";
 import { ClusterMember } from "./member.ts";
 import { checkMesosUrls } from "./mesos-sources.ts";
+import { NatPaths } from "./nat/paths.ts";
+import { describeOwnNat } from "./nat/support.ts";
+import { isOnLink } from "./own-address.ts";
 import { PeerServices } from "./peer-services.ts";
 import { lockStateDir, prepare } from "./prepare.ts";
 import { discardPreviousBootTasks } from "./previous-boot.ts";
@@ -59,6 +64,16 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       cluster: () => mode?.current(),
       currentSecret: () => peers.trust.commands.secretForJoin(),
     });
+    const listAddresses = memoUntilChange(kernel, () => kernel.addresses());
+    const nat = new NatPaths({
+      self: id,
+      own: describeOwnNat(config),
+      gossipPort: config.gossip_port,
+      clock,
+      seeds: seedWatch,
+      isOnLink: (other) => isOnLink(listAddresses(), parseIp(other)),
+      onChange: () => onChange(),
+    });
     const member = await ClusterMember.start({
       id,
       address,
@@ -72,11 +87,13 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       contacts: () => definition.list(contactKind),
       hasLeft: (node) => hasLeft(definition, node),
       onChange: () => onChange(),
+      translation: nat,
       visit: (from, wire, slot) => peers.accept(from, wire, slot),
     });
     const peers: PeerServices = new PeerServices({
       ...options,
       member,
+      nat,
       definition,
       keyring,
       identityKey,
@@ -93,6 +110,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
         seedWatch,
         masterList,
         member,
+        nat,
         definition,
         rpc,
         peers,

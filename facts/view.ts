@@ -134,6 +134,11 @@ export class FactView {
     return this.#snapshot;
   }
 
+  /** Returns true if the owner has announced its departure. Its node fact remains until the owner is forgotten. */
+  hasLeft(owner: string): boolean {
+    return this.#departed.has(owner);
+  }
+
   /**
    * Calls `reader` with each future delta and returns an unsubscribe function. To miss no update, read `snapshot()` in
    * the same event loop turn.
@@ -313,7 +318,7 @@ export class FactView {
     return {
       addPaths: (task) => (this.#viewpoint === undefined ? task : addPaths(task, this.#viewpoint, this.#findHost)),
       isCurrent: (owner) => this.isCurrent(owner),
-      hasLeft: (owner) => this.#departed.has(owner),
+      hasLeft: (owner) => this.hasLeft(owner),
       hostOf: (owner, task) =>
         task?.observer === "master" ? this.#findReportedHostState(task) : this.#hostStateForTasks(owner),
       needsTunnel: (task) => this.#viewpoint !== undefined && needsTunnel(task, this.#viewpoint),

@@ -14,6 +14,8 @@ export interface DetectorOptions {
   readonly settings: GossipSettings;
   readonly random: () => number;
   readonly rest?: Pick<RestState, "isResting" | "stir"> | undefined;
+  /** Returns true if the member at this address reaches only a part of the cluster. */
+  readonly isMasqueraded?: (address: string) => boolean;
   readonly root: () => Root;
   readonly send: (to: string, message: Message) => void;
   /** Called when both the direct and the indirect probes of a member fail. */
@@ -172,11 +174,15 @@ export class Detector {
   }
 
   #probeIndirectly(probe: Probe): void {
-    const { members, random, self, send, settings } = this.#options;
+    const { members, random, self, send, settings, isMasqueraded } = this.#options;
     const { name: target, address } = probe.target;
     const excluded = new Set([self, target]);
+    const canHelp = ({ name, state }: MemberRecord): boolean => state === "alive" && !excluded.has(name);
     for (let count = 0; count < settings.indirectProbes; count++) {
-      const helper = members.pick(random, ({ name, state }) => state === "alive" && !excluded.has(name));
+      // A masqueraded helper reaches a masqueraded target only if they share a network.
+      const preferred =
+        isMasqueraded?.(address) && members.pick(random, (each) => canHelp(each) && !isMasqueraded(each.address));
+      const helper = preferred || members.pick(random, canHelp);
       if (helper === undefined) return;
       excluded.add(helper.name);
       probe.silentHelpers++;

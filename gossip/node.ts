@@ -1,6 +1,7 @@
 import type { Clock } from "../lib/clock.ts";
 import { COMMON_VERSION, checkAddress, checkName, NEWEST_VERSION, sizeOfEmpty, sizeOfMessage } from "./codec.ts";
 import { Detector } from "./detector.ts";
+import type { GossipEvent } from "./events.ts";
 import { isPresent, type MemberRecord, memberRecord } from "./member.ts";
 import { Members } from "./members.ts";
 import { type MemberStatus, Membership, type MembershipOptions } from "./membership.ts";
@@ -14,19 +15,7 @@ import { Seeds } from "./seeds.ts";
 import { DEFAULT_SETTINGS, type GossipSettings } from "./settings.ts";
 import type { NodeState } from "./state.ts";
 import { type Root, Summary } from "./summary.ts";
-
-/** Events that a node emits to the application. */
-export type GossipEvent =
-  | { readonly type: "member"; readonly record: MemberRecord; readonly status: MemberStatus }
-  | { readonly type: "facts"; readonly owner: string; readonly changes: readonly ValueChange[] }
-  /** An owner's visible facts are now from this generation of its log. Follows the `facts` event, if there is one. */
-  | { readonly type: "generation"; readonly owner: string; readonly generation: number }
-  /** A member or its facts were rejected because they exceed a limit. */
-  | { readonly type: "refused"; readonly owner: string; readonly reason: string }
-  /** Another node uses this node's name. */
-  | { readonly type: "conflict"; readonly address: string }
-  /** Another node had this node's name first, so this node has stopped gossiping. */
-  | { readonly type: "displaced"; readonly address: string };
+import type { AddressTranslation } from "./translation.ts";
 
 export interface NodeOptions extends Pick<MembershipOptions, "isInUse"> {
   /** Name of the node, unique in the cluster: 1 to 253 letters, digits, `.`, `_`, `-`, `@`, `:`. */
@@ -42,6 +31,7 @@ export interface NodeOptions extends Pick<MembershipOptions, "isInUse"> {
   readonly random: () => number;
   readonly emit: (event: GossipEvent) => void;
   readonly decoded?: ReplicaOptions["decoded"];
+  readonly translation?: Pick<AddressTranslation, "isMasqueraded"> | undefined;
   readonly settings?: GossipSettings;
   /** Shared between the nodes of a simulation. */
   readonly names?: Names;
@@ -138,7 +128,11 @@ export class GossipNode {
     const replica = this.#replica;
     const onFailure = (record: MemberRecord): void => this.#membership.suspect(record);
     const { rest } = clock;
-    this.#detector = new Detector({ self, names, members, settings, random, root, send, onFailure, rest }, now());
+    const isMasqueraded = (address?: string): boolean => options.translation?.isMasqueraded(address) === true;
+    this.#detector = new Detector(
+      { self, names, members, settings, random, root, send, onFailure, rest, isMasqueraded },
+      now(),
+    );
     this.#reconciler = new Reconciler({
       self,
       names,
@@ -147,7 +141,9 @@ export class GossipNode {
       summary,
       settings,
       now,
-      send: (via, to, message) => this.#send(via, to, message),
+      // The response to a datagram can need a stream, which the peer cannot open through NAT.
+      send: (via, to, message) =>
+        this.#send(message.type === "request" && isMasqueraded() ? "stream" : via, to, message),
       learn: (record, absentSeconds) => this.#membership.learn(record, "digest", "", absentSeconds),
       onPreviousRun: (previousGeneration) => this.#membership.renewAbove(previousGeneration),
     });

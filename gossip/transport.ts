@@ -10,6 +10,7 @@ import type { Outgoing, Via } from "./message.ts";
 import type { GossipNode } from "./node.ts";
 import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "./seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "./stream-seal.ts";
+import type { AddressTranslation } from "./translation.ts";
 
 export interface TransportOptions extends Pick<Services, "log" | "clock"> {
   readonly node: Pick<GossipNode, "receive" | "tick" | "nextWake" | "leave"> & Partial<Pick<GossipNode, "wake">>;
@@ -23,6 +24,7 @@ export interface TransportOptions extends Pick<Services, "log" | "clock"> {
    * transport closes the connection at the handshake deadline unless the handler uses `slot` to report progress.
    */
   readonly visit?: ((from: string, wire: Wire, slot: ConnectionSlot) => RpcHandler) | undefined;
+  readonly translation?: AddressTranslation | undefined;
   /** Sets socket options on the TCP listener. */
   readonly configureListener?: (fd: number) => void;
 }
@@ -72,6 +74,8 @@ export interface Transport {
   send(outgoing: readonly Outgoing[]): void;
   /** Switches to new keys. If a key is dropped, all gossip streams close, because they may use that key. */
   useKeys(keys: KeyRing): void;
+  /** Sends a datagram that is not gossip from the gossip port. */
+  sendBytes(to: string, bytes: Uint8Array): void;
   counts(): Readonly<TransportCounts>;
   /** Closes all streams. Call this method after an address change, which breaks the existing streams. */
   closeStreams(): void;
@@ -211,7 +215,7 @@ class SocketTransport implements Transport {
     this.#counts.receivedDatagrams++;
     this.#counts.receivedBytes += bytes.length;
     if (this.#options.visit !== undefined && bytes.length <= ECHO_BYTES && startsWith(bytes, ECHO.request)) {
-      this.#sendBytes(from, Buffer.concat([ECHO.reply, bytes.subarray(ECHO.request.length)]));
+      this.sendBytes(from, Buffer.concat([ECHO.reply, bytes.subarray(ECHO.request.length)]));
       return;
     }
     const opened = this.#opener.open(bytes);
@@ -238,7 +242,9 @@ class SocketTransport implements Transport {
 
   #onContent(via: Via, from: string, content: Uint8Array): void {
     try {
-      this.#sendAll(this.#options.node.receive(via, from, decodePacket(content)));
+      const packet = decodePacket(content);
+      if (via === "datagram") this.#options.translation?.observe(packet.sender.name, from);
+      this.#sendAll(this.#options.node.receive(via, from, packet));
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
       this.#counts.malformed++;
@@ -265,10 +271,11 @@ class SocketTransport implements Transport {
   }
 
   #sendDatagram(to: string, content: Uint8Array): void {
-    this.#sendBytes(to, this.#sealer.seal(content));
+    for (const destination of this.#options.translation?.routeDatagram(to) ?? [to])
+      this.sendBytes(destination, this.#sealer.seal(content));
   }
 
-  #sendBytes(to: string, bytes: Uint8Array): void {
+  sendBytes(to: string, bytes: Uint8Array): void {
     const { host, port } = parseEndpoint(to);
     this.#counts.sentDatagrams++;
     this.#counts.sentBytes += bytes.length;
@@ -293,11 +300,13 @@ class SocketTransport implements Transport {
   }
 
   #connect(to: string): Stream | undefined {
-    if (this.#isStopped) return undefined;
+    const { translation } = this.#options;
+    const endpoint = translation === undefined ? to : translation.routeConnection(to);
+    if (this.#isStopped || endpoint === undefined) return undefined;
     const slot = this.#outbound.admit(to, () => this.#closeStream(this.#streams.get(to)));
     if (slot === undefined) return undefined;
     const stream = this.#addStream(to, "initiator", slot);
-    const { host: hostname, port } = parseEndpoint(to);
+    const { host: hostname, port } = parseEndpoint(endpoint);
     Bun.connect<SocketState>({ hostname, port, data: stream, socket: this.#createSocketHandlers() }).catch(() =>
       this.#removeStream(stream),
     );

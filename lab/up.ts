@@ -88,8 +88,8 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
         await saveEncryption(files, nodeLayout(layout, name).stateDir, setting);
       }
       const agents = await Promise.all(nodes.map((node) => startAgent(context, layout, node, plan.settings(node))));
-      // A host behind NAT is unreachable and may never receive its assignment.
-      const reachable = options.nat ? agents.slice(0, -1) : agents;
+      // Without encryption, a host behind NAT is unreachable and may never receive its assignment.
+      const reachable = options.nat && options.encrypt !== true ? agents.slice(0, -1) : agents;
       await Promise.all(
         reachable.map((agent) => waitForConvergence(context, agent, reachable.length - 1, options.signal)),
       );
@@ -122,6 +122,7 @@ function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabU
   if (options.docker) requireDocker();
   const extra = (node: LabNode) => ({
     ...(options.docker && dockerSettings(nodeLayout(layout, node.name))),
+    ...(options.nat && options.encrypt === true && node === nodes.at(-1) && { behind_nat: "yes" }),
     ...(options.l7 && { l7: "on", l7_certificates: layout.certificates }),
   });
   if (cluster === undefined) {

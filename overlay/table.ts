@@ -29,7 +29,7 @@ import { bridgeMac } from "../lib/bridge-mac.ts";
 import { runSteps, type Steps } from "../lib/steps.ts";
 import { listAllocated } from "./allocated.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
-import { listTunnelAddresses, listTunnelRanges, listUnderlayAddresses } from "./encryption/routing.ts";
+import { listHostRoutes, listTunnelAddresses, listTunnelRanges, listUnderlayAddresses } from "./encryption/routing.ts";
 import type { FilteredOverlay } from "./filter-commands.ts";
 import type { IsolationOptions } from "./isolated.ts";
 import { buildIsolationCommands } from "./isolation.ts";
@@ -233,7 +233,7 @@ function* addTunnels(
     const dev = encryption?.peers.has(peer.name) ? WIREGUARD_DEVICE : primary;
     if (primary !== WIREGUARD_DEVICE) addVxlanEntries(draft, peer, primary, remoteEndpoint(self, peer), v6);
     // These routes come first, because the kernel refuses an IPv6 gateway that is routed through another link.
-    for (const dst of encryption === undefined ? [] : listTunnelAddresses(peer, v6))
+    for (const dst of listHostRoutes(peer, dev, encryption, v6))
       addRoute(draft, { dst, dev, protocol: ROUTE_PROTOCOL });
     addPeerRoutes(draft, peer, overlays, {
       dev,

@@ -56,6 +56,15 @@ export const CLUSTER_SETTINGS = {
     }),
   }),
   ...since("0.4.0", {
+    behind_nat: choice(
+      ["yes", "no"],
+      "no",
+      "Whether a NAT router hides this node from other nodes. Requires the encryption mode required. `join` detects it.",
+    ),
+    public_address: text(
+      "",
+      "Address or hostname that forwards the cluster's ports to this node, as with 1:1 NAT. Implies behind_nat.",
+    ),
     secret_passphrase: choice(["on", "off"], "on", {
       doc: "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
       inherited: { value: "off", keeps: "a secret that starts with scrypt: produces the same key as before" },

@@ -6,11 +6,12 @@ import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encrypti
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { listUsedRanges, type UsedRange } from "../../cluster/networks/free-range.ts";
+import { selectOwnAddresses } from "../../cluster/own-address.ts";
 import { listConfiguredUpstreams } from "../../dns/host-upstreams.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
-import { formatPrefix, hostPrefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, hostPrefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { findAdvertisedAddress, selectAdvertiseAddress } from "../membership/address.ts";
+import { findAdvertisedAddress, findPublicAddress, selectAdvertiseAddress } from "../membership/address.ts";
 import { planEncryption } from "../membership/encryption.ts";
 import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
@@ -44,7 +45,7 @@ export function addInit(program: Command, app: App): void {
     .description("create a cluster on this host and print the join command for other hosts")
     .option(
       "--advertise-addr <address>",
-      "address that other hosts connect to; required if this host has several addresses",
+      "address that other hosts connect to; required if this host has several addresses; with --encrypt, can be the public address or hostname of a host with 1:1 NAT",
     )
     .option("--private-ranges", "use free private address ranges instead of the DC/OS defaults, which are public")
     .option(
@@ -78,9 +79,9 @@ async function init(app: App, options: Options): Promise<void> {
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
   const wasComplete = existing?.record.isComplete === true;
-  const { address, ranges, plan } = existing
+  const { address, publicAddress, ranges, plan } = existing
     ? await planRepeat(app, existing, options)
-    : planCluster(app, host, options);
+    : await planCluster(app, host, options);
   let record = token === undefined ? undefined : tokens.get(token);
   if (wasComplete && token !== undefined && record === undefined) {
     const remedy = "to add the token, pass it to `dcos-net token create`";
@@ -99,7 +100,7 @@ async function init(app: App, options: Options): Promise<void> {
       describeUnchangedToken(tokens, record),
     ]);
   }
-  const { config } = host;
+  const config = { ...host.config, ...(publicAddress && { public_address: publicAddress }) };
   const saved = readSavedEncryption(files, config.state_dir);
   const tunnelPort = saved?.mode === "required" ? saved.port : config.vxlan_port;
   const invitation = record
@@ -146,18 +147,18 @@ async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, 
     const original = record.avoid.length === 0 ? "without --avoid" : `with --avoid ${record.avoid.join(" ")}`;
     throw alreadyMemberError(OPERATION, `the cluster was created ${original}`);
   }
-  return { address: await findAdvertisedAddress(app.kernel, host.config), ranges: [], plan: remaining };
+  const address = await findAdvertisedAddress(app.kernel, host.config);
+  return { address, publicAddress: host.config.public_address, ranges: [], plan: remaining };
 }
 
 function listAvoided({ avoid = [] }: Options): string[] {
   return [...new Set(avoid.map(formatPrefix))].sort();
 }
 
-function planCluster(app: App, host: NewHost, options: Options) {
+async function planCluster(app: App, host: NewHost, options: Options) {
   const { kernel, files, out } = app;
   checkNewHost(app, host, OPERATION);
-  const named = options.advertiseAddr ?? (host.config.advertise_address || undefined);
-  const address = selectAdvertiseAddress(kernel, named, "dcos-net init --advertise-addr");
+  const { address, named, publicAddress } = await selectAddresses(app, host, options);
   // A detected IPv4 address is not saved, so that the node follows a DHCP change. An IPv6 address is always saved,
   // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
@@ -176,6 +177,7 @@ function planCluster(app: App, host: NewHost, options: Options) {
     role: "master",
     overlay_subnets: "yes",
     ...(isFixed && { advertise_address: address }),
+    ...(publicAddress !== undefined && { public_address: publicAddress }),
     l4lb_pool: ranges.pool,
     ...(overlay === undefined ? {} : { overlay_network_file: overlay.path }),
   };
@@ -192,7 +194,24 @@ function planCluster(app: App, host: NewHost, options: Options) {
   const required = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
   const encryption = planEncryption(app, host.config, OPERATION, options.encrypt === true ? required : undefined);
   const plan: SetupPlan = { settings, others: [secret, ...overlays, ...encryption], record };
-  return { address, ranges: ranges.reasons, plan };
+  return { address, publicAddress, ranges: ranges.reasons, plan };
+}
+
+async function selectAddresses({ kernel, out }: App, { config }: NewHost, { advertiseAddr, encrypt }: Options) {
+  const command = "dcos-net init --advertise-addr";
+  const publicAddress = findPublicAddress(kernel, advertiseAddr);
+  const named = (publicAddress === undefined ? advertiseAddr : undefined) ?? (config.advertise_address || undefined);
+  if (publicAddress === undefined) return { address: selectAdvertiseAddress(kernel, named, command), named };
+  const address = formatIp((await selectOwnAddresses(kernel, { advertise: named ?? "", peerAddresses: [] })).address);
+  if (encrypt !== true) {
+    throw new NetError("invalid", {
+      tried: "choose an address to advertise",
+      said: `${publicAddress.slice(0, 60)} is not a local address; this host has ${address}`,
+      remedy: `if NAT forwards that address to this host, add --encrypt; otherwise run: ${command} ${address}`,
+    });
+  }
+  out.note(`${publicAddress} is not a local address, so it must forward the cluster's ports to ${address}`);
+  return { address, named, publicAddress };
 }
 
 /** A value in the environment would override the selected range, so the settings file alone does not decide. */

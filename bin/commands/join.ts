@@ -9,9 +9,16 @@ import type { JoinResponse } from "../../cluster/join/protocol.ts";
 import { listUsedRanges } from "../../cluster/networks/free-range.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
-import { selectAdvertiseAddress } from "../membership/address.ts";
+import { findPublicAddress, selectAdvertiseAddress } from "../membership/address.ts";
 import { checkClock } from "../membership/clock.ts";
-import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSecret } from "../membership/contact.ts";
+import {
+  type Contact,
+  endAttempt,
+  hasClusterSecret,
+  parseJoinTarget,
+  requestOffer,
+  requestSecret,
+} from "../membership/contact.ts";
 import { checkEncryptedTunnel, planEncryption } from "../membership/encryption.ts";
 import {
   checkSameAddress,
@@ -19,6 +26,7 @@ import {
   findExistingSetup,
   rejectLeftoverDefinition,
 } from "../membership/existing.ts";
+import { checkOlderMember, planNat } from "../membership/nat.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
@@ -61,7 +69,7 @@ export function addJoin(program: Command, app: App): void {
     )
     .option(
       "--advertise-addr <address>",
-      "address that other hosts connect to (default: this host's source address for reaching the cluster)",
+      "address that other hosts connect to, or the public address or hostname of a host with 1:1 NAT (default: this host's source address for reaching the cluster)",
     )
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
@@ -90,14 +98,18 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   checkNewHost(app, host, "join");
   rejectLeftoverDefinition(app.files, host.config);
   const command = `dcos-net join ${address} --advertise-addr`;
+  const publicAddress = findPublicAddress(kernel, advertiseAddr);
   const addressSettings =
-    advertiseAddr === undefined ? {} : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };
+    advertiseAddr === undefined || publicAddress !== undefined
+      ? {}
+      : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };
   const token = suppliedToken ?? (await promptForToken(out));
   const { offer, plan } = await waitForCluster(wait, out.note, async () => {
     // Start with a trial request, so that a failed check does not consume the token.
-    const trial = await requestOffer(app, host.config, seed, token);
-    const checked = await planJoin(app, host, seed, trial, addressSettings);
-    const secret = dryRun ? "" : await requestSecret(app, host.config, trial.endpoint, token);
+    const trial = await requestOffer(app, { ...host.config, ...addressSettings }, seed, token);
+    const checked = await planJoin(app, host, seed, trial, addressSettings, publicAddress);
+    const secret = dryRun ? "" : await requestSecret(app, trial);
+    if (!dryRun) await checkOlderMember(trial, secret);
     return { offer: trial.offer, plan: withSecret(checked, secret) };
   });
   const output = { member: offer.node, files: describeFiles(plan) };
@@ -149,13 +161,16 @@ async function planJoin(
   app: App,
   host: NewHost,
   seed: string,
-  { endpoint, offer }: { readonly endpoint: string; readonly offer: JoinResponse },
+  contact: Contact,
   addressSettings: Settings,
+  publicAddress = host.config.public_address,
 ): Promise<SetupPlan> {
+  const { endpoint, offer } = contact;
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
   const shared = parseSharedSettings(offer);
   checkRanges(offer, shared, listUsedRanges(app.kernel));
   await checkUdp(endpoint, clusterPorts(shared, offer.encryption));
+  const natSettings = await planNat(app, contact, publicAddress);
   const encryption = planEncryption(app, host.config, "join", offer.encryption);
   const path = `${host.dir}/secret`;
   const join = formatSeeds(seed, offer, shared.gossip_port);
@@ -166,6 +181,7 @@ async function planJoin(
     ...shared,
     ...selectPassphraseSetting(offer),
     ...addressSettings,
+    ...natSettings,
   };
   const settings = planSettings(app.files, host.configFile, needed, defaultTaskSettings(host));
   const record = { command: "join", isComplete: false, through: { seed, node: offer.node } } as const;

@@ -75,12 +75,13 @@ export function createInvitation(app: App, config: Config, address: string, { tt
 }
 
 export function describeInvitation(
-  { gossip_port: port }: Config,
+  { gossip_port: port, public_address: publicAddress }: Config,
   address: string,
   { id, expires }: TokenRecord,
   tokenOption = "--token-file FILE",
 ): Invitation {
-  const seed = port === 62_501 ? address : formatEndpoint(address, port);
+  const host = publicAddress || address;
+  const seed = port === 62_501 ? host : formatEndpoint(host, port);
   return { id, expires, command: `dcos-net join ${seed} ${tokenOption}` };
 }
 

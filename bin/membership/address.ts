@@ -1,9 +1,10 @@
 import type { Config } from "../../agent/config/config.ts";
+import { isValidPublicAddress } from "../../cluster/nat/support.ts";
 import { isGuestBridge, selectOwnAddresses, usableAddresses } from "../../cluster/own-address.ts";
 import { addressCriteria } from "../../cluster/prepare.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
 import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
-import { equalIp, formatIp, tryParseIp } from "../../lib/address.ts";
+import { contains, equalIp, formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { listNodes } from "./nodes.ts";
 
@@ -26,6 +27,17 @@ export function selectAdvertiseAddress(kernel: Kernel, named: string | undefined
     throw selectionError(all, command, "no address is on an interface that other hosts can reach; ");
   if (others.length > 0) throw selectionError(candidates, command, "several addresses qualify; ");
   return formatIp(first.address.ip);
+}
+
+/** Returns `named` in canonical form if it can only be a public address: a hostname, or an address of no local link. */
+export function findPublicAddress(kernel: Kernel, named: string | undefined): string | undefined {
+  if (named === undefined || !isValidPublicAddress(named)) return undefined;
+  const ip = tryParseIp(named);
+  if (ip === undefined) return named.toLowerCase() === "localhost" ? undefined : named;
+  const isLocal =
+    ip.value === 0n ||
+    kernel.addresses().some(({ address, dev }) => equalIp(address.ip, ip) || (dev === "lo" && contains(address, ip)));
+  return isLocal ? undefined : formatIp(ip);
 }
 
 function selectionError(choices: readonly LinkAddress[], command: string, reason: string): NetError {

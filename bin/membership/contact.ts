@@ -2,12 +2,13 @@ import { hostname } from "node:os";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { lookUpHost } from "../../agent/host/host-lookup.ts";
-import { listEncryptionFeatures } from "../../cluster/encryption/support.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { requestJoin } from "../../cluster/join/client.ts";
-import type { JoinResponse } from "../../cluster/join/protocol.ts";
+import type { JoinRequest, JoinResponse } from "../../cluster/join/protocol.ts";
 import { secretFingerprint } from "../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
+import { listNodeFeatures } from "../../cluster/node-features.ts";
+import { lookUpSourceAddress } from "../../cluster/own-address.ts";
 import { readSecret } from "../../cluster/secret.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
@@ -21,6 +22,16 @@ import { checkTcp } from "./reach.ts";
 import { parseSharedSettings } from "./shared-settings.ts";
 
 const REQUEST_TIMEOUT_MS = 15_000;
+
+/** A member that has accepted a trial request. */
+export interface Contact {
+  readonly config: Config;
+  readonly endpoint: string;
+  readonly token: string;
+  /** The address that this host will advertise. */
+  readonly address: string;
+  readonly offer: JoinResponse;
+}
 
 /** Parses the argument of `join` into `host:port`. */
 export function parseJoinTarget(text: string, port: number): string {
@@ -51,12 +62,14 @@ export async function resolveJoinTarget({ kernel }: App, config: Config, seed: s
  * Sends a trial request to each address of a seed until a node accepts the request. A trial request does not consume
  * the token.
  */
-export async function requestOffer(app: App, config: Config, seed: string, token: string) {
+export async function requestOffer(app: App, config: Config, seed: string, token: string): Promise<Contact> {
   const errors: NetError[] = [];
   for (const endpoint of await resolveJoinTarget(app, config, seed)) {
     try {
       await checkTcp(app.kernel, endpoint, { gossip: parseEndpoint(endpoint).port, vxlan: config.vxlan_port });
-      return { endpoint, offer: await sendRequest(app.files, config, endpoint, token, true) };
+      const source = await lookUpSourceAddress(parseEndpoint(endpoint).host);
+      const contact = { config, endpoint, token, address: config.advertise_address || (source ?? "0.0.0.0") };
+      return { ...contact, offer: await sendRequest(app.files, contact, { trial: true }) };
     } catch (error) {
       errors.push(asNetError(error));
     }
@@ -70,10 +83,15 @@ export async function requestOffer(app: App, config: Config, seed: string, token
  * Returns the base64 cluster secret. The request carries a saved attempt ID, so a repeated request counts as a single
  * use of the token.
  */
-export async function requestSecret({ files }: App, config: Config, endpoint: string, token: string): Promise<string> {
-  const path = attemptPath(config);
+export async function requestSecret({ files }: App, contact: Contact): Promise<string> {
+  const path = attemptPath(contact.config);
   if (files.stat(path) === undefined) await replaceDurably(files, path, crypto.randomUUID());
-  return (await sendRequest(files, config, endpoint, token, false)).secret;
+  return (await sendRequest(files, contact, { trial: false })).secret;
+}
+
+/** Makes the member send `nonce` to this host's address. */
+export async function requestCallback({ files }: App, contact: Contact, nonce: string): Promise<void> {
+  await sendRequest(files, contact, { trial: true, callback: nonce });
 }
 
 /**
@@ -88,7 +106,11 @@ function attemptPath({ state_dir }: Config): string {
   return `${state_dir}/join-attempt`;
 }
 
-function sendRequest(files: Files, config: Config, endpoint: string, token: string, trial: boolean) {
+function sendRequest(
+  files: Files,
+  { config, endpoint, token, address }: Omit<Contact, "offer">,
+  fields: Pick<JoinRequest, "trial" | "callback">,
+) {
   const id = readSavedId(files, config.state_dir);
   const attempt = files.read(attemptPath(config));
   const request = {
@@ -96,8 +118,9 @@ function sendRequest(files: Files, config: Config, endpoint: string, token: stri
     name: config.node || hostname(),
     ...(id !== undefined && { id }),
     ...(attempt && { attempt: new TextDecoder().decode(attempt) }),
-    features: listEncryptionFeatures(config),
-    trial,
+    features: listNodeFeatures(config),
+    address,
+    ...fields,
   };
   const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));
   return requestJoin({ endpoint, key: deriveTokenKey(token), request, randomBytes, limitMs: REQUEST_TIMEOUT_MS });

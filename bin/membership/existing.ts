@@ -9,7 +9,7 @@ import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { findAdvertisedAddress } from "./address.ts";
+import { findAdvertisedAddress, findPublicAddress } from "./address.ts";
 import type { NewHost } from "./new-host.ts";
 import { planSettings, readMembership, type SetupRecord } from "./settings-file.ts";
 import type { SetupPlan } from "./start.ts";
@@ -99,7 +99,7 @@ export async function checkSameAddress(
   requested: string | undefined,
   tried: string,
 ): Promise<void> {
-  if (requested === undefined) return;
+  if (requested === undefined || findPublicAddress(kernel, requested) === config.public_address) return;
   const current = await findAdvertisedAddress(kernel, config);
   const ip = tryParseIp(requested);
   if (ip !== undefined && formatIp(ip) === current) return;

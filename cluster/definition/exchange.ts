@@ -61,14 +61,15 @@ export interface ExchangeResult {
   readonly saveProblem: string | undefined;
 }
 
-/** Serves the exchanges of other nodes until canceled. */
-export function serveExchanges(definition: ClusterDefinition, rpc: Rpc): Cancel {
+/** Serves the exchanges of other nodes until canceled. `onMatch` reports a caller whose copy equals this node's. */
+export function serveExchanges(definition: ClusterDefinition, rpc: Rpc, onMatch?: (caller: string) => void): Cancel {
   const { storage } = definition;
   const local = storage.records;
   const cancels = [
     rpc.handle(PUSH, async ({ records, digest, flush }, caller) => {
       definition.merge(records, caller);
       const buckets = digest === local.digest ? undefined : local.bucketDigests();
+      if (buckets === undefined) onMatch?.(caller);
       const { hasSynced } = storage;
       const saveProblem = flush ? await storage.flush().then(() => undefined, messageOf) : undefined;
       return { buckets, hasSynced, saveProblem };

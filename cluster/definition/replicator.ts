@@ -3,6 +3,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
 import type { KnownMember } from "../member.ts";
+import type { NatPaths } from "../nat/paths.ts";
 import type { Rpc } from "../rpc/rpc.ts";
 import { updateContacts } from "./contacts.ts";
 import type { ClusterDefinition, Replication, ReplicationResult } from "./definition.ts";
@@ -33,6 +34,7 @@ export interface ReplicatorOptions extends Pick<Services, "log" | "clock" | "ran
   readonly definition: ClusterDefinition;
   readonly rpc: Rpc;
   readonly member: { readonly view: FactView; members(): Iterable<KnownMember> };
+  readonly nat?: Pick<NatPaths, "isSeparated" | "isMasqueraded" | "paths">;
   /** Returns true once gossip has discovered the reachable members. */
   readonly isMembershipSettled: () => boolean;
 }
@@ -48,6 +50,8 @@ export class Replicator implements Replication {
   /** Maps the ID of each record that changed since the last round to the peer that supplied the record, if any. */
   readonly #recent = new Map<string, string | undefined>();
   readonly #due = new Set<string>();
+  /** Peers that the next round includes, although they do not make it start earlier. */
+  readonly #repeated = new Set<string>();
   readonly #inFlight = new Set<string>();
   /** Peers whose copy this node merged before the initial sync completed. */
   readonly #consulted = new Set<string>();
@@ -58,7 +62,7 @@ export class Replicator implements Replication {
   constructor(options: ReplicatorOptions) {
     this.#options = options;
     this.#startedAt = options.clock.monotonic();
-    this.#stopServing = serveExchanges(options.definition, options.rpc);
+    this.#stopServing = serveExchanges(options.definition, options.rpc, (caller) => this.#noteMatch(caller));
     options.definition.attach(this);
     this.#scheduleRound(0);
   }
@@ -137,6 +141,14 @@ export class Replicator implements Replication {
     }
   }
 
+  /** Calls to a masqueraded node need the tunnel, which a new master can set up only after its initial sync. */
+  #noteMatch(caller: string): void {
+    const { definition, nat } = this.#options;
+    if (definition.syncState === "synced" || nat?.paths().get(caller)?.kind !== "masqueraded") return;
+    this.#consulted.add(caller);
+    this.update();
+  }
+
   #updateSyncState(): void {
     const { definition, clock, isMembershipSettled } = this.#options;
     if (definition.syncState === "synced" || !isMembershipSettled()) return;
@@ -169,7 +181,8 @@ export class Replicator implements Replication {
 
   #startExchanges(): void {
     const { definition, random } = this.#options;
-    for (const peer of this.#selectPeers()) this.#due.add(peer);
+    for (const peer of [...this.#selectPeers(), ...this.#repeated]) this.#due.add(peer);
+    this.#repeated.clear();
     const recent = [...this.#recent.keys()];
     this.#recent.clear();
     for (const peer of this.#due) {
@@ -200,13 +213,14 @@ export class Replicator implements Replication {
 
   /** Runs one exchange and records the outcome. Returns the problem, if any. */
   async #exchange(request: ExchangeRequest): Promise<string | undefined> {
-    const { definition, rpc, clock, log } = this.#options;
+    const { definition, rpc, clock, log, nat } = this.#options;
     const { peer } = request;
     try {
       const { hasSynced, saveProblem } = await exchange(definition, rpc, request);
       this.exchanges.succeeded += 1;
       this.#failures.delete(peer);
       if (hasSynced) definition.setSyncState("synced");
+      else if (nat?.isMasqueraded()) this.#repeatSoon(peer);
       if (definition.syncState !== "synced") this.#consulted.add(peer);
       this.update();
       return saveProblem;
@@ -215,11 +229,22 @@ export class Replicator implements Replication {
       const since = this.#failures.get(peer)?.since ?? clock.monotonic();
       this.exchanges.failed += 1;
       log.debug("cluster definition exchange failed", { node: peer, problem });
+      // Records pass between separated nodes through the other nodes.
+      if (nat?.isSeparated(peer)) {
+        this.#failures.delete(peer);
+        return problem;
+      }
       if (this.#peers.live.has(peer)) this.#failures.set(peer, { since, problem });
       // The retry delay equals the duration of the failure so far, so the delay doubles with each attempt.
       this.#scheduleRound(Math.min(MAX_RETRY_MS, Math.max(FIRST_RETRY_MS, clock.monotonic() - since)));
       return problem;
     }
+  }
+
+  /** The peer cannot call this node, so its initial sync depends on this node's calls. See `#noteMatch`. */
+  #repeatSoon(peer: string): void {
+    this.#repeated.add(peer);
+    this.#scheduleRound(4 * FIRST_RETRY_MS);
   }
 
   /** With ln(n) + 3 random targets per node, a record reaches all n nodes with a probability of at least 95%. */

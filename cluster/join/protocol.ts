@@ -27,6 +27,10 @@ export interface JoinRequest {
   readonly attempt?: string;
   /** Optional protocols that the host supports. Older releases omit this field. */
   readonly features?: readonly string[];
+  /** The address that the host will advertise. Older releases omit this field. */
+  readonly address?: string;
+  /** A hexadecimal nonce that the member sends by UDP to the gossip port at `address`. */
+  readonly callback?: string;
   /** Requests a dry run, whose response omits the secret. The name is part of the released format. */
   readonly trial: boolean;
 }
@@ -49,6 +53,23 @@ export interface JoinResponse {
   readonly ranges: readonly ClusterRange[];
   /** Absent if the cluster has never used encryption, and in older releases. */
   readonly encryption?: EncryptionSetting;
+  /** Absent in older releases. */
+  readonly nat?: NatOffer;
+}
+
+export interface NatOffer {
+  /** The source address of the request, as it arrived. */
+  readonly source: string;
+  /** The member's own address. */
+  readonly memberAddress: string;
+  readonly isMemberBehindNat: boolean;
+  /** Set if the host cannot join from behind NAT. */
+  readonly obstacle?: NatObstacle;
+}
+
+export interface NatObstacle {
+  readonly cause: string;
+  readonly remedy: string;
 }
 
 export interface ClusterRange {
@@ -72,6 +93,8 @@ const printable = v.pipe(
   v.transform((value) => value.replace(/\p{Cc}/gu, "?")),
 );
 
+const address = v.pipe(v.string(), v.ip());
+
 // Unknown fields are ignored, so that a newer release can add some.
 const requestSchema = v.object({
   release: text,
@@ -80,6 +103,8 @@ const requestSchema = v.object({
   id: v.exactOptional(text),
   attempt: v.exactOptional(text),
   features: v.exactOptional(v.pipe(v.array(text), v.maxLength(MAX_ENTRIES))),
+  address: v.exactOptional(address),
+  callback: v.exactOptional(v.pipe(v.string(), v.regex(/^[\da-f]{16}$/))),
   trial: v.boolean(),
 });
 const acceptance = v.object({ key: text, sealed: v.string() });
@@ -95,6 +120,14 @@ const responseSchema = v.object({
   seeds: v.pipe(v.array(text), v.maxLength(MAX_ENTRIES)),
   ranges: v.pipe(v.array(v.object({ what: printable, prefix: text })), v.maxLength(MAX_ENTRIES)),
   encryption: v.exactOptional(encryptionSchema),
+  nat: v.exactOptional(
+    v.object({
+      source: printable,
+      memberAddress: printable,
+      isMemberBehindNat: v.boolean(),
+      obstacle: v.exactOptional(v.object({ cause: printable, remedy: printable })),
+    }),
+  ),
 });
 
 export function parseJoinRequest(content: Uint8Array): JoinRequest {

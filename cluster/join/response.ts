@@ -1,6 +1,7 @@
-import type { Snapshot } from "../../facts/view.ts";
-import { parseEndpoint } from "../../gossip/endpoint.ts";
+import type { FactView } from "../../facts/view.ts";
+import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
+import type { Transport } from "../../gossip/transport.ts";
 import { formatPrefix, networkPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -11,7 +12,9 @@ import type { DefinitionReader } from "../definition/record-set.ts";
 import { ENCRYPTION_FEATURE } from "../encryption/support.ts";
 import type { KnownMember } from "../member.ts";
 import type { Cluster } from "../networks/cluster.ts";
+import { findNatObstacle, rejectHostWithoutNat } from "./nat.ts";
 import type { ClusterRange, JoinRequest } from "./protocol.ts";
+import { buildCallback } from "./return-path.ts";
 import { JoinServer } from "./server.ts";
 import { JoinTokens } from "./tokens.ts";
 
@@ -36,7 +39,8 @@ export interface ClusterJoinOptions extends Pick<Services, "files" | "log"> {
   readonly member: () => {
     readonly id: string;
     readonly address: string;
-    readonly view: { snapshot(): Snapshot };
+    readonly view: Pick<FactView, "snapshot" | "hasLeft">;
+    readonly transport: Pick<Transport, "sendBytes">;
     members(): Iterable<KnownMember>;
   };
   readonly cluster: () => { readonly cluster: Cluster } | undefined;
@@ -72,7 +76,14 @@ export function createJoinServer({
       rejectClone(request, from, member().members());
       const encryption = definition.get(encryptionKind, ENCRYPTION_KEY);
       rejectPlaintextHost(request, encryption);
+      const { nodes } = member().view.snapshot();
+      const present = [...nodes.values()].filter(({ fact }) => !member().view.hasLeft(fact.owner));
+      rejectHostWithoutNat(request, present);
       const { secret, fingerprint } = currentSecret();
+      const { host: memberAddress, port } = parseEndpoint(member().address);
+      if (request.address !== undefined && request.callback !== undefined)
+        member().transport.sendBytes(formatEndpoint(request.address, port), buildCallback(request.callback));
+      const obstacle = findNatObstacle(request, present, encryption);
       return {
         node: member().id,
         release: VERSION,
@@ -83,6 +94,12 @@ export function createJoinServer({
         seeds: selectSeeds(member()),
         ranges: listClusterRanges(currentCluster),
         ...(encryption && { encryption }),
+        nat: {
+          source: from.replace(/^::ffff:/, ""),
+          memberAddress,
+          isMemberBehindNat: nodes.get(member().id)?.fact.body.nat !== undefined,
+          ...(obstacle && { obstacle }),
+        },
       };
     },
   });
@@ -104,9 +121,9 @@ function rejectPlaintextHost({ features = [] }: JoinRequest, encryption: Encrypt
 }
 
 /** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */
-function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
+function rejectClone({ id, address }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
   const duplicate = [...members].find((member) => member.id === id && member.status === "alive");
-  if (duplicate === undefined || parseEndpoint(duplicate.address).host === from) return;
+  if (duplicate === undefined || [from, address].includes(parseEndpoint(duplicate.address).host)) return;
   throw new NetError("conflict", {
     tried: "add the host to the cluster",
     said: `the node at ${parseEndpoint(duplicate.address).host} already has ID ${id}: one host is a clone of the other`,
@@ -116,14 +133,19 @@ function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownM
 
 /**
  * Returns the endpoints of this node and of the live masters, so that the new host can find the cluster if this node
- * fails.
+ * fails. A node behind NAT is listed with its public address, and omitted if it has none.
  */
 function selectSeeds(member: ReturnType<ClusterJoinOptions["member"]>): string[] {
   const { nodes } = member.view.snapshot();
   const masters = [...member.members()].filter(({ id, status }) => {
     return status === "alive" && id !== member.id && nodes.get(id)?.fact.body.role === "master";
   });
-  return [member.address, ...masters.map(({ address }) => address)].slice(0, MAX_SEEDS);
+  const listEndpoints = ({ id, address }: Pick<KnownMember, "id" | "address">): string[] => {
+    const nat = nodes.get(id)?.fact.body.nat;
+    if (nat === undefined) return [address];
+    return nat.publicAddress === undefined ? [] : [formatEndpoint(nat.publicAddress, parseEndpoint(address).port)];
+  };
+  return [member, ...masters].flatMap(listEndpoints).slice(0, MAX_SEEDS);
 }
 
 function listClusterRanges({ overlays, nodes }: Cluster): ClusterRange[] {

@@ -26,6 +26,17 @@ export interface LocalNetwork {
   readonly guard?: NetworkGuard;
 }
 
+/** How this node reaches a node that is behind NAT. */
+export interface NatPath {
+  /**
+   * `direct`: at its own address. `public`: at its public address. `masqueraded`: only through a NAT mapping that the
+   * node has opened. `separated`: not at all, because both nodes are masqueraded.
+   */
+  readonly kind: "direct" | "public" | "masqueraded" | "separated";
+  /** The address to send to. Undefined until a packet from the node has arrived, or its hostname has been resolved. */
+  readonly address: string | undefined;
+}
+
 /** The choice of tunnels that the overlay applies. Immutable, so that callers can detect changes by identity. */
 export interface EncryptedRouting {
   /** `off` means that the device remains until no peer needs it. */
@@ -37,6 +48,8 @@ export interface EncryptedRouting {
   readonly peers: ReadonlySet<string>;
   /** The nodes that get no route. */
   readonly revoked: ReadonlySet<string>;
+  /** The nodes behind NAT whose own address the host reaches only through the tunnel. Absent if there are none. */
+  readonly hidden?: readonly string[];
 }
 
 /** The routing together with the state of the device. */

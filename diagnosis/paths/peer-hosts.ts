@@ -22,8 +22,9 @@ export function listPeerHosts({ self, cluster, nodes, members, gossipPort, isRem
   const tunnels = new Map(cluster?.nodes.map(({ name, vtep }) => [name, vtep.ip.ip]));
   const peers = new Map<string, PeerHost>();
   const add = (id: string, address: Ip | undefined, port: number, status: PeerHost["status"]): void => {
-    const name = nodes.get(id)?.fact.body.name ?? id;
-    const [tunnel, underlay] = [onlyIpv4(tunnels.get(id)), onlyIpv4(address)];
+    const { name = id, nat } = nodes.get(id)?.fact.body ?? {};
+    // The address of a node behind NAT can belong to another machine in this host's network.
+    const [tunnel, underlay] = [onlyIpv4(tunnels.get(id)), nat ? undefined : onlyIpv4(address)];
     if (id !== self) peers.set(id, { name, tunnel, underlay, gossipPort: port, status });
   };
   if (members === undefined)

@@ -44,6 +44,8 @@ export interface NodeBody extends NodeMetadata {
   readonly keys?: NodeKeys;
   /** Absent while tunnel encryption is off on the node, and in older releases. */
   readonly encryption?: NodeEncryption;
+  /** Set if the node is behind NAT, so that only its neighbors reach it at `addresses`. */
+  readonly nat?: NodeNat;
   /** Absent if the node has the layer 7 load balancer disabled, and in older releases. */
   readonly l7?: NodeL7;
   /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
@@ -94,6 +96,11 @@ export interface NodeEncryption {
   readonly unencrypted?: readonly string[];
   /** The host's addresses that the node does not advertise. Absent if it has none, and in older releases. */
   readonly otherAddresses?: readonly string[];
+}
+
+export interface NodeNat {
+  /** The address or hostname that forwards the cluster's ports to the node. Absent if there is none. */
+  readonly publicAddress?: string;
 }
 
 /** The state of a host that was migrated from DC/OS. Values are plain text, so that later releases can add more. */
@@ -238,6 +245,7 @@ const nodeBody = object<NodeBody>({
       otherAddresses: maybe(list(ipText, LIMIT.addresses)),
     }),
   ),
+  nat: maybe(object<NodeNat>({ publicAddress: maybe(label) })),
   l7: maybe(
     object<NodeL7>({
       roles: textSet(label, LIMIT.poolNodes),

@@ -93,7 +93,7 @@ function addUp(lab: Command, app: App): void {
     .option("--static", "use a nodes file instead of gossip and masters")
     .option("--docker", "run a Docker engine on every host; access it with `lab exec --node HOST -- docker ...`")
     .option("--l7", "run a layer 7 load balancer (HAProxy) on every host; define routes with `lab run --label`")
-    .addOption(new Option("--encrypt", "require WireGuard between the hosts").conflicts(["static", "nat"]))
+    .addOption(new Option("--encrypt", "require WireGuard between the hosts").conflicts("static"))
     .option("--json", "print JSON")
     .action(async (options: UpOptions, self: Command) => {
       const {

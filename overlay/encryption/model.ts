@@ -1,4 +1,4 @@
-import type { TunnelMode } from "../../cluster/networks/applied.ts";
+import type { NatPath, TunnelMode } from "../../cluster/networks/applied.ts";
 import type { Link } from "../../kernel/kernel.ts";
 import type { WireguardImplementation } from "../../kernel/wireguard.ts";
 
@@ -26,6 +26,15 @@ export interface EncryptionInput {
   readonly distrusted: ReadonlySet<string>;
   /** The IDs of nodes that are about to remove their device. */
   readonly withdrawing?: ReadonlySet<string>;
+  /** Absent if no node is behind NAT. */
+  readonly nat?: NatInput;
+}
+
+export interface NatInput {
+  /** True if this node must keep its router's NAT mappings open. */
+  readonly isMasqueraded: boolean;
+  /** The paths to the other nodes behind NAT, by node ID. */
+  readonly paths: ReadonlyMap<string, NatPath>;
 }
 
 export type TunnelKind = "wireguard" | "vxlan";

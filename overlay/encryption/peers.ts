@@ -10,15 +10,23 @@ import type {
 } from "../../kernel/wireguard.ts";
 import { equalIp, hostPrefix, type Prefix, parseIp } from "../../lib/address.ts";
 import { listRoutedPrefixes, remoteEndpoint } from "../table.ts";
+import type { NatInput } from "./model.ts";
 import { listTunnelAddresses, listUnderlayAddresses } from "./routing.ts";
 
 /** Any interval other than 0 makes WireGuard greet the peer at once. */
 const GREETING_KEEPALIVE_S = 25;
+/** Keeps a NAT mapping with a timeout of 30 s open, even if a keepalive is lost. */
+const NAT_KEEPALIVE_S = 10;
 
 export interface DesiredPeer {
   readonly node: ClusterNode;
   readonly publicKey: WireguardKey;
-  readonly endpoint: WireguardEndpoint;
+  /** Undefined until the address of a peer behind NAT is known. */
+  readonly endpoint: WireguardEndpoint | undefined;
+  /** Set if `endpoint` is a guess, which must not replace an endpoint that WireGuard has learned. */
+  readonly isGuess?: true;
+  /** The keepalive interval in seconds, if the peer needs one. */
+  readonly keepalive?: number;
   readonly allowedIps: readonly Prefix[];
 }
 
@@ -37,13 +45,15 @@ export function computePeers(
   self: ClusterNode,
   keys: ReadonlyMap<string, WireguardKey>,
   port: number,
+  nat?: NatInput,
 ): DesiredPeer[] {
   const holders = Map.groupBy(cluster.nodes, ({ name }) => keys.get(name));
   const listPrefixes = createPrefixLister(cluster);
   const peers = cluster.nodes.flatMap((node): DesiredPeer[] => {
     const [publicKey, ip] = [keys.get(node.name), remoteEndpoint(self, node)];
     if (node === self || publicKey === undefined || ip === undefined || holders.get(publicKey)?.length !== 1) return [];
-    return [{ node, publicKey, endpoint: { ip, port }, allowedIps: listPrefixes(node) }];
+    const peer = { node, publicKey, endpoint: { ip, port }, allowedIps: listPrefixes(node) };
+    return [nat === undefined ? peer : applyNat(peer, port, nat)];
   });
   // A replaced host can have the address of its predecessor. As with routes, the last node gets the prefix.
   const owners = new Map(peers.flatMap((peer) => peer.allowedIps.map((prefix) => [prefixKey(prefix), peer])));
@@ -51,6 +61,15 @@ export function computePeers(
     ...peer,
     allowedIps: peer.allowedIps.filter((prefix) => owners.get(prefixKey(prefix)) === peer),
   }));
+}
+
+function applyNat(peer: DesiredPeer, port: number, { isMasqueraded, paths }: NatInput): DesiredPeer {
+  const path = paths.get(peer.node.name);
+  const keepalive = isMasqueraded && path?.kind !== "separated" && { keepalive: NAT_KEEPALIVE_S };
+  if (path === undefined) return { ...peer, ...keepalive };
+  const endpoint = path.address === undefined ? undefined : { ip: parseIp(path.address), port };
+  // Many routers keep the source port. The guess then restores the tunnel sooner than the peer's next handshake.
+  return { ...peer, endpoint, ...keepalive, ...(path.kind === "masqueraded" && { isGuess: true }) };
 }
 
 /** Returns a function that lists the addresses that the tunnel carries to and from a node. */
@@ -108,7 +127,7 @@ export function planDevice(
     const found = present.get(peer.publicKey);
     const { publicKey, endpoint, allowedIps } = peer;
     // Without a greeting, a peer that still has an old session would be cut off for 15 s.
-    const creation = { publicKey, endpoint, allowedIps, keepalive: GREETING_KEEPALIVE_S };
+    const creation = { publicKey, ...(endpoint && { endpoint }), allowedIps, keepalive: GREETING_KEEPALIVE_S };
     if (found === undefined) return [creation];
     if (found.hasPresharedKey) return [{ publicKey, remove: true }, creation];
     const greeting = hasNewKey ? [{ publicKey, keepalive: GREETING_KEEPALIVE_S }] : [];
@@ -121,8 +140,15 @@ export function planDevice(
     )
     .map(({ publicKey }) => ({ publicKey, remove: true }));
   // Permanent keepalives would make an idle node renew a session with every peer every two minutes.
-  const greeted = updates.filter((update) => "keepalive" in update && update.keepalive !== 0);
-  const peers = [...updates, ...removals, ...greeted.map(({ publicKey }) => ({ publicKey, keepalive: 0 }))];
+  const greeted = new Set(
+    updates.flatMap((update) =>
+      "keepalive" in update && update.keepalive === GREETING_KEEPALIVE_S ? update.publicKey : [],
+    ),
+  );
+  const settled = desired.peers.flatMap(({ publicKey, keepalive = 0 }) =>
+    greeted.has(publicKey) ? { publicKey, keepalive } : [],
+  );
+  const peers = [...updates, ...removals, ...settled];
   if (!hasNewKey && port === observed.port && peers.length === 0) return undefined;
   return { ...(hasNewKey && { privateKey }), ...(port !== observed.port && { port }), peers };
 }
@@ -133,18 +159,33 @@ function planPeer(
   isWanted: (prefix: Prefix) => boolean,
   { removing, resetsEndpoint }: DevicePlanOptions,
 ): WireguardPeerChange[] {
-  const { publicKey, endpoint, allowedIps } = peer;
+  const { publicKey, endpoint, allowedIps, keepalive = 0 } = peer;
   const present = new Set(found.allowedIps.map(prefixKey));
   const missing = allowedIps.filter((prefix) => !present.has(prefixKey(prefix)));
   // Replacing the list interrupts traffic briefly. A prefix that moves to another peer needs no replacement.
   const hasObsolete = removing && !found.allowedIps.every(isWanted);
-  const hasEndpoint = found.endpoint?.port === endpoint.port && equalIp(found.endpoint.ip, endpoint.ip);
+  const hasEndpoint =
+    endpoint === undefined || (found.endpoint?.port === endpoint.port && equalIp(found.endpoint.ip, endpoint.ip));
   const change = {
     ...(hasObsolete ? { replaceAllowedIps: true, allowedIps } : missing.length > 0 && { allowedIps: missing }),
-    ...(!hasEndpoint && (found.endpoint === undefined || resetsEndpoint(peer)) && { endpoint }),
-    ...(found.keepalive !== 0 && { keepalive: 0 }),
+    ...(!hasEndpoint && (found.endpoint === undefined || (!peer.isGuess && resetsEndpoint(peer))) && { endpoint }),
+    ...(found.keepalive !== keepalive && { keepalive }),
   };
   return Object.keys(change).length === 0 ? [] : [{ publicKey, ...change }];
+}
+
+/** Returns the nodes behind NAT that have completed a handshake from an address other than their own. */
+export function findTranslatedPeers(
+  peers: readonly DesiredPeer[],
+  observed: WireguardState,
+  { paths }: NatInput,
+): ClusterNode[] {
+  const present = new Map(observed.peers.map((peer) => [peer.publicKey, peer]));
+  return peers.flatMap(({ node, publicKey }) => {
+    const { endpoint, lastHandshake } = present.get(publicKey) ?? {};
+    const isIndirect = paths.has(node.name) && paths.get(node.name)?.kind !== "direct";
+    return isIndirect && lastHandshake && endpoint && !equalIp(endpoint.ip, node.address) ? node : [];
+  });
 }
 
 /** Returns a private key as WireGuard stores it (RFC 7748 section 5). */

@@ -1,6 +1,7 @@
 import type { EncryptedRouting, EncryptionSetup } from "../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import type { Link, Route } from "../../kernel/kernel.ts";
+import { MAIN_TABLE, prefixKey } from "../../kernel/object-keys.ts";
 import { hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
 import { isWireguardLink, WIREGUARD_DEVICE } from "./model.ts";
 
@@ -18,6 +19,13 @@ export function findEncryptedPeers({ nodes }: Cluster, routes: readonly Route[])
   return new Set(nodes.flatMap(({ name, vtep }) => (routed.has(vtep.ip.ip.value) ? name : [])));
 }
 
+/** Returns the nodes whose own address has a route through WireGuard in the main table. */
+export function findHiddenPeers(nodes: readonly ClusterNode[], routes: readonly Route[]): ClusterNode[] {
+  const own = routes.filter(({ dev, table = MAIN_TABLE }) => dev === WIREGUARD_DEVICE && table === MAIN_TABLE);
+  const routed = new Set(own.map(({ dst }) => prefixKey(dst)));
+  return nodes.filter(({ address }) => routed.has(prefixKey(hostPrefix(address))));
+}
+
 /** Reconstructs the agent's choice of tunnels from the kernel. `mode` is the node's saved mode. */
 export function inferEncryption(
   cluster: Cluster,
@@ -27,7 +35,9 @@ export function inferEncryption(
   const link = links.find(({ name }) => name === WIREGUARD_DEVICE);
   if (mode === "off" && link === undefined) return undefined;
   const peers = findEncryptedPeers(cluster, routes);
-  return matchRoutingToLinks({ mode, port: undefined, linkIndex: link?.index, peers, revoked: new Set() }, links);
+  const hidden = findHiddenPeers(cluster.nodes, routes).map(({ name }) => name);
+  const routing = { mode, port: undefined, linkIndex: link?.index, peers, revoked: new Set<string>() };
+  return matchRoutingToLinks({ ...routing, ...(hidden.length > 0 && { hidden }) }, links);
 }
 
 /** Returns true if traffic to the node must go through WireGuard. */
@@ -38,6 +48,18 @@ export function isEncryptedPeer(encryption: EncryptedRouting | undefined, node: 
 /** Returns the node's tunnel addresses as host prefixes. */
 export function listTunnelAddresses({ vtep: { ip, ip6 } }: ClusterNode, v6 = true): Prefix[] {
   return [ip, ...(v6 && ip6 !== undefined ? [ip6] : [])].map((address) => hostPrefix(address.ip));
+}
+
+/** Returns the peer's own addresses that host processes reach through the tunnel device `dev`. */
+export function listHostRoutes(
+  peer: ClusterNode,
+  dev: string,
+  encryption: EncryptedRouting | undefined,
+  v6: boolean,
+): Prefix[] {
+  if (encryption === undefined) return [];
+  const isHidden = dev === WIREGUARD_DEVICE && encryption.hidden?.includes(peer.name) === true;
+  return [...listTunnelAddresses(peer, v6), ...(isHidden ? [hostPrefix(peer.address)] : [])];
 }
 
 /** Returns the node's underlay addresses as host prefixes. */

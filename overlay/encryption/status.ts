@@ -18,6 +18,7 @@ export type PeerReason =
   | "peer-problem"
   | "down"
   | "no-response"
+  | "separated"
   | "one-way"
   | "switching";
 
@@ -42,6 +43,8 @@ export interface NodeEncryptionStatus {
   readonly implementation?: string;
   /** The WireGuard public key, if its signature is valid. */
   readonly publicKey?: string;
+  /** Set if the node is behind NAT. `path` and `address` describe how this node reaches it. */
+  readonly nat?: { readonly publicAddress?: string; readonly path?: string; readonly address?: string };
   /** Set if the node prevents the mode `required`. If `isLasting` is false, waiting may be enough. */
   readonly obstacle?: { readonly cause: string; readonly remedy: string; readonly isLasting: boolean };
   /** Absent for this node, and while encryption is off. */

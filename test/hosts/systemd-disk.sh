@@ -1,9 +1,9 @@
 # Creates the disk of a systemd host in /disks/NAME. Runs in the sandbox.
 #
-#   systemd-disk.sh NAME ADDRESS GATEWAY
+#   systemd-disk.sh NAME ADDRESS GATEWAY DNS
 set -eu
 
-name=$1 address=$2 gateway=$3
+name=$1 address=$2 gateway=$3 dns=$4
 mkdir -p "/disks/$name"/{upper,work,root,docker,containers}
 cd "/disks/$name"
 mount -t overlay -o lowerdir=/image,upperdir=upper,workdir=work "$name" root
@@ -18,7 +18,7 @@ Name=host0
 [Network]
 Address=$address/24
 Gateway=$gateway
-DNS=$gateway
+DNS=$dns
 IPv6AcceptRA=no
 END
 

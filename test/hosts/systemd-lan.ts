@@ -16,11 +16,19 @@ const VM = { name: "vm", address: `${NETWORK}.10`, mac: "02:00:00:00:07:10", bri
 /** The images that `addVm` needs. */
 export const VM_IMAGES: readonly ImageName[] = ["qemu", "debian11"];
 
-/** The only name that the DNS server on the gateway resolves. */
+/** The names that the DNS server on the gateway resolves. The first leads to `NatRouter` 1. */
+export const FORWARDED_RECORD = { name: "cloud.example", address: `${NETWORK}.101` } as const;
 export const EXTERNAL_RECORD = { name: "gateway.example", address: GATEWAY } as const;
 
 /** Changes the disk of a host before its first boot. `root` is the path of the disk in the gateway. */
 export type PrepareDisk = (root: string) => Promise<void>;
+
+/** The network settings of a host. */
+export interface Placement {
+  readonly bridge: string;
+  readonly address: string;
+  readonly gateway: string;
+}
 
 /** An isolated network of systemd hosts. */
 export class SystemdLan {
@@ -40,6 +48,7 @@ export class SystemdLan {
       ip link add ${BRIDGE} up address 02:00:00:00:07:01 type bridge
       ip address add ${GATEWAY}/24 dev ${BRIDGE}
       dnsmasq --no-resolv --no-hosts --local=/#/ --host-record=${EXTERNAL_RECORD.name},${EXTERNAL_RECORD.address} \
+        --host-record=${FORWARDED_RECORD.name},${FORWARDED_RECORD.address} \
         --dhcp-range=${NETWORK}.0,static,infinite --dhcp-host=${VM.mac},${VM.address} --leasefile-ro`;
     try {
       await gateway.script(setup, { timeoutMs: HANG_MS });
@@ -54,16 +63,16 @@ export class SystemdLan {
     return this.#hosts;
   }
 
-  /** Boots a new host: node-1 at 192.168.7.11, then node-2 at 192.168.7.12, and so on. */
-  async addHost(prepare?: PrepareDisk): Promise<SystemdHost> {
+  /** Boots a new host: node-1 at 192.168.7.11, then node-2 at 192.168.7.12, and so on, unless it has a `placement`. */
+  async addHost(prepare?: PrepareDisk, placement?: Placement): Promise<SystemdHost> {
     const number = this.#hosts.length + 1;
     const name = `node-${number}`;
-    const address = `${NETWORK}.${10 + number}`;
+    const { bridge = BRIDGE, address = `${NETWORK}.${10 + number}`, gateway = GATEWAY } = placement ?? {};
     const cgroup = `/sys/fs/cgroup/${this.gateway.cgroup}/${name}`;
-    const host = new SystemdHost({ sandbox: this.gateway, name, address, bridge: BRIDGE, cgroup });
+    const host = new SystemdHost({ sandbox: this.gateway, name, address, bridge, cgroup });
     this.#hosts.push(host);
     const stdin = readFileSync(join(import.meta.dir, "systemd-disk.sh"), "utf8");
-    await this.gateway.must(["bash", "-s", name, address, GATEWAY], { stdin, timeoutMs: HANG_MS });
+    await this.gateway.must(["bash", "-s", name, address, gateway, GATEWAY], { stdin, timeoutMs: HANG_MS });
     await prepare?.(`/disks/${name}/root`);
     await host.boot();
     return host;

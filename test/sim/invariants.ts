@@ -1,5 +1,5 @@
+import type { GossipEvent } from "../../gossip/events.ts";
 import { type MemberRecord, supersedes } from "../../gossip/member.ts";
-import type { GossipEvent } from "../../gossip/node.ts";
 import { WIRE } from "../../gossip/settings.ts";
 import type { Host, World } from "./world.ts";
 

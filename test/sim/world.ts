@@ -1,9 +1,10 @@
 import { COMMON_VERSION, decodePacket, encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
 import { DuplicateSearch } from "../../gossip/duplicate-search.ts";
+import type { GossipEvent } from "../../gossip/events.ts";
 import { hashNumber } from "../../gossip/hash.ts";
 import type { Outgoing, Packet, Via } from "../../gossip/message.ts";
 import { Names } from "../../gossip/names.ts";
-import { type GossipEvent, GossipNode } from "../../gossip/node.ts";
+import { GossipNode } from "../../gossip/node.ts";
 import type { ValueChange } from "../../gossip/replica.ts";
 import { DEFAULT_SETTINGS, type GossipSettings, WIRE } from "../../gossip/settings.ts";
 import type { NodeState } from "../../gossip/state.ts";

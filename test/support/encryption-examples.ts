@@ -24,6 +24,15 @@ export const ENCRYPTION_EXAMPLES: Readonly<Record<string, readonly EncryptionObs
     encryption: { mode, nodes: [], problem: NO_PROGRAM },
   })),
   "encryption-blocked": [withPeer({ state: "plaintext", ...BLOCKED }), withPeer({ state: "cut-off", ...BLOCKED })],
+  "nat-separated": [
+    withPeer({
+      state: "cut-off",
+      reason: "separated",
+      cause: "n2 and this node are behind different NATs, and neither accepts connections",
+      remedy:
+        "if their containers must reach each other, forward the gossip port and UDP port 64001 to one of the two nodes, and set its public_address",
+    }),
+  ],
   "encryption-unsupported": [withPeer({ state: "plaintext", ...OLD })],
   "encryption-key-refused": [
     withPeer({

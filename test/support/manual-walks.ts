@@ -304,6 +304,7 @@ export const WALKS: readonly Walk[] = [
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/guides/networks/direct-routing.md: dcos-net status": "test/cluster/direct-routing.test.ts",
   "docs/guides/networks/direct-routing.md: dcos-net overlay explain": "test/cluster/direct-routing.test.ts",
+  "docs/guides/networks/nat.md: ": "test/systemd/nat-home.test.ts",
   "README.md: apt-get": "scripts/fresh-root",
   "README.md: dcos-net compose": "test/cluster/manual.test.ts",
   "README.md: dcos-net init": "test/cluster/manual.test.ts",

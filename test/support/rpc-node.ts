@@ -44,6 +44,7 @@ export async function startRpcNode(options: RpcNodeOptions) {
     clock: systemClock,
     ...storage,
     member,
+    nat: { isSeparated: () => false, routeConnection: (to) => to },
     definition,
     keyring,
     identityKey: generateIdentityKey(id),

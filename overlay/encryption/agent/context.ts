@@ -9,5 +9,5 @@ export interface EncryptionContext
     Config,
     "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port" | "task_reach"
   >;
-  readonly source: ChangeSource & Pick<ClusterSource, "tunnelKeys" | "publishFields">;
+  readonly source: ChangeSource & Pick<ClusterSource, "tunnelKeys" | "publishFields" | "nat">;
 }

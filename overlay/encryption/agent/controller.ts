@@ -2,6 +2,8 @@ import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryp
 import { identityKind } from "../../../cluster/definition/kinds/identity.ts";
 import { PeerKeys, type VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";
 import { supportsEncryption } from "../../../cluster/encryption/support.ts";
+import { isMasqueraded } from "../../../cluster/nat/support.ts";
+import type { NatPath } from "../../../cluster/networks/applied.ts";
 import type { NodeEncryption } from "../../../facts/kinds/node.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -20,6 +22,7 @@ import { listUnencrypted } from "./unencrypted.ts";
 /** A join, a restart or a change of the mode leaves a peer unencrypted for a few seconds, which is not a finding. */
 const SETTLE_MS = 10_000;
 const NO_KEYS: VerifiedKeys = { accepted: new Map(), refused: new Map() };
+const NO_PATHS: ReadonlyMap<string, NatPath> = new Map();
 
 export interface ControllerInputs {
   readonly setting: () => EncryptionSetting;
@@ -152,7 +155,9 @@ export class EncryptionController {
     const rotation = nodes.get(source.self.id)?.fact.body.keys?.rotation.id;
     this.#keys = this.#isIdle() ? NO_KEYS : this.#verifyKeys(nodes, source.current(), pins, rotation);
     const isOff = mode === "off" || this.#isWithdrawing();
-    const input = isOff ? undefined : this.#buildInput(mode, port, ownKey.privateKey, this.#keys, nodes);
+    const input = isOff
+      ? undefined
+      : this.#buildInput(mode, port, ownKey.privateKey, this.#keys, nodes, source.nat?.paths());
     if (input === this.#input || Bun.deepEquals(input, this.#input)) return false;
     this.#input = input;
     return true;
@@ -175,7 +180,9 @@ export class EncryptionController {
       privateKey: Uint8Array | undefined,
       keys: VerifiedKeys,
       nodes: Snapshot["nodes"],
+      paths: ReadonlyMap<string, NatPath> = NO_PATHS,
     ) => {
+      const own = this.#context.source.nat?.own;
       const isPeer = ([node]: readonly [string, string]) => node !== this.#context.source.self.id;
       const peers = [...keys.accepted].filter(isPeer).map(([node, key]) => [node, Uint8Array.fromBase64(key)] as const);
       const refused = [...keys.refused].filter(isPeer);
@@ -191,6 +198,7 @@ export class EncryptionController {
         revoked: new Set(revoked),
         distrusted: new Set(distrusted),
         withdrawing: new Set(nodes.keys().filter((id) => nodes.get(id)?.fact.body.encryption?.mode === "standby")),
+        ...((own !== undefined || paths.size > 0) && { nat: { isMasqueraded: isMasqueraded(own), paths } }),
       };
     },
   );
@@ -204,7 +212,11 @@ export class EncryptionController {
       const node = nodes.get(id);
       const body = node?.liveness === "alive" ? node.fact.body : undefined;
       const isExpected = body !== undefined && supportsEncryption(body) && body.encryption?.problem === undefined;
-      return isExpected && this.#keys.refused.get(id) !== "removed" && !(route === "wireguard" && isAnswering)
+      const isSeparated = this.#input?.nat?.paths.get(id)?.kind === "separated";
+      return isExpected &&
+        !isSeparated &&
+        this.#keys.refused.get(id) !== "removed" &&
+        !(route === "wireguard" && isAnswering)
         ? id
         : [];
     });

@@ -37,6 +37,7 @@ export const ENCRYPTION_RULES: readonly DiagnosisRule<EncryptionObservations>[] 
       }
     },
   },
+  peerRule("nat-separated", ["separated"], ["cut-off"]),
   peerRule("encryption-unsupported", UNSUPPORTED, ["plaintext"]),
   peerRule("encryption-key-refused", ["key-refused"], ["plaintext", "cut-off"]),
   peerRule("peer-plaintext", OTHER_REASONS, ["plaintext"]),

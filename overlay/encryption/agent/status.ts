@@ -2,6 +2,7 @@ import { isDcosNodeId } from "../../../cluster/allocation/dcos-id.ts";
 import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
 import type { KeyRefusal, VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";
 import { supportsEncryption } from "../../../cluster/encryption/support.ts";
+import type { NatPath } from "../../../cluster/networks/applied.ts";
 import type { NodeBody } from "../../../facts/fact.ts";
 import { compareText } from "../../../lib/compare-text.ts";
 import { formatList } from "../../../lib/log.ts";
@@ -24,13 +25,14 @@ export interface StatusInputs {
   readonly problem: EncryptionProblem | undefined;
 }
 
-export type StatusSource = Pick<EncryptionContext["source"], "self" | "facts" | "members" | "current">;
+export type StatusSource = Pick<EncryptionContext["source"], "self" | "facts" | "members" | "current" | "nat">;
 
 interface KnownNode {
   readonly id: string;
   readonly name: string;
   readonly alive: boolean;
   readonly body: NodeBody | undefined;
+  readonly path: NatPath | undefined;
 }
 
 interface Explanation extends EncryptionProblem {
@@ -45,9 +47,10 @@ export function buildEncryptionStatus(source: StatusSource, inputs: StatusInputs
   const allocated = source.current()?.cluster.nodes.map(({ name }) => name) ?? [];
   const nameOf = (id: string): string => nodes.get(id)?.fact.body.name ?? id;
   const ids = [...new Set([...nodes.keys(), ...allocated])].filter((id) => statuses.get(id) !== "left");
+  const paths = source.nat?.paths();
   const entries = ids.map((id): NodeEncryptionStatus => {
     const body = nodes.get(id)?.fact.body;
-    const node = { id, name: nameOf(id), alive: statuses.get(id) === "alive", body };
+    const node = { id, name: nameOf(id), alive: statuses.get(id) === "alive", body, path: paths?.get(id) };
     const isSelf = id === source.self.id;
     const hasTunnel = !isSelf && (setting.mode !== "off" || report !== undefined);
     const publicKey = keys.accepted.get(id);
@@ -59,6 +62,7 @@ export function buildEncryptionStatus(source: StatusSource, inputs: StatusInputs
       ...(isSelf && { self: true }),
       ...describeFact(body),
       ...(publicKey && { publicKey }),
+      ...(body?.nat && { nat: { ...body.nat, ...describePath(node.path) } }),
       ...(obstacle && { obstacle }),
       ...(hasTunnel && { tunnel: describeTunnel(node, inputs) }),
     };
@@ -76,6 +80,10 @@ function describeFact(body: NodeBody | undefined): Pick<NodeEncryptionStatus, "m
   if (body === undefined || !supportsEncryption(body)) return {};
   const { mode = "off", implementation } = body.encryption ?? {};
   return { mode, ...(implementation && { implementation }) };
+}
+
+function describePath(path: NatPath | undefined): NodeEncryptionStatus["nat"] {
+  return path && { path: path.kind, ...(path.kind !== "separated" && path.address && { address: path.address }) };
 }
 
 /** Explains why no node can encrypt its traffic with `node`. */
@@ -151,6 +159,11 @@ function explainTunnel(node: KnownNode, peer: PeerReport | undefined, inputs: St
   if (explanation !== undefined) return explanation;
   if (peer?.isAnswering === false) {
     if (!alive) return { reason: "down", cause: `${name} is unreachable`, remedy: "start the node" };
+    if (node.path?.kind === "separated") {
+      const cause = `${name} and this node are behind different NATs, and neither accepts connections`;
+      const remedy = `if their containers must reach each other, forward the gossip port and UDP port ${setting.port} to one of the two nodes, and set its public_address`;
+      return { reason: "separated", cause, remedy };
+    }
     const cause = `${name} does not respond through WireGuard`;
     return { reason: "no-response", cause, remedy: allowPort(setting) };
   }

@@ -8,7 +8,13 @@ import { ENCRYPTION_MODES, type EncryptionMode } from "../../../cluster/definiti
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { KeyRotation } from "../api/encryption.ts";
-import { type EncryptionStatus, formatPeerState, summarizeEncryption, type Unencrypted } from "../status.ts";
+import {
+  type EncryptionStatus,
+  formatPeerState,
+  type NodeEncryptionStatus,
+  summarizeEncryption,
+  type Unencrypted,
+} from "../status.ts";
 import { changeEncryption, describeExceptions } from "./encryption-stages.ts";
 
 const DEFAULT_TIMEOUT_MS = 120_000;
@@ -116,9 +122,19 @@ export function formatEncryption(status: EncryptionStatus): string[] {
   return [
     `${summary}; UDP port ${port}`,
     ...table(["NODE", "STATUS", "MODE", "IMPLEMENTATION", "TUNNEL", "PUBLIC KEY"], rows),
+    ...nodes.flatMap(describeNat),
     ...problems.map(({ cause, remedy }) => `! ${cause}; ${remedy}`),
     ...(status.unencrypted === undefined ? [] : formatUnencrypted(status.unencrypted)),
   ];
+}
+
+function describeNat({ name, nat }: NodeEncryptionStatus): string[] {
+  if (nat === undefined) return [];
+  const { publicAddress, path, address } = nat;
+  const own = publicAddress === undefined ? "" : ` with the public address ${publicAddress}`;
+  const reached =
+    address === undefined ? "" : `; this node reaches it ${path === "direct" ? "directly " : ""}at ${address}`;
+  return [`${name} is behind NAT${own}${reached}`];
 }
 
 function formatUnencrypted(unencrypted: Unencrypted): string[] {

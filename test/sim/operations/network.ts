@@ -103,6 +103,9 @@ export class HostProcess {
       counts: () => {
         throw new Error("the simulation does not count packets");
       },
+      sendBytes: () => {
+        throw new Error("the simulation carries only gossip");
+      },
       closeStreams: () => {},
       stop: (announceLeave) => {
         if (announceLeave) this.#sendGossip(node.leave());

@@ -6,7 +6,7 @@ import { hasErrno, NetError } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { memoLast } from "../../../../lib/memo.ts";
 import type { EncryptionInput } from "../../model.ts";
-import { computePeers, type DesiredPeer, planDevice, recoverKeys } from "../../peers.ts";
+import { computePeers, type DesiredPeer, findTranslatedPeers, planDevice, recoverKeys } from "../../peers.ts";
 import type { WireguardDevice } from "./device.ts";
 
 export interface ConfigurationInput extends KnownCluster {
@@ -20,6 +20,8 @@ export interface Configuration {
   readonly port: number;
   readonly peers: readonly DesiredPeer[];
   readonly hasChanged: boolean;
+  /** The peers that the tunnel reaches through NAT. */
+  readonly translated: readonly ClusterNode[];
   /** The time of the last handshake in Unix milliseconds, by public key. */
   readonly handshakes: ReadonlyMap<WireguardKey, number | undefined>;
 }
@@ -64,6 +66,7 @@ export class DeviceConfigurator {
       port,
       peers,
       hasChanged: change !== undefined,
+      translated: input?.nat === undefined ? [] : findTranslatedPeers(peers, state, input.nat),
       handshakes: new Map(state.peers.map((peer) => [peer.publicKey, peer.lastHandshake])),
     };
   }
@@ -106,9 +109,9 @@ function computePeersOfInput(
 ): DesiredPeer[] {
   const published = [...(input?.peers ?? [])].map(([node, key]) => [node, key.toHex()] as const);
   const keys = [...published, ...(withdrawn ?? [])].filter(([node]) => !input?.revoked.has(node));
-  return computePeers(cluster, self, new Map(keys), port);
+  return computePeers(cluster, self, new Map(keys), port, input?.nat);
 }
 
 function endpointKey({ endpoint }: DesiredPeer): string {
-  return `${ipKey(endpoint.ip)} ${endpoint.port}`;
+  return endpoint === undefined ? "" : `${ipKey(endpoint.ip)} ${endpoint.port}`;
 }

@@ -2,6 +2,7 @@ import { removeUnused } from "../../../../agent/cleanup/resource.ts";
 import type { FeatureContext, RunningFeature } from "../../../../agent/feature.ts";
 import type { AppliedOverlay, EncryptedRouting, EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import { type Cluster, type ClusterNode, vtepName } from "../../../../cluster/networks/cluster.ts";
+import { isOnLink } from "../../../../cluster/own-address.ts";
 import type { ClusterSource, KnownCluster } from "../../../../cluster/source.ts";
 import type { Wireguard } from "../../../../kernel/wireguard.ts";
 import type { Prefix } from "../../../../lib/address.ts";
@@ -9,7 +10,7 @@ import type { Cancel } from "../../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../../lib/error.ts";
 import { every } from "../../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../../lib/loop.ts";
-import { memoLast } from "../../../../lib/memo.ts";
+import { memoLast, memoUntilChange } from "../../../../lib/memo.ts";
 import type { GuardRequest } from "../../../guard/request.ts";
 import {
   ENCRYPTION_TABLE,
@@ -21,7 +22,7 @@ import {
 } from "../../model.ts";
 import { PeerPaths, PROBE_TICK_MS } from "../../paths.ts";
 import type { DesiredPeer } from "../../peers.ts";
-import { findEncryptedPeers } from "../../routing.ts";
+import { findEncryptedPeers, findHiddenPeers } from "../../routing.ts";
 import { PlaintextBarrier } from "./barrier.ts";
 import { type Configuration, DeviceConfigurator } from "./configurator.ts";
 import { WireguardDevice } from "./device.ts";
@@ -61,6 +62,7 @@ export class EncryptedTunnel implements RunningFeature {
   readonly #loop: Loop;
   readonly #stopTicking: Cancel;
   readonly #indexPeers = memoLast(indexPeers);
+  readonly #listAddresses;
   #paths: PeerPaths;
   #input: EncryptionInput | undefined;
   #known: KnownCluster | undefined;
@@ -84,6 +86,7 @@ export class EncryptedTunnel implements RunningFeature {
     this.#configurator = new DeviceConfigurator(this.#device, log);
     this.#barrier = new PlaintextBarrier(kernel, log, usesIpvs);
     this.#probes = new TunnelProbes(kernel);
+    this.#listAddresses = memoUntilChange(kernel, () => kernel.addresses());
     this.#input = options.input();
     this.#paths = new PeerPaths(this.#mode);
     this.#linkIndex = kernel.link(WIREGUARD_DEVICE)?.index;
@@ -284,13 +287,27 @@ export class EncryptedTunnel implements RunningFeature {
 
   #buildRouting(): EncryptedRouting {
     const peers = new Set([...this.#paths.states].flatMap(([node, { isEncrypted }]) => (isEncrypted ? node : [])));
+    const hidden = this.#listHiddenPeers();
     return {
       mode: this.#mode,
       port: this.#input?.port ?? this.#configuration?.port,
       linkIndex: this.#linkIndex,
       peers: this.#mode === "required" ? NO_NODES : peers,
       revoked: this.#input?.revoked ?? NO_NODES,
+      ...(hidden.length > 0 && { hidden }),
     };
+  }
+
+  /** Omits a node whose address is in a local subnet, where it can belong to another machine. */
+  #listHiddenPeers(): string[] {
+    const { kernel } = this.#options;
+    const nat = this.#input?.nat;
+    if (nat === undefined) return [];
+    // A restart keeps the routes until the device has been read.
+    const nodes =
+      this.#configuration?.translated ??
+      findHiddenPeers(this.#known?.cluster.nodes ?? [], kernel.routes({ dev: WIREGUARD_DEVICE }));
+    return nodes.flatMap(({ name, address }) => (isOnLink(this.#listAddresses(), address) ? [] : name));
   }
 
   /** Returns true if the routing has changed. */

@@ -37,10 +37,12 @@ describe("the cluster secret in a join response", () => {
   let tokens: JoinTokens;
   let token: string;
   let definition: ClusterDefinition;
+  let sent: string[][];
 
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-join-"));
     definition = memoryDefinition("a");
+    sent = [];
     tokens = new JoinTokens(linuxFiles, directory, Date.now);
     token = tokens.create(86_400_000, 1, randomBytes).token;
   });
@@ -48,7 +50,7 @@ describe("the cluster secret in a join response", () => {
 
   /** Returns the decrypted response. The secret must never be logged, or be readable with the token alone. */
   function request(
-    fields: { trial: boolean; id?: string; features?: string[] },
+    fields: { trial: boolean; id?: string; features?: string[]; address?: string; callback?: string },
     afterHandshake?: () => void,
   ): Record<string, unknown> {
     const logged: string[] = [];
@@ -64,7 +66,12 @@ describe("the cluster secret in a join response", () => {
       files: linuxFiles,
       log,
       definition,
-      member: () => ({ ...MEMBER, view: localFacts("a", log).view, members: () => [MEMBER] }),
+      member: () => ({
+        ...MEMBER,
+        view: localFacts("a", log).view,
+        members: () => [MEMBER],
+        transport: { sendBytes: (to: string, bytes: Uint8Array) => void sent.push([to, bytes.toHex()]) },
+      }),
       cluster: () => ({ cluster: CLUSTER }),
     });
     const primary = deriveTokenKey(token);
@@ -113,6 +120,13 @@ describe("the cluster secret in a join response", () => {
     definition.put(encryptionKind, ENCRYPTION_KEY, { mode: "required" as EncryptionMode, port: 7 });
     expect(request({ trial: false })).to.have.all.keys("refusal");
     expect(request({ trial: false, features: ["encryption"] })).to.include({ secret: SECRET.toBase64() });
+  });
+
+  it("is not needed to test the return path", () => {
+    const { nat } = request({ trial: true, address: "192.168.1.2", callback: "0123456789abcdef" });
+    expect(nat).to.include({ source: "10.0.0.2", memberAddress: "10.0.0.1", isMemberBehindNat: false });
+    expect(sent).to.deep.equal([["192.168.1.2:62501", "444e4a210123456789abcdef"]]);
+    expect(tokens.list()[0]?.left).to.equal(1);
   });
 
   it("is withheld from a host with the ID of a running node", () => {

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { NatPath } from "../../../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import type { WireguardPeer, WireguardState } from "../../../../kernel/wireguard.ts";
@@ -95,6 +96,36 @@ describe("the peers of the WireGuard device", () => {
       "k3 25",
       "k2 0",
       "k3 0",
+    ]);
+  });
+});
+
+describe("the peers of the WireGuard device with NAT", () => {
+  const learned = { ip: parseIp("203.0.113.7"), port: 40_000 };
+  const listNatPeers = (isMasqueraded: boolean, path?: NatPath) =>
+    computePeers(CLUSTER, CLUSTER.nodes[0] as ClusterNode, new Map(Object.entries(KEYS)), PORT, {
+      isMasqueraded,
+      paths: new Map(path && [["n2", path]]),
+    });
+
+  it("keep the endpoint that a masqueraded peer has opened, even if the tunnel is broken", () => {
+    const peers = listNatPeers(false, { kind: "masqueraded", address: "203.0.113.7" });
+    expect(plan(observe({ endpoint: learned }), { peers, resets: true })).to.equal(undefined);
+  });
+
+  it("return to a peer's public address if the tunnel is broken", () => {
+    const peers = listNatPeers(false, { kind: "public", address: "203.0.113.9" });
+    expect(plan(observe({ endpoint: learned }), { peers, resets: true })?.peers).to.deep.equal([
+      { publicKey: "k2", endpoint: { ip: parseIp("203.0.113.9"), port: PORT } },
+    ]);
+  });
+
+  it("get keepalives from a masqueraded node, except for a separated peer", () => {
+    const peers = listNatPeers(true, { kind: "separated", address: "10.0.0.2" });
+    expect(plan(observe(), { peers })?.peers).to.deep.equal([{ publicKey: "k3", keepalive: 10 }]);
+    expect(plan({ ...observe(), peers: [] }, { peers })?.peers.slice(2)).to.deep.equal([
+      { publicKey: "k2", keepalive: 0 },
+      { publicKey: "k3", keepalive: 10 },
     ]);
   });
 });

@@ -1,0 +1,104 @@
+import type { App } from "../../agent/feature.ts";
+import { lookUpHost } from "../../agent/host/host-lookup.ts";
+import { findEchoingEndpoints } from "../../cluster/join/echo.ts";
+import type { NatObstacle } from "../../cluster/join/protocol.ts";
+import { type ReturnPath, testReturnPath, testReturnPathByGossip } from "../../cluster/join/return-path.ts";
+import { lookUpSourceAddress } from "../../cluster/own-address.ts";
+import { isNamedSeed } from "../../cluster/seeds.ts";
+import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
+import { deriveClusterKey } from "../../gossip/key.ts";
+import { formatIp } from "../../lib/address.ts";
+import { type ErrorCode, NetError } from "../../lib/error.ts";
+import { FEATURES } from "../features.ts";
+import { type Contact, requestCallback } from "./contact.ts";
+import type { Settings } from "./settings-file.ts";
+import { parseSharedSettings, selectPassphraseSetting } from "./shared-settings.ts";
+
+const OLDER_MEMBER: NatObstacle = {
+  cause: "that node runs an older release, which cannot reach hosts behind NAT",
+  remedy: "upgrade dcos-net on all nodes, or connect the hosts with a VPN and join through the VPN",
+};
+
+/**
+ * Tests the path from the member back to this host, and returns the settings that the host needs if it is behind NAT.
+ * Throws a NetError if the cluster cannot work with this host. `publicAddress` is empty unless the user has named one.
+ */
+export async function planNat(app: App, contact: Contact, publicAddress: string): Promise<Settings> {
+  const { offer, address } = contact;
+  const member = parseEndpoint(contact.endpoint).host;
+  await checkMemberAddress(contact);
+  const { nat } = offer;
+  const rejectIfBlocked = (situation: string, code: ErrorCode = "unsupported"): void => {
+    const obstacle = nat === undefined ? OLDER_MEMBER : nat.obstacle;
+    if (obstacle !== undefined) throw natError(code, situation, obstacle);
+  };
+  const isTranslated =
+    nat !== undefined && !app.kernel.addresses().some((own) => formatIp(own.address.ip) === nat.source);
+  if (publicAddress !== "") {
+    rejectIfBlocked(
+      `${publicAddress} is not a local address, so this host (${address}) would be behind NAT`,
+      "invalid",
+    );
+    if (isTranslated) await checkPublicAddress(contact, publicAddress, nat.source);
+    return { public_address: publicAddress };
+  }
+  if (isTranslated && !(await testReturnPath(pathOf(contact), (nonce) => requestCallback(app, contact, nonce)))) {
+    rejectIfBlocked(`this host is behind NAT: ${member} sees it as ${nat.source}, and cannot reach it at ${address}`);
+    app.out.note(`this host is behind NAT: ${member} sees ${address} as ${nat.source}`);
+    return { behind_nat: "yes" };
+  }
+  // The member's NAT also hides its neighbors from the other nodes.
+  if (nat?.isMemberBehindNat !== true || member !== nat.memberAddress) return {};
+  rejectIfBlocked(`this host (${address}) is behind the same NAT as ${member}`);
+  app.out.note(`this host is behind the same NAT as ${member}`);
+  return { behind_nat: "yes" };
+}
+
+/** Tests the return path from a member of an older release. That test needs the secret, which a trial offer lacks. */
+export async function checkOlderMember(contact: Contact, secret: string): Promise<void> {
+  const { offer, endpoint, address } = contact;
+  if (offer.nat !== undefined) return;
+  const isLiteral = "secret_passphrase" in selectPassphraseSetting({ ...offer, secret });
+  const identity = parseSharedSettings(offer).cluster_identity || undefined;
+  const key = deriveClusterKey(Uint8Array.fromBase64(secret), identity, isLiteral);
+  if ((await testReturnPathByGossip(pathOf(contact), offer.node, key)) !== false) return;
+  const situation = `this host is behind NAT: it reaches ${parseEndpoint(endpoint).host}, but cannot be reached at ${address}`;
+  throw natError("unsupported", situation, OLDER_MEMBER);
+}
+
+/** Rejects a member that is itself behind NAT without knowing it. Its peers would use its private address. */
+async function checkMemberAddress({ endpoint, offer }: Contact): Promise<void> {
+  const [advertised = endpoint] = offer.seeds;
+  if (offer.nat?.isMemberBehindNat === true || advertised === endpoint) return;
+  const [own, contacted] = [parseEndpoint(advertised).host, parseEndpoint(endpoint).host];
+  const port = parseSharedSettings(offer).gossip_port;
+  // The tunnel of a dual-stack host can use the other family.
+  if (own.includes(":") !== contacted.includes(":") || (await findEchoingEndpoints([advertised], port)).length > 0)
+    return;
+  throw new NetError("unavailable", {
+    tried: "join",
+    said: `the node at ${contacted} advertises ${own}, which this host cannot reach; the node is probably behind NAT`,
+    remedy: `on that node, run \`dcos-net encryption set required\`, set public_address to ${contacted}, and restart the agent`,
+  });
+}
+
+async function checkPublicAddress({ config }: Contact, publicAddress: string, source: string): Promise<void> {
+  const isNamed = isNamedSeed(formatEndpoint(publicAddress, config.gossip_port));
+  const addresses = isNamed ? await lookUpHost({ config, features: FEATURES }, publicAddress) : [publicAddress];
+  // Inside a cloud network, a host's public name can resolve to its private address.
+  const isLocal = await Promise.all(addresses.map(async (each) => (await lookUpSourceAddress(each)) === each));
+  if (addresses.length === 0 || addresses.includes(source) || isLocal.includes(true)) return;
+  throw new NetError("invalid", {
+    tried: "join",
+    said: `${publicAddress} is not a local address, and the cluster sees this host as ${source}`,
+    remedy: `if ${source} forwards the cluster's ports to this host, pass that address to --advertise-addr; otherwise omit the option`,
+  });
+}
+
+function pathOf({ endpoint, address, offer }: Contact): ReturnPath {
+  return { endpoint, address, port: parseSharedSettings(offer).gossip_port };
+}
+
+function natError(code: ErrorCode, situation: string, { cause, remedy }: NatObstacle): NetError {
+  return new NetError(code, { tried: "join", said: `${situation}; ${cause}`, remedy });
+}

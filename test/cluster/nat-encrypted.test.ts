@@ -1,0 +1,21 @@
+import { expect } from "chai";
+import type { EncryptionStatus } from "../../overlay/encryption/status.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
+import { REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+describeLab("an encrypted cluster with a host behind NAT", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = useClusterLab();
+
+  before(() => lab.up("--nodes", "2", "--nat", "--encrypt"));
+
+  it("carries traffic and cluster commands to that host", async () => {
+    await retry(async () => {
+      const { nodes }: EncryptionStatus = JSON.parse(await lab.command(1, "encryption", "status", "--json"));
+      expect(nodes[1]).to.nested.include({ "nat.path": "masqueraded", "tunnel.state": "encrypted" });
+    });
+    await lab.command(1, "encryption", "rotate", "--all");
+    await retry(() => lab.onHost(1, "ping", "-c", "1", "-w", String(REPLY_SECONDS), "10.78.0.2"));
+  });
+});

@@ -1,0 +1,150 @@
+import { expect } from "chai";
+import { waitForStatus } from "../hosts/agent.ts";
+import { MAX_UPTIME_MS } from "../hosts/host.ts";
+import type { NatRouter } from "../hosts/nat-router.ts";
+import type { SystemdHost } from "../hosts/systemd-host.ts";
+import { FORWARDED_RECORD } from "../hosts/systemd-lan.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { describePeer } from "../support/peer-needs.ts";
+import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
+import { retry } from "../support/wait.ts";
+import { AGENT_UNIT } from "./cluster.ts";
+import {
+  expectConnected,
+  expectNoFindings,
+  formatGet,
+  initEncrypted,
+  NAT_NEEDS,
+  readPaths,
+  startServer,
+  useNatLab,
+} from "./nat-lab.ts";
+
+restAtFullLevel();
+
+describePeer("hosts behind several NATs", NAT_NEEDS, function () {
+  this.timeout(MAX_UPTIME_MS);
+  this.bail(true);
+  const lab = useNatLab();
+  let cloud: SystemdHost;
+  let home: SystemdHost;
+  let neighbor: SystemdHost;
+  let remote: SystemdHost;
+  let remoteRouter: NatRouter;
+  let join = "";
+
+  before("boot the hosts", async () => {
+    const cloudRouter = await lab().addRouter({ number: 1, kind: "one-to-one" });
+    const homeRouter = await lab().addRouter({ number: 2, kind: "masquerade" });
+    remoteRouter = await lab().addRouter({ number: 3, kind: "one-to-one" });
+    [cloud, home] = await Promise.all([lab().addHost(cloudRouter.place(2)), lab().addHost(homeRouter.place(2))]);
+    [neighbor, remote] = await Promise.all([lab().addHost(homeRouter.place(3)), lab().addHost(remoteRouter.place(2))]);
+  });
+
+  it("refuse to join a node with 1:1 NAT that does not know its public address", async () => {
+    const command = (await initEncrypted(cloud)).replace(cloud.address, FORWARDED_RECORD.name);
+    expect((await home.run(command)).stderr).to.include(`set public_address to ${FORWARDED_RECORD.address}`);
+    await cloud.must("dcos-net leave");
+  });
+
+  it("join a node with 1:1 NAT by its DNS name, and keep the direct path within one network", async () => {
+    join = await initEncrypted(cloud, `--advertise-addr ${FORWARDED_RECORD.name}`);
+    expect(join).to.include(`join ${FORWARDED_RECORD.name} `);
+    for (const host of [home, neighbor]) await host.must(join);
+    await Promise.all([startServer(cloud, "cloud"), startServer(home, "home"), startServer(neighbor, "neighbor")]);
+    await expectConnected([cloud, "cloud"], [home, "home"], [neighbor, "neighbor"]);
+    await expectNoFindings(cloud, home, neighbor);
+    expect(await readPaths(home)).to.deep.equal({
+      [cloud.name]: `public ${FORWARDED_RECORD.address} encrypted`,
+      [neighbor.name]: `direct ${neighbor.address} encrypted`,
+    });
+  });
+
+  it("report a node behind another NAT, and use the backends that they reach", async () => {
+    await remote.must(join);
+    await startServer(remote, "remote");
+    await expectConnected([cloud, "cloud"], [remote, "remote"]);
+    // The first virtual IP has no other backend.
+    const expected = ["vip-idle remote.lab:80", `nat-separated tunnel to ${remote.name}`];
+    await waitForStatus(home, ({ agent }) => {
+      const problems = agent?.findings?.filter(({ severity }) => severity !== "notice");
+      return Bun.deepEquals(
+        problems?.map(({ kind, object }) => `${kind} ${object}`),
+        expected,
+      );
+    });
+    const answers = await home.must(
+      `for _ in $(seq 30); do ${formatGet("home", "any.lab.l4lb.thisdcos.directory")}; done`,
+    );
+    expect(new Set(answers.split("\n").map((line) => line.split(" ")[0]))).to.have.all.keys(
+      "cloud",
+      "home",
+      "neighbor",
+    );
+    await home.must("dcos-net network create shared");
+    await remote.retry("dcos-net network ls | grep shared");
+    for (const host of lab().lan.hosts)
+      expect(await host.must(`journalctl --unit ${AGENT_UNIT}`)).to.not.include('"status":"unreachable"');
+  });
+
+  it("connect all nodes once that node has a public address", async () => {
+    await remote.must("docker rm --force remote; dcos-net leave");
+    expect((await remote.run(`${join} --advertise-addr 192.168.7.99`)).stderr).to.include(remoteRouter.publicAddress);
+    await remote.must(`${join} --advertise-addr ${remoteRouter.publicAddress}`);
+    await startServer(remote, "remote");
+    await expectConnected([cloud, "cloud"], [home, "home"], [remote, "remote"]);
+    await expectNoFindings(cloud, home, neighbor, remote);
+  });
+
+  it("reconnect after a reboot of the master", async () => {
+    await cloud.reboot();
+    await expectConnected([cloud, "cloud"], [home, "home"], [remote, "remote"]);
+    await retry(async () =>
+      expect(await readPaths(remote)).to.include({ [cloud.name]: `public ${FORWARDED_RECORD.address} encrypted` }),
+    );
+  });
+});
+
+describePeer(`a host behind NAT and release ${LATEST_RELEASE}`, NAT_NEEDS, function () {
+  this.timeout(MAX_UPTIME_MS);
+  this.bail(true);
+  before(function () {
+    requireRelease(this, LATEST_RELEASE);
+  });
+  const lab = useNatLab();
+  let older: SystemdHost;
+  let server: SystemdHost;
+  let home: SystemdHost;
+  let join = "";
+
+  before("boot the hosts", async () => {
+    const router = await lab().addRouter({ number: 2, kind: "masquerade" });
+    const released = await releasedDeb(LATEST_RELEASE);
+    [older, server, home] = await Promise.all([
+      lab().addHost(undefined, released),
+      lab().addHost(),
+      lab().addHost(router.place(2)),
+    ]);
+  });
+
+  it("is refused by a node of that release, which still admits a public host", async () => {
+    join = await initEncrypted(older);
+    expect((await home.run(join)).stderr).to.match(/behind NAT.*older release/);
+    expect((await home.run("test -e /etc/dcos-net/config.json")).code).to.equal(1);
+    await server.must(join);
+    expect(await older.json("dcos-net node ls --json")).to.have.length(2);
+    await expectNoFindings(older, server);
+  });
+
+  it("is refused by a current node of the same cluster", async () => {
+    const { command } = await server.json<{ command: string }>("dcos-net token create --json");
+    expect((await home.run(command)).stderr).to.include(`cannot reach hosts behind NAT: ${older.name}`);
+  });
+
+  it("keeps a host with that release out", async () => {
+    for (const host of [server, older]) await host.must("dcos-net leave --force");
+    join = await initEncrypted(server);
+    await home.must(join);
+    expect((await older.run(join)).stderr).to.include(`cannot reach the nodes behind NAT (${home.name})`);
+  });
+});
