@@ -10,6 +10,8 @@ const FAILURE_MEMORY_MS = 60_000;
 const REPORT_MS = 25_000;
 /** A shorter failure is usual while a server starts or is replaced. */
 const MIN_DURATION_MS = 9000;
+/** Two firewall reloads can be far enough apart for the duration, and each drops a few packets. */
+const MIN_POLLS_WITH_DROPS = 3;
 const MAX_ENTRIES = 1000;
 
 export interface Path extends Omit<Edge, "backend"> {
@@ -37,7 +39,7 @@ interface Entry<Value> {
 /** Tracks the edges whose attempts all fail, and the paths on which the kernel keeps dropping packets. */
 export class FailureTracker {
   readonly #edges = new Map<string, Entry<FailingEdge>>();
-  readonly #drops = new Map<string, Entry<Path>>();
+  readonly #drops = new Map<string, Entry<Path> & { readonly polls: number }>();
 
   clear(): void {
     this.#edges.clear();
@@ -73,8 +75,9 @@ export class FailureTracker {
     expire(this.#drops, now - REPORT_MS);
     for (const path of paths) {
       const known = this.#drops.get(pathKey(path));
+      const polls = known?.lastAt === now ? known.polls : (known?.polls ?? 0) + 1;
       if (known !== undefined || makeRoom(this.#drops))
-        this.#drops.set(pathKey(path), { value: path, firstAt: known?.firstAt ?? now, lastAt: now });
+        this.#drops.set(pathKey(path), { value: path, firstAt: known?.firstAt ?? now, lastAt: now, polls });
     }
   }
 
@@ -98,7 +101,7 @@ export class FailureTracker {
     );
     const dropped = [...this.#drops.values()]
       .filter((entry) => isRecent(entry) && entry.lastAt - entry.firstAt >= MIN_DURATION_MS)
-      .filter(({ value }) => !covered.has(pathKey(value)))
+      .filter(({ value, polls }) => polls >= MIN_POLLS_WITH_DROPS && !covered.has(pathKey(value)))
       .map(({ value, firstAt }) => ({ ...value, since: firstAt, backends: [], attempts: 0, resets: 0 }));
     return [...counted.sort((a, b) => b.attempts - a.attempts), ...dropped];
   }

@@ -67,6 +67,12 @@ describe("the traffic feed", () => {
     expect(feed.failures.listPaths(20_000).map(({ port, attempts }) => [port, attempts])).to.deep.equal([[53, 4]]);
   });
 
+  it("ignores two brief losses, such as those of two firewall reloads", () => {
+    const dropped = { protocol: "tcp", client: ENDS.client, destination: ENDS.backend, port: 80 } as const;
+    for (const now of [0, 18_000]) feed.failures.addDrops([dropped, dropped], now);
+    expect(feed.failures.listPaths(18_000)).to.deep.equal([]);
+  });
+
   it("reports lasting drops, although the counters show replies, unless the counters report the path", async () => {
     const dropped = { protocol: "tcp", client: ENDS.client, destination: ENDS.backend, port: 80 } as const;
     const listAttempts = (now: number) => feed.failures.listPaths(now).map(({ attempts }) => attempts);
