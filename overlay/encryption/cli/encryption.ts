@@ -148,7 +148,7 @@ function formatUnencrypted(unencrypted: Unencrypted): string[] {
   const addressNames = addresses.map(({ address, node }) => `${address} (${node})`);
   return [
     "Not encrypted:",
-    "  traffic between the hosts' own addresses, including published ports, and with machines outside the cluster",
+    "  traffic from host processes to other hosts and their published ports, and with machines outside the cluster",
     ...describe("hosts and load balancers to services without an overlay address", serviceNames, serviceCount),
     ...describe("containers to addresses that nodes share or do not announce", addressNames, addressCount),
     ...(usesHostPorts
