@@ -62,6 +62,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       definition,
       member: () => member,
       cluster: () => mode?.current(),
+      findGossipSource: (node) => nat.paths().get(node)?.address,
       currentSecret: () => peers.trust.commands.secretForJoin(),
     });
     const listAddresses = memoUntilChange(kernel, () => kernel.addresses());

@@ -1,6 +1,6 @@
 import type { App } from "../../agent/feature.ts";
 import { lookUpHost } from "../../agent/host/host-lookup.ts";
-import { findEchoingEndpoints } from "../../cluster/join/echo.ts";
+import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
 import type { NatObstacle } from "../../cluster/join/protocol.ts";
 import { type ReturnPath, testReturnPath, testReturnPathByGossip } from "../../cluster/join/return-path.ts";
 import { lookUpSourceAddress } from "../../cluster/own-address.ts";
@@ -73,8 +73,7 @@ async function checkMemberAddress({ endpoint, offer }: Contact): Promise<void> {
   const [own, contacted] = [parseEndpoint(advertised).host, parseEndpoint(endpoint).host];
   const port = parseSharedSettings(offer).gossip_port;
   // The tunnel of a dual-stack host can use the other family.
-  if (own.includes(":") !== contacted.includes(":") || (await findEchoingEndpoints([advertised], port)).length > 0)
-    return;
+  if (own.includes(":") !== contacted.includes(":") || (await checkUdpConnectivity(advertised, port))) return;
   throw new NetError("unavailable", {
     tried: "join",
     said: `the node at ${contacted} advertises ${own}, which this host cannot reach; the node is probably behind NAT`,

@@ -29,31 +29,66 @@ export async function findEchoingEndpoints(endpoints: readonly string[], ownPort
   if (targets.length === 0) return [];
   const byReply = new Map(targets.map(({ endpoint, nonce }) => [toHex(Buffer.concat([ECHO.reply, nonce])), endpoint]));
   const answered = new Set<string>();
-  const { promise: allAnswered, resolve } = Promise.withResolvers<void>();
-  const socket = await Bun.udpSocket({
-    hostname: targets.some(({ host }) => host.includes(":")) ? "::" : "0.0.0.0",
+  await exchangeDatagrams({
+    address: targets.some(({ host }) => host.includes(":")) ? "::" : "0.0.0.0",
     port: ownPort,
+    attempt(send) {
+      for (const { endpoint, request } of targets) send(request, endpoint);
+    },
+    receive(bytes) {
+      const endpoint = byReply.get(toHex(bytes));
+      if (endpoint !== undefined) answered.add(endpoint);
+      return answered.size === targets.length;
+    },
+    isSatisfied: () => answered.size > 0,
+    attempts: MAX_ATTEMPTS,
+    intervalMs: RETRY_INTERVAL_MS,
+  });
+  return [...answered];
+}
+
+export interface DatagramExchange {
+  /** The local address and port. */
+  readonly address: string;
+  readonly port: number;
+  readonly attempts: number;
+  readonly intervalMs: number;
+  readonly attempt: (send: (bytes: Uint8Array, endpoint: string) => void) => void | Promise<void>;
+  /** Returns true to end the exchange at once. */
+  readonly receive: (bytes: Uint8Array) => boolean;
+  /** Returns true to end the exchange after the current attempt. */
+  readonly isSatisfied?: () => boolean;
+}
+
+/** Repeats an attempt on a temporary socket. Returns true if `receive` has ended the exchange. */
+export async function exchangeDatagrams(exchange: DatagramExchange): Promise<boolean> {
+  const { promise: completion, resolve } = Promise.withResolvers<void>();
+  let isComplete = false;
+  const socket = await Bun.udpSocket({
+    hostname: exchange.address,
+    port: exchange.port,
     binaryType: "uint8array",
     socket: {
       data(_socket, bytes) {
-        const endpoint = byReply.get(toHex(bytes));
-        if (endpoint !== undefined) answered.add(endpoint);
-        if (answered.size === targets.length) resolve();
+        isComplete ||= exchange.receive(bytes);
+        if (isComplete) resolve();
       },
       // Treat an ICMP error like a missing reply.
       error: () => {},
     },
   });
-  const trySend = ({ request, port, host }: (typeof targets)[number]): boolean => {
-    return tryOr(() => socket.send(request, port, host), false);
+  const send = (bytes: Uint8Array, endpoint: string): void => {
+    const { host, port } = parseEndpoint(endpoint);
+    const trySend = (): boolean => tryOr(() => socket.send(bytes, port, host), false);
+    // After an ICMP error, the next send fails with that error, even if it goes to another host.
+    if (!trySend()) trySend();
   };
   try {
-    for (let tries = 0; tries < MAX_ATTEMPTS && answered.size === 0; tries++) {
-      // After an ICMP error, the next send fails with that error, even if it goes to another host.
-      for (const target of targets) if (!trySend(target)) trySend(target);
-      await waitAtMost(RETRY_INTERVAL_MS, allAnswered);
+    for (let tries = 0; tries < exchange.attempts && !isComplete && !exchange.isSatisfied?.(); tries++) {
+      await exchange.attempt(send);
+      await waitAtMost(exchange.intervalMs, completion);
     }
-    return [...answered];
+    return isComplete;
   } finally {
     socket.close();
   }

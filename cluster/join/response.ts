@@ -43,6 +43,8 @@ export interface ClusterJoinOptions extends Pick<Services, "files" | "log"> {
     readonly transport: Pick<Transport, "sendBytes">;
     members(): Iterable<KnownMember>;
   };
+  /** Returns the address that the gossip of a node behind NAT comes from. */
+  readonly findGossipSource: (id: string) => string | undefined;
   readonly cluster: () => { readonly cluster: Cluster } | undefined;
 }
 
@@ -57,6 +59,7 @@ export function createJoinServer({
   member,
   cluster,
   currentSecret,
+  findGossipSource,
 }: ClusterJoinOptions): JoinServer {
   return new JoinServer({
     tokens: new JoinTokens(files, config.state_dir, () => systemClock.now()),
@@ -73,7 +76,8 @@ export function createJoinServer({
           remedy,
         });
       }
-      rejectClone(request, from, member().members());
+      const source = from.replace(/^::ffff:/, "");
+      if (source !== findGossipSource(request.id ?? "")) rejectClone(request, source, member().members());
       const encryption = definition.get(encryptionKind, ENCRYPTION_KEY);
       rejectPlaintextHost(request, encryption);
       const { nodes } = member().view.snapshot();
@@ -95,7 +99,7 @@ export function createJoinServer({
         ranges: listClusterRanges(currentCluster),
         ...(encryption && { encryption }),
         nat: {
-          source: from.replace(/^::ffff:/, ""),
+          source,
           memberAddress,
           isMemberBehindNat: nodes.get(member().id)?.fact.body.nat !== undefined,
           ...(obstacle && { obstacle }),
@@ -121,9 +125,9 @@ function rejectPlaintextHost({ features = [] }: JoinRequest, encryption: Encrypt
 }
 
 /** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */
-function rejectClone({ id, address }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
+function rejectClone({ id }: JoinRequest, from: string, members: Iterable<KnownMember>): void {
   const duplicate = [...members].find((member) => member.id === id && member.status === "alive");
-  if (duplicate === undefined || [from, address].includes(parseEndpoint(duplicate.address).host)) return;
+  if (duplicate === undefined || parseEndpoint(duplicate.address).host === from) return;
   throw new NetError("conflict", {
     tried: "add the host to the cluster",
     said: `the node at ${parseEndpoint(duplicate.address).host} already has ID ${id}: one host is a clone of the other`,

@@ -1,12 +1,12 @@
 import { COMMON_VERSION, decodePacket, encodePacket } from "../../gossip/codec.ts";
-import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
+import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { ClusterKey } from "../../gossip/key.ts";
 import { memberRecord } from "../../gossip/member.ts";
 import type { Message } from "../../gossip/message.ts";
 import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "../../gossip/seal.ts";
 import { ECHO } from "../../gossip/transport.ts";
 import { tryOr } from "../../lib/error.ts";
-import { waitAtMost } from "../../lib/time-limit.ts";
+import { exchangeDatagrams } from "./echo.ts";
 
 // These tests find out whether a member's packets reach this host at its own address. The host sends from its gossip
 // port first, so that a stateful firewall on the host accepts the member's packet as a reply.
@@ -67,34 +67,17 @@ export async function testReturnPathByGossip(
   return hasAnswer ? hasProbe : undefined;
 }
 
-async function awaitDatagram(
+function awaitDatagram(
   { endpoint, address, port }: ReturnPath,
   attempt: (send: (bytes: Uint8Array) => void) => Promise<void>,
-  isAwaited: (bytes: Uint8Array) => boolean,
+  receive: (bytes: Uint8Array) => boolean,
 ): Promise<boolean> {
-  const member = parseEndpoint(endpoint);
-  const { promise: arrival, resolve } = Promise.withResolvers<void>();
-  let hasArrived = false;
-  const socket = await Bun.udpSocket({
-    hostname: address,
+  return exchangeDatagrams({
+    address,
     port,
-    binaryType: "uint8array",
-    socket: {
-      data(_socket, bytes) {
-        hasArrived ||= isAwaited(bytes);
-        if (hasArrived) resolve();
-      },
-      // Treat an ICMP error like a missing reply.
-      error: () => {},
-    },
+    attempts: MAX_ATTEMPTS,
+    intervalMs: ATTEMPT_MS,
+    attempt: (send) => attempt((bytes) => send(bytes, endpoint)),
+    receive,
   });
-  try {
-    for (let tries = 0; tries < MAX_ATTEMPTS && !hasArrived; tries++) {
-      await attempt((bytes) => void tryOr(() => socket.send(bytes, member.port, member.host), false));
-      await waitAtMost(ATTEMPT_MS, arrival);
-    }
-    return hasArrived;
-  } finally {
-    socket.close();
-  }
 }

@@ -38,11 +38,13 @@ describe("the cluster secret in a join response", () => {
   let token: string;
   let definition: ClusterDefinition;
   let sent: string[][];
+  let gossipSource: string | undefined;
 
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-join-"));
     definition = memoryDefinition("a");
     sent = [];
+    gossipSource = undefined;
     tokens = new JoinTokens(linuxFiles, directory, Date.now);
     token = tokens.create(86_400_000, 1, randomBytes).token;
   });
@@ -73,6 +75,7 @@ describe("the cluster secret in a join response", () => {
         transport: { sendBytes: (to: string, bytes: Uint8Array) => void sent.push([to, bytes.toHex()]) },
       }),
       cluster: () => ({ cluster: CLUSTER }),
+      findGossipSource: () => gossipSource,
     });
     const primary = deriveTokenKey(token);
     const client = new StreamSeal("initiator", { primary, others: [] }, randomBytes(STREAM_NONCE_BYTES));
@@ -120,6 +123,14 @@ describe("the cluster secret in a join response", () => {
     definition.put(encryptionKind, ENCRYPTION_KEY, { mode: "required" as EncryptionMode, port: 7 });
     expect(request({ trial: false })).to.have.all.keys("refusal");
     expect(request({ trial: false, features: ["encryption"] })).to.include({ secret: SECRET.toBase64() });
+  });
+
+  it("is withheld from a clone with the private address of a running node, but not from that node", () => {
+    const fields = { trial: false, id: "a", address: "10.0.0.1" };
+    gossipSource = "203.0.113.9";
+    expect(JSON.stringify(request(fields).refusal)).to.include("one host is a clone of the other");
+    gossipSource = "10.0.0.2";
+    expect(request(fields)).to.include({ secret: SECRET.toBase64() });
   });
 
   it("is not needed to test the return path", () => {
