@@ -123,7 +123,7 @@ async function startTraffic({ kernel, peer }: Container, remote: Container, undo
     const reports = await Promise.all(loads.map((load) => load.end()));
     for (const report of reports) expectServed(report, []);
     const { served, ...failed } = await lookUps.end();
-    expect(failed).to.deep.equal({ absent: 0, lies: [] });
+    expect(failed, JSON.stringify(failed)).to.deep.equal({ absent: [], lies: [] });
     expect(served).to.be.greaterThan(0);
     const [byAddress, byVip] = reports.map(({ connects, datagrams }) => connects.length + datagrams.length);
     return { byAddress, byVip, byName: served };

@@ -95,7 +95,7 @@ for (const release of RELEASES) {
       }
       expectServed(await load.end(), []);
       const { served, ...failed } = await lookUps.end();
-      expect(failed).to.deep.equal({ absent: 0, lies: [] });
+      expect(failed, JSON.stringify(failed)).to.deep.equal({ absent: [], lies: [] });
       expect(served).to.be.greaterThan(0);
     });
   });

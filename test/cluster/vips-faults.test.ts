@@ -241,7 +241,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     const { absent, served, lies } = await lookUps.end();
     expect(lies).to.deep.equal([]);
     // The exact counts depend on machine speed.
-    expect(absent, "look-ups without an answer").to.be.at.least(1);
+    expect(absent.length, "look-ups without an answer").to.be.at.least(1);
     expect(served, "look-ups that led to a server").to.be.at.least(1);
   });
 

@@ -10,8 +10,8 @@ export interface LookupOptions {
 
 /** The report that vip-lookups.ts prints when stdin closes. */
 export interface LookupReport {
-  /** Number of lookups that returned no address. */
-  readonly absent: number;
+  /** The response code and time of each lookup that returned no address. */
+  readonly absent: readonly string[];
   /** Number of lookups followed by a successful connection. */
   readonly served: number;
   /** The errors of connections that failed although the name resolved both before and after. */

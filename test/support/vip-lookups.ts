@@ -22,17 +22,17 @@ let onMessage: (answer: packet.Packet) => void = () => undefined;
 socket.on("message", (bytes) => onMessage(packet.decode(bytes)));
 let id = 0;
 
-/** Returns the first address, or undefined if the response is empty or missing. */
-function lookUp(): Promise<string | undefined> {
+/** Returns the first address, or the reason why there is none. */
+function lookUp(): Promise<{ address?: string | undefined; outcome: string }> {
   id = (id + 1) % 65_536;
   const own = id;
   return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve(undefined), REPLY_MS);
-    onMessage = ({ id: answered, answers = [] }) => {
+    const timer = setTimeout(() => resolve({ outcome: "no response" }), REPLY_MS);
+    onMessage = ({ id: answered, flags = 0, answers = [] }) => {
       if (answered !== own) return;
       clearTimeout(timer);
       const [address] = answers.flatMap((answer) => (answer.type === "A" ? answer.data : []));
-      resolve(address);
+      resolve({ address, outcome: `response code ${flags & 0xf}` });
     };
     const questions = [{ type: "A", name: order.name } as const];
     socket.send(packet.encode({ type: "query", id: own, questions }), DNS_PORT, order.server);
@@ -56,7 +56,7 @@ function tryOut(address: string): Promise<string | undefined> {
 }
 
 const lies: string[] = [];
-let absent = 0;
+const absent: string[] = [];
 let served = 0;
 let isEnding = false;
 process.stdin.on("end", () => {
@@ -66,12 +66,13 @@ process.stdin.resume();
 
 while (!isEnding) {
   const start = performance.now();
-  const address = await lookUp();
-  if (address === undefined) absent++;
+  const sent = new Date();
+  const { address, outcome } = await lookUp();
+  if (address === undefined) absent.push(`${outcome}, at ${sent.toISOString()}`);
   else {
     const problem = await tryOut(address);
     if (problem === undefined) served++;
-    else if ((await lookUp()) === address && performance.now() - start < CONCLUSIVE_MS) {
+    else if ((await lookUp()).address === address && performance.now() - start < CONCLUSIVE_MS) {
       lies.push(`${address}: ${problem}, at ${new Date().toISOString()}`);
     }
   }
