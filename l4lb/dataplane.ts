@@ -1,4 +1,5 @@
 import type { Ip } from "../lib/address.ts";
+import type { Steps } from "../lib/steps.ts";
 import type { Backend, Service, ServiceKey } from "./service.ts";
 
 /** The kernel mechanisms that implement virtual IPs. */
@@ -65,6 +66,11 @@ export interface Dataplane {
    * services.
    */
   isQuiet?(): boolean;
+  /**
+   * Reads in steps what `isQuiet` and `read` would otherwise read at once, such as the routes of a large cluster.
+   * Returns undefined if there is nothing to read.
+   */
+  readAhead?(): Steps<unknown> | undefined;
   /**
    * Applies changes in order, batching where possible. The cost depends on the changes, not on the number of services.
    * Continues after a failure and returns one error or undefined per change. A failed change may be applied fully,

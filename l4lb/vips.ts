@@ -379,6 +379,13 @@ export class Vips implements VipReport {
     const { clock } = this.#options;
     if (!this.#isSettled && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
       return runSliced(this.#loadInSteps(), clock);
+    const reading = this.#options.chosen.dataplane.readAhead?.();
+    if (reading === undefined) return this.#checkKernel();
+    return runSliced(reading, clock).then(() => (this.#isStopped ? undefined : this.#checkKernel()));
+  }
+
+  #checkKernel(): void | Promise<void> {
+    const { clock } = this.#options;
     const startedAt = clock.monotonic();
     if (this.#isPassRequested || this.#failure.get() !== undefined || !this.#reconciler.isQuiet())
       return this.#afterWithdrawal(() => this.#reconcile());

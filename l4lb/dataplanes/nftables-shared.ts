@@ -1,6 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, type Ip, type Prefix } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import { runSteps, type Steps } from "../../lib/steps.ts";
 import type { IsExclusive } from "../dataplane.ts";
 import { addressKey } from "./nftables-elements.ts";
 
@@ -13,6 +14,8 @@ export class SharedAddresses {
   readonly #addresses = new Map<string, { readonly ip: Ip; readonly isReachable: boolean }>();
   /** The kernel's revision at the last successful check. */
   #currentRevision: number | undefined;
+  /** The destinations of the main table at one revision of the kernel, shortest prefix first. */
+  #routed: { readonly revision: number; readonly destinations: readonly Prefix[] } | undefined;
 
   constructor(
     private readonly kernel: Kernel,
@@ -47,11 +50,23 @@ export class SharedAddresses {
     return isCurrent;
   }
 
+  /** Reads the routes for the next check. Returns undefined if that check needs none. */
+  readAhead(): Steps<unknown> | undefined {
+    const isKnown = this.#addresses.size === 0 || this.kernel.revision() === this.#routed?.revision;
+    return isKnown ? undefined : this.#readDestinations();
+  }
+
   #readReachability(): (ip: Ip) => boolean {
-    const destinations: Prefix[] = this.kernel
-      .routes()
-      .flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst))
-      .sort((a, b) => a.length - b.length);
+    const destinations = runSteps(this.#readDestinations());
     return (ip) => destinations.some((dst) => contains(dst, ip));
+  }
+
+  *#readDestinations(): Steps<readonly Prefix[]> {
+    const revision = this.kernel.revision();
+    if (revision === this.#routed?.revision) return this.#routed.destinations;
+    const routes = yield* this.kernel.inSteps.routes({});
+    const destinations = routes.flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst));
+    this.#routed = { revision, destinations: destinations.sort((a, b) => a.length - b.length) };
+    return destinations;
   }
 }

@@ -5,6 +5,7 @@ import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { CANARY_VIP, VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
+import type { Steps } from "../../lib/steps.ts";
 import type { Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { checkService } from "./check-service.ts";
@@ -130,6 +131,10 @@ class NftablesDataplane implements Dataplane {
     const current = state ?? this.#readAll(expected);
     this.#releaseSharedRoutes(current);
     return current.services((key) => this.shared.staysUnrouted(key));
+  }
+
+  readAhead(): Steps<unknown> | undefined {
+    return this.shared.readAhead();
   }
 
   isQuiet(): boolean {

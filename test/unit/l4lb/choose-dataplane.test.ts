@@ -6,7 +6,7 @@ import { openFake } from "../../fake-kernel/kernel.ts";
 import { MemoryDataplane } from "../../support/vip-dataplane.ts";
 
 const kernel = openFake();
-const plane = new MemoryDataplane();
+const plane: Dataplane = new MemoryDataplane();
 const missing = (kind: DataplaneKind) => (): Dataplane => {
   throw new NetError("unsupported", { tried: `open ${kind}`, said: "not in this kernel" });
 };

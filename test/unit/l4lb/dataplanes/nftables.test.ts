@@ -26,6 +26,30 @@ function settle(plane: Dataplane, wanted: readonly Service[]): Error[] {
 /** Flows are deleted in the background. */
 const flowsSettle = () => Bun.sleep(0);
 
+describe("nftables data plane with a shared address", () => {
+  it("reads the host's routes ahead, and notices a new route without reading them at once", () => {
+    const kernel = openFake();
+    const plane = openNftablesDataplane(kernel, fakeClock(), () => false);
+    plane.prepare();
+    expect(settle(plane, [service("tcp 192.0.2.7:80", ["10.0.0.2"])])).to.deep.equal([]);
+    kernel.apply([
+      { do: "link.add", link: { kind: "bridge", name: "lan", up: true } },
+      { do: "route.add", route: { dst: parsePrefix("192.0.2.0/24"), dev: "lan" } },
+    ]);
+    const reading = plane.readAhead?.();
+    expect(reading && [...reading].length).to.be.greaterThan(0);
+    expect(plane.readAhead?.()).to.equal(undefined);
+    const routes = kernel.routes.bind(kernel);
+    kernel.routes = (filter) => {
+      expect(filter?.dev, "the link of a route listing").to.equal("minuteman");
+      return routes(filter);
+    };
+    expect(plane.isQuiet?.()).to.equal(false);
+    expect(settle(plane, plane.read())).to.deep.equal([]);
+    expect(routes({ dev: "minuteman" })).to.deep.equal([]);
+  });
+});
+
 describe("nftables data plane with kernel failures", () => {
   it("applies accepted changes, reports the rest and converges on the next pass", () => {
     const failure = fc.record({
