@@ -35,6 +35,7 @@ function benchmark(name: string, engine: DockerEngine): Benchmark {
         await retry(() => node.docker("network", "create", ...options, "shop"));
         const started = await startTimes(node, runs);
         return [
+          await measureControl(node, runs, `control: equal bridges, ${engine.name}`, "second", "plain"),
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
           await compare(node, runs, `project, ${engine.name}`, "shop", "plain"),
@@ -77,15 +78,14 @@ async function compare(
 }
 
 /** Measures what Docker itself needs for a second link, which a project's containers with ports have. */
-async function measureSecondLink(node: DockerNode, runs: number, { name }: DockerEngine): Promise<Compared> {
+function measureSecondLink(node: DockerNode, runs: number, { name }: DockerEngine): Promise<Compared> {
   const what = `control: two bridges, exposed port, ${name}`;
-  const { budget: _budget, ...control } = await compare(
-    node,
-    runs,
-    what,
-    "plain --network second --expose 80",
-    "plain --expose 80",
-  );
+  return measureControl(node, runs, what, "plain --network second --expose 80", "plain --expose 80");
+}
+
+/** Compares two configurations without dcos-net, so no budget applies. */
+async function measureControl(...comparison: Parameters<typeof compare>): Promise<Compared> {
+  const { budget: _budget, ...control } = await compare(...comparison);
   return control;
 }
 
