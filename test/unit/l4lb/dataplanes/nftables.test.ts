@@ -45,8 +45,9 @@ describe("nftables data plane with a shared address", () => {
       return routes(filter);
     };
     expect(plane.isQuiet?.()).to.equal(false);
+    kernel.routes = routes;
     expect(settle(plane, plane.read())).to.deep.equal([]);
-    expect(routes({ dev: "minuteman" })).to.deep.equal([]);
+    expect(routes({ dev: "minuteman", family: 4 })).to.deep.equal([]);
   });
 });
 
