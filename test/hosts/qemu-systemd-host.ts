@@ -6,17 +6,16 @@ import { HANG_MS } from "../support/wait.ts";
 import { Host, MAX_UPTIME_MS } from "./host.ts";
 import { EMULATED_HANG_MS, formatQemuCommand, SERIAL_SHELL_SCRIPT, SerialShell } from "./serial-shell.ts";
 
-const DISK = "/disks/vm";
-
 export interface VmOptions {
   readonly name: string;
-  /** The address that the DHCP server reserves for `mac`. */
   readonly address: string;
   readonly mac: string;
   readonly bridge: string;
+  /** The script in this directory that creates /disks/NAME/{root,vmlinuz,initrd}, and its arguments after the name. */
+  readonly disk: readonly [script: string, ...args: string[]];
 }
 
-/** A Debian 11 virtual machine with Linux 5.10, systemd and a DHCP client. Create it with `SystemdLan.addVm`. */
+/** A virtual machine with systemd. Create one with `SystemdLan.addVm` or `addHostAsVm`. */
 export class QemuSystemdHost extends Host {
   readonly name: string;
   readonly address: string;
@@ -37,16 +36,23 @@ export class QemuSystemdHost extends Host {
     options: VmOptions,
     prepare: (root: string) => Promise<void>,
   ): Promise<QemuSystemdHost> {
-    const stdin = readFileSync(join(import.meta.dir, "qemu-systemd-disk.sh"), "utf8");
-    await sandbox.must(["bash", "-s", options.bridge], { stdin, timeoutMs: HANG_MS });
-    await sandbox.write(`${DISK}/root/root/serial-shell.sh`, SERIAL_SHELL_SCRIPT);
-    await prepare(`${DISK}/root`);
-    // QEMU runs in a chroot of its own image, which gets the disk as /mnt.
-    await sandbox.script(`
-      mke2fs -q -t ext4 -O ^has_journal -d ${DISK}/root ${DISK}/root.img 3G
-      mount --bind ${DISK} /images/qemu/mnt
+    const { name, bridge } = options;
+    const [script, ...args] = options.disk;
+    const disk = `/disks/${name}`;
+    const stdin = [script, "qemu-systemd-shell.sh"].map((file) => readFileSync(join(import.meta.dir, file), "utf8"));
+    await sandbox.must(["bash", "-s", name, ...args], { stdin: stdin.join("\n"), timeoutMs: HANG_MS });
+    await sandbox.write(`${disk}/root/root/serial-shell.sh`, SERIAL_SHELL_SCRIPT);
+    await prepare(`${disk}/root`);
+    // QEMU runs in a chroot of its own image, which gets the disks as /mnt.
+    const setup = `
+      ip tuntap add ${name}-tap mode tap
+      ip link set ${name}-tap master ${bridge} up
+      mke2fs -q -t ext4 -O ^has_journal -d ${disk}/root ${disk}/root.img 3G
+      mountpoint -q /images/qemu/mnt && exit
+      mount --bind /disks /images/qemu/mnt
       mount --rbind /dev /images/qemu/dev
-      mount --bind /run /images/qemu/run`);
+      mount --bind /run /images/qemu/run`;
+    await sandbox.script(setup, { timeoutMs: HANG_MS });
     return new QemuSystemdHost(sandbox, options);
   }
 
@@ -64,15 +70,23 @@ export class QemuSystemdHost extends Host {
 
   /** Powers the host on, and waits until systemd has finished its startup jobs. Units may have failed. */
   async boot(): Promise<void> {
+    const disk = `/mnt/${this.name}`;
     const qemu = formatQemuCommand(
-      `-kernel /mnt/vmlinuz -initrd /mnt/initrd -drive file=/mnt/root.img,format=raw,if=virtio,cache=unsafe \
-        -netdev tap,id=lan,ifname=vm-tap,script=no,downscript=no,vnet_hdr=off \
+      `-kernel ${disk}/vmlinuz -initrd ${disk}/initrd -drive file=${disk}/root.img,format=raw,if=virtio,cache=unsafe \
+        -netdev tap,id=lan,ifname=${this.name}-tap,script=no,downscript=no,vnet_hdr=off \
         -device virtio-net-pci,netdev=lan,mac=${this.#mac},romfile=`,
-      "",
+      // Docker would need AppArmor's tools.
+      "apparmor=0",
+      this.name,
     );
     const exit = this.#sandbox.run(["bash", "-c", `exec chroot /images/qemu ${qemu}`], { timeoutMs: MAX_UPTIME_MS });
-    this.#running = { shell: await SerialShell.connect(this.#sandbox), exit };
+    this.#running = { shell: await SerialShell.connect(this.#sandbox, this.name), exit };
     await this.must("until systemctl is-system-running | grep -xE 'running|degraded'; do sleep 2; done");
+  }
+
+  /** Returns the end of the journal. */
+  journal(): Promise<string> {
+    return this.must("journalctl --lines=60").catch(String);
   }
 
   /** Stops all units in order, and boots a new kernel. */

@@ -6,8 +6,8 @@ import { eventually } from "../support/lab.ts";
 import type { Machine, RunResult } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
 
-const CONSOLE = "/run/console.log";
-const CONTROL = "/run/control.sock";
+const consolePath = (name: string): string => `/run/${name}-console.log`;
+const controlPath = (name: string): string => `/run/${name}-control.sock`;
 /** Emulation is an order of magnitude slower than the test machine. */
 export const EMULATED_HANG_MS = 3 * HANG_MS;
 
@@ -15,36 +15,39 @@ export const EMULATED_HANG_MS = 3 * HANG_MS;
 export const SERIAL_SHELL_SCRIPT: string = readFileSync(join(import.meta.dir, "serial-shell.sh"), "utf8");
 
 /** Returns the shell command that runs QEMU until the guest powers off or reboots. */
-export function formatQemuCommand(options: string, kernelOptions: string): string {
+export function formatQemuCommand(options: string, kernelOptions: string, name = "vm"): string {
   // Nehalem is the oldest CPU that Bun supports, and emulating newer vector instructions is slow.
   return `qemu-system-x86_64 -accel tcg -cpu Nehalem -smp 2 -m 1536 -nodefaults -display none -no-reboot ${options} \
     -append 'root=/dev/vda rootfstype=ext4 rw console=ttyS0 quiet panic=-1 mitigations=off cryptomgr.notests \
       no_timer_check ${kernelOptions}' \
-    -serial stdio -serial unix:${CONTROL},server=on,wait=on >${CONSOLE} 2>&1`;
+    -serial stdio -serial unix:${controlPath(name)},server=on,wait=on >${consolePath(name)} 2>&1`;
 }
 
 /** Returns the output of QEMU and of the guest's /dev/console. */
-export function readConsole(sandbox: Machine): string {
-  return readFileSync(sandbox.path(CONSOLE), "utf8");
+export function readConsole(sandbox: Machine, name = "vm"): string {
+  return readFileSync(sandbox.path(consolePath(name)), "utf8");
 }
 
 /** Runs scripts in a virtual machine over its second serial port. */
 export class SerialShell {
   readonly #sandbox: Machine;
+  readonly #name: string;
   readonly #socket: Socket;
   readonly #replies: AsyncIterator<string>;
 
-  private constructor(sandbox: Machine) {
+  private constructor(sandbox: Machine, name: string) {
+    this.#name = name;
     this.#sandbox = sandbox;
-    this.#socket = connect(sandbox.path(CONTROL));
+    this.#socket = connect(sandbox.path(controlPath(name)));
     this.#replies = createInterface({ input: this.#socket })[Symbol.asyncIterator]();
   }
 
   /** Connects to the QEMU that is starting in the sandbox, and waits until the guest accepts scripts. */
-  static async connect(sandbox: Machine): Promise<SerialShell> {
-    const probe = () => sandbox.run(["bash", "-c", `cat ${CONSOLE}; ss --unix --listening | grep ${CONTROL}`]);
+  static async connect(sandbox: Machine, name = "vm"): Promise<SerialShell> {
+    const probe = () =>
+      sandbox.run(["bash", "-c", `cat ${consolePath(name)}; ss --unix --listening | grep ${controlPath(name)}`]);
     await eventually(HANG_MS, probe, ({ code }) => code === 0);
-    const shell = new SerialShell(sandbox);
+    const shell = new SerialShell(sandbox, name);
     await shell.#nextReply();
     return shell;
   }
@@ -68,7 +71,7 @@ export class SerialShell {
     );
     try {
       const { done, value } = await this.#replies.next();
-      if (done) throw new Error(`the virtual machine has stopped:\n${readConsole(this.#sandbox)}`);
+      if (done) throw new Error(`the virtual machine has stopped:\n${readConsole(this.#sandbox, this.#name)}`);
       return value;
     } finally {
       clearTimeout(timer);

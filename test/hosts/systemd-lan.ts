@@ -35,6 +35,8 @@ export class SystemdLan {
   /** The hosts' default gateway and DNS and DHCP server. It has no other link, and can act as an external client. */
   readonly gateway: Machine;
   readonly #hosts: SystemdHost[] = [];
+  readonly #vms: QemuSystemdHost[] = [];
+  #hostCount = 0;
 
   private constructor(gateway: Machine) {
     this.gateway = gateway;
@@ -65,9 +67,7 @@ export class SystemdLan {
 
   /** Boots a new host: node-1 at 192.168.7.11, then node-2 at 192.168.7.12, and so on, unless it has a `placement`. */
   async addHost(prepare?: PrepareDisk, placement?: Placement): Promise<SystemdHost> {
-    const number = this.#hosts.length + 1;
-    const name = `node-${number}`;
-    const { bridge = BRIDGE, address = `${NETWORK}.${10 + number}`, gateway = GATEWAY } = placement ?? {};
+    const { name, bridge, address, gateway } = this.#placeNextHost(placement);
     const cgroup = `/sys/fs/cgroup/${this.gateway.cgroup}/${name}`;
     const host = new SystemdHost({ sandbox: this.gateway, name, address, bridge, cgroup });
     this.#hosts.push(host);
@@ -78,16 +78,28 @@ export class SystemdLan {
     return host;
   }
 
+  /** Like `addHost`, but the host runs Debian 12's kernel in QEMU. The network needs the image `qemu`. */
+  async addHostAsVm(prepare: PrepareDisk, placement?: Placement): Promise<QemuSystemdHost> {
+    const { name, bridge, address, gateway } = this.#placeNextHost(placement);
+    const mac = `02:00:00:00:08:0${this.#hostCount}`;
+    const disk = ["qemu-debian12-disk.sh", address, gateway, GATEWAY] as const;
+    const vm = await QemuSystemdHost.create(this.gateway, { name, bridge, address, mac, disk }, prepare);
+    this.#vms.push(vm);
+    await vm.boot();
+    return vm;
+  }
+
   /** Boots the Debian 11 virtual machine at 192.168.7.10. It stops with the network. */
   async addVm(prepare: PrepareDisk): Promise<QemuSystemdHost> {
-    const vm = await QemuSystemdHost.create(this.gateway, VM, prepare);
+    const vm = await QemuSystemdHost.create(this.gateway, { ...VM, disk: ["qemu-systemd-disk.sh"] }, prepare);
     await vm.boot();
     return vm;
   }
 
   /** Returns the end of each host's journal, by host name. */
   async journals(): Promise<Record<string, string>> {
-    return Object.fromEntries(await Promise.all(this.#hosts.map(async (host) => [host.name, await host.journal()])));
+    const hosts = [...this.#hosts, ...this.#vms];
+    return Object.fromEntries(await Promise.all(hosts.map(async (host) => [host.name, await host.journal()])));
   }
 
   async stop(): Promise<void> {
@@ -98,5 +110,11 @@ export class SystemdLan {
     } finally {
       await this.gateway.stop();
     }
+  }
+
+  #placeNextHost(placement: Placement | undefined): Placement & { readonly name: string } {
+    const number = ++this.#hostCount;
+    const defaults = { bridge: BRIDGE, address: `${NETWORK}.${10 + number}`, gateway: GATEWAY };
+    return { name: `node-${number}`, ...(placement ?? defaults) };
   }
 }

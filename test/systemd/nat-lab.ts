@@ -7,18 +7,30 @@ import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import type { Host } from "../hosts/host.ts";
 import { NatRouter, type RouterOptions } from "../hosts/nat-router.ts";
+import type { QemuSystemdHost } from "../hosts/qemu-systemd-host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { type Placement, SystemdLan } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { imageScript } from "../support/peer-image.ts";
-import { PROBE_SECONDS, retry } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, retry } from "../support/wait.ts";
 
 export const NAT_NEEDS = { programs: ["dpkg-deb", "debootstrap", "zstd", "wireguard-go", "openssl"] };
+export const NAT_VM_NEEDS = {
+  programs: ["dpkg-deb", "debootstrap", "zstd", "openssl"],
+  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
+};
 /** The text that marked-traffic.pl looks for. Every container serves it after its name. */
 export const MARKER = "plaintext-payload-marker";
 export const LARGE_BYTES = 2 << 20;
 
 const CAPTURE = readFileSync(join(import.meta.dir, "../support/marked-traffic.pl"), "utf8");
+
+/** Only a virtual machine has the kernel module. */
+export type WireguardKind = "wireguard-go" | "kernel";
+export type NatHost = SystemdHost | QemuSystemdHost;
+
+const IMPORT_IMAGE = `${imageScript("/root/busybox", "/root/busybox.tar")}
+  docker import /root/busybox.tar busybox`;
 
 /** Systemd hosts on a public network and behind NAT routers. */
 export class NatLab {
@@ -40,9 +52,14 @@ export class NatLab {
     const programs = await Promise.all(["wireguard-go", "openssl"].map((name) => host.upload(Bun.which(name) ?? "")));
     await host.must(`
       install ${programs.join(" ")} /usr/bin; dpkg --install ${await host.upload(deb)}
-      ${imageScript("/root/busybox", "/root/busybox.tar")}
-      docker import /root/busybox.tar busybox`);
+      ${IMPORT_IMAGE}`);
     return host;
+  }
+
+  /** Boots a public server, and a host behind `router`. */
+  addPair(kind: WireguardKind, router: NatRouter): Promise<[NatHost, NatHost]> {
+    const add = (placement?: Placement) => (kind === "kernel" ? this.#addVm(placement) : this.addHost(placement));
+    return Promise.all([add(), add(router.place(2))]);
   }
 
   /** Starts to capture the public network. The result lists the frames so far that show {@link MARKER}. */
@@ -52,9 +69,22 @@ export class NatLab {
     await retry(() => gateway.script("grep ready /run/capture.log"));
     return async () => (await gateway.script("grep plaintext /run/capture.log || true")).split("\n").filter(Boolean);
   }
+
+  /** Like `addHost`, without wireguard-go. The package is installed before the boot, because emulation is slow. */
+  async #addVm(placement: Placement | undefined): Promise<QemuSystemdHost> {
+    const { gateway } = this.lan;
+    const vm = await this.lan.addHostAsVm(async (root) => {
+      await Bun.write(gateway.path(`${root}/root/dcos-net.deb`), Bun.file(this.deb));
+      await Bun.write(gateway.path(`${root}/usr/bin/openssl`), Bun.file(Bun.which("openssl") ?? ""));
+      const install = "chmod 755 /usr/bin/openssl; TMPDIR=/tmp dpkg --install /root/dcos-net.deb";
+      await gateway.must(["chroot", root, "sh", "-ec", install], { timeoutMs: HANG_MS });
+    }, placement);
+    await vm.must(IMPORT_IMAGE);
+    return vm;
+  }
 }
 
-export function useNatLab(): () => NatLab {
+export function useNatLab(kind: WireguardKind = "wireguard-go"): () => NatLab {
   let lab: NatLab | undefined;
   let directory = "";
   let journals: Record<string, string> = {};
@@ -62,7 +92,7 @@ export function useNatLab(): () => NatLab {
   before("start the network", async () => {
     directory = mkdtempSync(join(tmpdir(), "deb-"));
     const deb = await buildDeb(directory);
-    lab = new NatLab(await SystemdLan.start(), deb);
+    lab = new NatLab(await SystemdLan.start(kind === "kernel" ? ["qemu"] : []), deb);
   });
   afterEach("read the journals", async function () {
     if (this.currentTest?.state === "failed") journals = (await lab?.lan.journals()) ?? {};

@@ -128,7 +128,7 @@ describe("the cluster secret in a join response", () => {
   it("is withheld from a clone with the private address of a running node, but not from that node", () => {
     const fields = { trial: false, id: "a", address: "10.0.0.1" };
     gossipSource = "203.0.113.9";
-    expect(JSON.stringify(request(fields).refusal)).to.include("one host is a clone of the other");
+    expect(JSON.stringify(request(fields)["refusal"])).to.include("one host is a clone of the other");
     gossipSource = "10.0.0.2";
     expect(request(fields)).to.include({ secret: SECRET.toBase64() });
   });
