@@ -11,6 +11,11 @@ const controlPath = (name: string): string => `/run/${name}-control.sock`;
 /** Emulation is an order of magnitude slower than the test machine. */
 export const EMULATED_HANG_MS = 3 * HANG_MS;
 
+export const QEMU_NEEDS = {
+  programs: ["dpkg-deb", "debootstrap", "zstd"],
+  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
+};
+
 /** The guest's end of the connection, as a Bash script. */
 export const SERIAL_SHELL_SCRIPT: string = readFileSync(join(import.meta.dir, "serial-shell.sh"), "utf8");
 

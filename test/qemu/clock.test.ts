@@ -5,16 +5,13 @@ import { expect } from "chai";
 import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import { type Host, MAX_UPTIME_MS } from "../hosts/host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { EXTERNAL_RECORD, SystemdLan, VM_IMAGES } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { Remedies } from "../support/remedies.ts";
 
-const NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd"],
-  files: ["/dev/net/tun"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
-};
+const NEEDS = { ...QEMU_NEEDS, files: ["/dev/net/tun"] };
 const EXECUTABLE = "/opt/dcos-net/bin/dcos-net";
 const BUILD = join(import.meta.dir, "../../dist/dcos-net");
 const GATEWAY = EXTERNAL_RECORD.address;

@@ -1,8 +1,9 @@
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { QemuHost } from "../hosts/qemu-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { SEED } from "../support/seed.ts";
-import { bootWithPrograms, expectGuestSuites, QEMU_NEEDS } from "./guest-programs.ts";
+import { bootWithPrograms, expectGuestSuites } from "./guest-programs.ts";
 
 /** The suite starts marked-traffic.pl from its own directory. */
 const PROGRAMS = ["combination-guest.ts", "../support/marked-traffic.pl"];

@@ -27,16 +27,13 @@ import { AGENT, GATEWAY, taskAddress, VIP, VIP_NAME, VM_AGENT } from "../hosts/d
 import { INSTALLED, ROOT, UPGRADE } from "../hosts/dcos/packages.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
 import { eventually } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { HANG_MS } from "../support/wait.ts";
 
-const NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd"],
-  files: ["/dev/net/tun"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
-};
+const NEEDS = { ...QEMU_NEEDS, files: ["/dev/net/tun"] };
 const EXECUTABLE = "/opt/dcos-net/bin/dcos-net";
 const BUILD = join(import.meta.dir, "../../dist/dcos-net");
 

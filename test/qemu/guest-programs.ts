@@ -5,11 +5,6 @@ import { expect } from "chai";
 import { buildDeb } from "../hosts/deb.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
 
-export const QEMU_NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
-};
-
 /**
  * Boots a machine that has Bun and the programs in /suite. TypeScript programs are bundled. The paths are relative to
  * this directory.

@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { QemuHost } from "../hosts/qemu-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { bootWithPrograms, QEMU_NEEDS } from "./guest-programs.ts";
+import { bootWithPrograms } from "./guest-programs.ts";
 
 /** The suite starts vip-peer.ts from its own directory. */
 const PROGRAMS = ["isolation-guest.ts", "../support/vip-peer.ts"];

@@ -6,15 +6,12 @@ import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { Remedies } from "../support/remedies.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 
-const NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
-};
 const SETTINGS = {
   cluster_secret_file: "/etc/dcos-net/secret",
   role: "master",
@@ -26,7 +23,7 @@ const SETTINGS = {
 const NEIGHBOR = "192.168.7.12";
 const PING = `busybox ping -c 1 -W ${PROBE_SECONDS} ${NEIGHBOR}`;
 
-describePeer("the commands that findings print for machine-wide kernel state", NEEDS, function () {
+describePeer("the commands that findings print for machine-wide kernel state", QEMU_NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   let vm: QemuHost;
   let remedies: Remedies;

@@ -6,6 +6,7 @@ import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
@@ -21,10 +22,6 @@ const SETTINGS = {
   advertise_address: NODE,
   task_dir: "/etc/dcos-net/tasks",
   l4lb: "ipvs",
-};
-const NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
 };
 
 /** Returns a command that fetches, from the HTTP server at `endpoint`, the client address that the server sees. */
@@ -42,7 +39,7 @@ function onNeighbor(command: string): string {
     exec ${command}'`;
 }
 
-describePeer("Debian's stock kernel", NEEDS, function () {
+describePeer("Debian's stock kernel", QEMU_NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   let vm: QemuHost;
   let modulesBeforeAgent: string[];

@@ -5,17 +5,13 @@ import { expect } from "chai";
 import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import { EncryptedLab } from "../support/encrypted-lab.ts";
 import { describeEncryptedTunnel } from "../support/overlay/encryption/encryption-suite.ts";
 import { WIREGUARD_CASES } from "../support/overlay/encryption/wireguard-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
 
-const NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
-};
-
-describePeer("the WireGuard module of Debian's stock kernel", NEEDS, function () {
+describePeer("the WireGuard module of Debian's stock kernel", QEMU_NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   let vm: QemuHost;
 
