@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { NetworkDetails } from "../../overlay/api/networks.ts";
 import { changeSettings } from "../hosts/agent.ts";
 import type { NatRouter } from "../hosts/nat-router.ts";
 import { parseSteps } from "../support/manual.ts";
@@ -89,11 +90,15 @@ export function describeHomeServer(kind: WireguardKind): void {
       [server, "front", "back"],
       [home, "back", "front"],
     ] as const) {
-      const { stdout, stderr } = await host.run(
-        `dcos-net network create ${name}; dcos-net trace --from ${name} ${peer}:80`,
-      );
-      expect(stdout + stderr).to.not.match(/unreachable|not confirm|FAIL|broken/);
-      await host.must(`dcos-net trace --from ${name} ${peer}.lab.l4lb.thisdcos.directory:80`);
+      await host.must(`dcos-net network create ${name}`);
+      await retry(async () => {
+        const { nodes } = await host.json<NetworkDetails>(`dcos-net network inspect ${name} --json`);
+        expect(nodes.map(({ state }) => state)).to.deep.equal(["ok", "ok"]);
+      });
+      for (const target of [peer, `${peer}.lab.l4lb.thisdcos.directory`]) {
+        const trace = await host.retry(`dcos-net trace --from ${name} ${target}:80 2>&1`);
+        expect(trace).to.not.match(/unreachable|not confirm|FAIL|broken/);
+      }
       await host.write("/root/policy.yaml", `{ name: closed, tasks: { framework: lab, name: ${peer} }, ingress: [] }`);
       await host.must("dcos-net policy apply /root/policy.yaml");
       expect((await host.run(formatGet(name, peer))).code).to.not.equal(0);

@@ -8,6 +8,7 @@ import { buildDeb } from "../hosts/deb.ts";
 import type { Host } from "../hosts/host.ts";
 import { NatRouter, type RouterOptions } from "../hosts/nat-router.ts";
 import type { QemuSystemdHost } from "../hosts/qemu-systemd-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { type Placement, SystemdLan } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
@@ -15,10 +16,7 @@ import { imageScript } from "../support/peer-image.ts";
 import { HANG_MS, PROBE_SECONDS, retry } from "../support/wait.ts";
 
 export const NAT_NEEDS = { programs: ["dpkg-deb", "debootstrap", "zstd", "wireguard-go", "openssl"] };
-export const NAT_VM_NEEDS = {
-  programs: ["dpkg-deb", "debootstrap", "zstd", "openssl"],
-  unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
-};
+export const NAT_VM_NEEDS = { ...QEMU_NEEDS, programs: [...QEMU_NEEDS.programs, "openssl"] };
 /** The text that marked-traffic.pl looks for. Every container serves it after its name. */
 export const MARKER = "plaintext-payload-marker";
 export const LARGE_BYTES = 2 << 20;
@@ -117,11 +115,13 @@ export async function startServer(host: Host, name: string): Promise<void> {
   await host.must(`docker run --detach --name ${name} --restart always --stop-signal KILL --network dcos --expose 80 \
     --label dcos.framework=lab --label dcos.task=${name} --label VIP_0=/${name}:80 --label VIP_1=/any:80 busybox sh -c \
     'echo ${name} ${MARKER} >/tmp/index.html; busybox head -c ${LARGE_BYTES} /dev/urandom >/tmp/large
-    exec httpd -f -h /tmp'`);
+    exec httpd -f -h /tmp -r ${name}'`);
 }
 
+/** Sends a request from a container of {@link startServer}. In a virtual machine, `docker exec` would take seconds. */
 export function formatGet(container: string, target: string, seconds = PROBE_SECONDS): string {
-  return `docker exec ${container} busybox timeout ${seconds} busybox wget -qO- http://${target}`;
+  const enter = `nsenter --net --mount --target "$(pgrep --oldest --full '^httpd .* -r ${container}$')"`;
+  return `timeout ${seconds} ${enter} /bin/busybox wget -qO- http://${target}`;
 }
 
 /** Waits until each container reaches the other by its name and by its virtual IP. */
