@@ -36,6 +36,8 @@ export function hostSpec<Spec>(): Spec {
 
 /** Handles requests sequentially until the parent closes the {@link Host}. */
 export async function serve<Request, Reply>(answer: (request: Request) => Reply | Promise<Reply>): Promise<void> {
+  // By default, a signal would skip the exit handlers that stop the measured programs.
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => process.exit(1));
   // Isolate the measured programs from the machine's own state.
   for (const directory of ["/run", "/var/lib", "/var/log"]) runTool(["mount", "-t", "tmpfs", "bench", directory]);
   runTool(["ip", "link", "set", "lo", "up"]);
