@@ -43,7 +43,7 @@ export interface ClusterJoinOptions extends Pick<Services, "files" | "log"> {
     readonly transport: Pick<Transport, "sendBytes">;
     members(): Iterable<KnownMember>;
   };
-  /** Returns the address that the gossip of a node behind NAT comes from. */
+  /** Returns the source address of a NAT node's gossip, or its declared address until gossip arrives. */
   readonly findGossipSource: (id: string) => string | undefined;
   readonly cluster: () => { readonly cluster: Cluster } | undefined;
 }

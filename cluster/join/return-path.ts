@@ -6,7 +6,7 @@ import type { Message } from "../../gossip/message.ts";
 import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "../../gossip/seal.ts";
 import { ECHO } from "../../gossip/transport.ts";
 import { tryOr } from "../../lib/error.ts";
-import { exchangeDatagrams } from "./echo.ts";
+import { exchangeDatagrams } from "./datagram-exchange.ts";
 
 // These tests find out whether a member's packets reach this host at its own address. The host sends from its gossip
 // port first, so that a stateful firewall on the host accepts the member's packet as a reply.
