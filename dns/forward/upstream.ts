@@ -6,8 +6,10 @@ import { type UpstreamFaultStatus, UpstreamFaults } from "./upstream-faults.ts";
 
 /** Number of consecutive failures after which an upstream is marked down. */
 const DOWN_AFTER = 3;
-/** Initial and maximum interval between probes of a failed upstream. */
+/** Initial and maximum interval between probes of a failed upstream that has never answered, and may not exist. */
 const PROBE_BACKOFF_MS = { first: 1000, max: 30_000 } as const;
+/** The same for an outage. Without client queries, only a probe can clear the finding. */
+const OUTAGE_BACKOFF_MS = { first: 1000, max: 5000 } as const;
 /** Half-life of the failure penalty. */
 const HALF_LIFE_MS = 10_000;
 /** Penalty added to the expected latency for each failure. */
@@ -162,7 +164,7 @@ export class Upstream {
 
   /** Returns the delay before the next probe and doubles the backoff. */
   nextProbeMs(): number {
-    return backoffMs(PROBE_BACKOFF_MS, ++this.#probesSinceResponse);
+    return backoffMs(this.#responseCount === 0 ? PROBE_BACKOFF_MS : OUTAGE_BACKOFF_MS, ++this.#probesSinceResponse);
   }
 
   /** Returns the ranking cost: expected latency plus the failure penalty, in milliseconds. */

@@ -66,6 +66,6 @@ describe("an upstream", () => {
       [1, 2, 4, 8, 16, 30, 30].map((s) => s * 1000),
     );
     upstream.answered(1);
-    expect(upstream.nextProbeMs()).to.equal(1000);
+    expect(Array.from({ length: 5 }, () => upstream.nextProbeMs())).to.deep.equal([1000, 2000, 4000, 5000, 5000]);
   });
 });
