@@ -6,6 +6,7 @@ import { isReachable, prefer } from "../../facts/reachable.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { POOL_FRAMEWORK } from "../../lib/dcos-names.ts";
 import { type Port, type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
@@ -176,15 +177,22 @@ async function traceTargets(search: Search, hops: readonly Hop[], candidates: re
     if (traced.every(({ ok }) => ok)) working.push(target);
   }
   if (all.some(({ ok }) => !ok)) return all;
-  const requests = working.flatMap(({ ip, ports }) => {
+  const requests = working.flatMap(({ ip, ports, tasks }) => {
     const address = formatIp(ip);
     const guessed = ports
-      .filter(({ protocol, port }) => protocol === "tcp" && isHttpPort(port))
+      .filter(({ protocol, port }) => protocol === "tcp" && isHttpPort(port) && !isPoolPort(tasks, port))
       .map(({ port }) => `http://${formatEndpoint(address, port)}/`);
     return (destination.url === undefined ? guessed : [destination.url]).map((url) => ({ url, address }));
   });
   const selected = takeFirst(context, requests, 2 * MAX_TARGETS, "HTTP requests were sent");
   return [...all, ...(await Promise.all(selected.map(({ url, address }) => probeHttp(context, origin, url, address))))];
+}
+
+/** A layer 7 pool answers 503 to a request without the hostname of an application. */
+function isPoolPort(tasks: readonly TaskEntry[], port: number): boolean {
+  return tasks.some(
+    ({ framework, ports }) => framework.name === POOL_FRAMEWORK && ports.some(({ container }) => container === port),
+  );
 }
 
 function isOnOverlay({ nodes }: TraceContext, { ip }: Target): boolean {

@@ -1,6 +1,7 @@
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos-names.ts";
 import { explainUnshared } from "../../overlay/fence.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import {
@@ -113,7 +114,9 @@ async function probeServices(
     all.push({ hop: "route", ok: true, text });
   }
   if (all.some(({ ok }) => !ok)) return all;
-  if (requestsRoot) all.push(...(await requestRoots(context, probes)));
+  // A layer 7 pool answers 503 to a request without the hostname of an application.
+  const sendsRequests = requestsRoot && !services.some(({ name }) => name?.includes(`.${POOL_FRAMEWORK}.${VIP_ZONE}`));
+  if (sendsRequests) all.push(...(await requestRoots(context, probes)));
   if (all.some(({ ok }) => !ok)) return all;
   // The virtual IP would only repeat the refusal of a backend that serves IPv4 only.
   const refusing = new Set(
@@ -125,7 +128,7 @@ async function probeServices(
       .map(([service, own]) => traceService(context, origin, service, own)),
   );
   all.push(...serviceHops.flat());
-  if (requestsRoot && all.every(isClean)) all.push(...(await requestThroughVips(context, origin, usable)));
+  if (sendsRequests && all.every(isClean)) all.push(...(await requestThroughVips(context, origin, usable)));
   return [...all, ...(origin.isContainer ? [] : await traceLocalBackends(context, probes))];
 }
 

@@ -17,5 +17,6 @@ describeLab("an encrypted cluster with a host behind NAT", function () {
     });
     await lab.command(1, "encryption", "rotate", "--all");
     await retry(() => lab.onHost(1, "ping", "-c", "1", "-w", String(REPLY_SECONDS), "10.78.0.2"));
+    await retry(async () => expect(await lab.command(1, "trace", "10.78.0.2")).to.match(/traffic to \S+ is encrypted/));
   });
 });

@@ -62,6 +62,7 @@ export function describeHomeServer(kind: WireguardKind): void {
     }
     const visit = `curl -sSk --resolve shop.example.com:443:${server.address} https://shop.example.com/`;
     expect(await lab().lan.gateway.script(visit)).to.equal("shop\n");
+    for (const target of [server.name, "external.dcos-net:80"]) await home.retry(`dcos-net trace ${target}`);
   });
 
   it("serves names and virtual IPs in both directions", async () => {
