@@ -209,7 +209,8 @@ function clusterPorts(
   encryption: EncryptionSetting | undefined,
 ): ClusterPorts {
   const isEncrypted = encryption !== undefined && encryption.mode !== "off";
-  return { gossip: gossip_port, vxlan: vxlan_port, ...(isEncrypted && { wireguard: encryption.port }) };
+  const tunnel = isEncrypted && { wireguard: encryption.port, isVxlanClosed: encryption.mode === "required" };
+  return { gossip: gossip_port, vxlan: vxlan_port, ...tunnel };
 }
 
 /** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */

@@ -3,6 +3,7 @@ import type { App } from "../../agent/feature.ts";
 import { requestApi } from "../../agent/http/client.ts";
 import { ENCRYPTION_OFF, type EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
 import { formatSavedEncryption, savedEncryptionPath } from "../../cluster/encryption/saved-mode.ts";
+import { isMasqueraded } from "../../cluster/nat/support.ts";
 import { NetError } from "../../lib/error.ts";
 import { findEncryptionProblem } from "../../overlay/encryption/agent/wireguard/support.ts";
 import type { EncryptionStatus } from "../../overlay/encryption/status.ts";
@@ -49,9 +50,8 @@ export async function checkEncryptedTunnel({ out }: App, config: Config, member:
     if (performance.now() < deadline && problem === undefined && obstacle?.isLasting !== true) continue;
     const isBlocked = tunnel?.reason === "no-response";
     const cause = isBlocked ? `UDP port ${ports.wireguard} is blocked` : (tunnel?.cause ?? "the node is unknown");
-    const remedy = isBlocked
-      ? firewallRemedy(`${member} and on this host`, ports)
-      : (tunnel?.remedy ?? "run `dcos-net status`");
+    const hosts = isMasqueraded(nodes.find(({ self }) => self)?.nat) ? member : `${member} and on this host`;
+    const remedy = isBlocked ? firewallRemedy(hosts, ports) : (tunnel?.remedy ?? "run `dcos-net status`");
     if (mode === "preferred") return out.note(`traffic to ${member} is not encrypted: ${cause}; ${remedy}`);
     const said = `this host has joined, but its containers cannot reach other nodes: ${cause}`;
     throw new NetError("timeout", { tried: `reach ${member} through WireGuard`, said, remedy });

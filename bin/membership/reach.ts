@@ -1,12 +1,14 @@
+import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { probe } from "../../kernel/probe.ts";
-import { contains, equalIp, parseIp } from "../../lib/address.ts";
+import { contains, equalIp, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type ErrorCode, messageOf, NetError } from "../../lib/error.ts";
 
 const CONNECT_LIMIT_MS = 5000;
+const PRIVATE_RANGES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16"].map(parsePrefix);
 
 /** The ports that must be open between all nodes. */
 export interface ClusterPorts {
@@ -14,6 +16,8 @@ export interface ClusterPorts {
   readonly vxlan: number;
   /** Absent while encryption is off. */
   readonly wireguard?: number;
+  /** True if the cluster requires encryption. */
+  readonly isVxlanClosed?: boolean;
 }
 
 /** Tests a TCP connection to a member. On failure, throws a NetError with the likely cause and fix. */
@@ -24,24 +28,28 @@ export async function checkTcp(kernel: Kernel, endpoint: string, ports: ClusterP
   const fail = (code: ErrorCode, reason: string, remedy: string): never => {
     throw new NetError(code, { tried: `connect to ${endpoint}`, said: reason, remedy });
   };
+  // The host does not know yet whether the cluster encrypts.
+  const allow = `${firewallRemedy(host, ports)}; with encryption, also allow UDP port ${DEFAULT_ENCRYPTION_PORT}`;
   switch (result) {
     case "ENETUNREACH":
       return fail("unavailable", `this host has no route to ${host}`, routeRemedy(kernel, host));
     case "EHOSTUNREACH":
       return isNeighborUnresolved(kernel, host)
         ? fail("unavailable", `no host answers at ${host}`, "check the address, and that the host is running")
-        : fail("unavailable", "a firewall rejected the connection", firewallRemedy(host, ports));
+        : fail("unavailable", "a firewall rejected the connection", allow);
     case "ECONNREFUSED":
       return fail(
         "unavailable",
         "the port is closed, or a firewall rejected the connection",
-        `run \`dcos-net status\` on ${host}; if the agent is running, then ${firewallRemedy(host, ports)}`,
+        `run \`dcos-net status\` on ${host}; if the agent is running, then ${allow}`,
       );
     case "no answer":
       return fail(
         "timeout",
         "the connection timed out; a firewall is probably dropping packets",
-        firewallRemedy(host, ports),
+        isRemotePrivate(kernel, host)
+          ? `if that node is behind NAT, use its public address; otherwise, ${allow}`
+          : allow,
       );
     default:
       return fail("unavailable", result, "check the address");
@@ -70,8 +78,8 @@ export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<v
 }
 
 /** Returns instructions for opening the cluster ports with nftables or firewalld. */
-export function firewallRemedy(host: string, { gossip, vxlan, wireguard }: ClusterPorts): string {
-  const tunnels = wireguard === undefined ? [vxlan] : [vxlan, wireguard];
+export function firewallRemedy(host: string, { gossip, vxlan, wireguard, isVxlanClosed }: ClusterPorts): string {
+  const tunnels = [...(isVxlanClosed ? [] : [vxlan]), ...(wireguard === undefined ? [] : [wireguard])];
   const rule = `meta l4proto { tcp, udp } th dport { ${[gossip, ...tunnels].join(", ")} } accept`;
   const ports = [`${gossip}/tcp`, `${gossip}/udp`, ...tunnels.map((port) => `${port}/udp`)];
   const options = ports.map((port) => `--add-port=${port}`).join(" ");
@@ -92,6 +100,12 @@ function isNeighborUnresolved(kernel: Kernel, host: string): boolean {
   return (
     onLinkAddress !== undefined && !kernel.neighbors(onLinkAddress.dev).some((neighbor) => equalIp(neighbor.ip, ip))
   );
+}
+
+function isRemotePrivate(kernel: Kernel, host: string): boolean {
+  const ip = parseIp(host);
+  const isOnLink = kernel.addresses().some(({ address }) => contains(address, ip));
+  return !isOnLink && PRIVATE_RANGES.some((range) => contains(range, ip));
 }
 
 function routeRemedy(kernel: Kernel, host: string): string {

@@ -37,7 +37,9 @@ atFullLevel(() => {
     it("reports a blocked port, and completes the join when it is repeated", async () => {
       const { a, b } = hosts;
       await a.must(BLOCK_PORT);
-      expect(await b.refused(`dcos-net ${joinArguments}`)).to.include("UDP port 64001 is blocked");
+      expect(await b.refused(`dcos-net ${joinArguments}`))
+        .to.include("UDP port 64001 is blocked")
+        .and.not.include("64000");
       expect(await b.must("cat /var/lib/dcos-net/encryption.json; ip -br link"))
         .to.include("required")
         .and.not.include("vtep");
