@@ -98,7 +98,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
         encryption?.mode === "required" ? "WireGuard port (UDP 64001 by default)" : "VXLAN port (UDP 64000 by default)";
       const explanation = cluster?.isStatic === true ? "the remote host may be down" : "gossip with the node works";
       for (const path of paths) {
-        if (path.silentMs === undefined) continue;
+        if (path.silentMs === undefined || encryption?.undecided?.includes(path.node)) continue;
         const inboundWorks =
           (path.lastProbeAgeMs ?? Number.POSITIVE_INFINITY) < Math.min(path.silentMs, RECENT_PROBE_MS);
         yield {

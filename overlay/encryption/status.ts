@@ -1,5 +1,5 @@
 import { NetError } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList, truncateList } from "../../lib/log.ts";
 
 const MAX_OBSTACLES_SHOWN = 10;
 
@@ -66,6 +66,13 @@ export interface EncryptionStatus {
   readonly unencrypted?: Unencrypted;
 }
 
+export interface SettledPeers {
+  /** The peers that have been unencrypted for long enough to report. */
+  readonly nodes: readonly NodeEncryptionStatus[];
+  /** The IDs of the other peers whose tunnel is expected to be silent: they have just returned, or may be separated. */
+  readonly undecided?: readonly string[];
+}
+
 /** The destinations in the cluster that the tunnel does not cover. The lists are truncated, but the counts are not. */
 export interface Unencrypted {
   /** The services that have ports but no overlay address. Other hosts reach them at the host's address. */
@@ -130,5 +137,16 @@ export function requireNoObstacles({ nodes }: EncryptionStatus, tried: string, o
     tried,
     said: `nodes would be cut off: ${join(shown.map(({ cause }) => cause))}`,
     remedy: join(shown.map(({ remedy }) => remedy)),
+  });
+}
+
+/** Throws a NetError that names the nodes that need the mode `required`. */
+export function requireNoNat({ nodes }: EncryptionStatus, tried: string): void {
+  const names = nodes.flatMap(({ name, nat }) => (nat === undefined ? [] : name));
+  if (names.length === 0) return;
+  throw new NetError("conflict", {
+    tried,
+    said: `VXLAN cannot reach the nodes behind NAT: ${formatList(names, MAX_OBSTACLES_SHOWN)}`,
+    remedy: "run `dcos-net leave` on those nodes first, or `dcos-net node forget NODE` if a host no longer exists",
   });
 }

@@ -81,6 +81,9 @@ describePeer("hosts behind several NATs", NAT_NEEDS, function () {
       "home",
       "neighbor",
     );
+    const rotation = await home.run("dcos-net encryption rotate --all");
+    expect(rotation).to.include({ stdout: "" });
+    expect(rotation.stderr).to.include(`behind different NATs: ${remote.name}`);
     await home.must("dcos-net network create shared");
     await remote.retry("dcos-net network ls | grep shared");
     for (const host of lab().lan.hosts)

@@ -2,14 +2,11 @@ import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { requireSynced } from "../../../cluster/change-support.ts";
 import { ENCRYPTION_KEY, encryptionKind } from "../../../cluster/definition/kinds/encryption.ts";
 import { NetError } from "../../../lib/error.ts";
-import { formatList } from "../../../lib/log.ts";
 import type { ModeRequest } from "../api/encryption.ts";
 import type { EncryptionProblem } from "../model.ts";
 import type { EncryptionStatus } from "../status.ts";
-import { requireReadyForRequired } from "../status.ts";
+import { requireNoNat, requireReadyForRequired } from "../status.ts";
 import type { EncryptionContext } from "./context.ts";
-
-const MAX_NAMES_SHOWN = 5;
 
 /** Explains why this node cannot use encryption in any mode. */
 export function findUnsupportedCluster({ source, config }: EncryptionContext): EncryptionProblem | undefined {
@@ -49,16 +46,6 @@ export async function changeMode(context: EncryptionContext, status: EncryptionS
   if (stored?.mode === mode && stored.port === port) return;
   const said = `a concurrent change set the mode to ${stored?.mode}`;
   throw new NetError("conflict", { tried, said, remedy: "run the command again to replace that mode" });
-}
-
-function requireNoNat({ nodes }: EncryptionStatus, tried: string): void {
-  const names = nodes.flatMap(({ name, nat }) => (nat === undefined ? [] : name));
-  if (names.length === 0) return;
-  throw new NetError("conflict", {
-    tried,
-    said: `VXLAN cannot reach the nodes behind NAT: ${formatList(names, MAX_NAMES_SHOWN)}`,
-    remedy: "run `dcos-net leave` on those nodes first",
-  });
 }
 
 function validatePort({ config }: EncryptionContext, status: EncryptionStatus, port: number, tried: string): void {

@@ -11,16 +11,15 @@ import type { Cancel } from "../../../lib/clock.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import type { KeyRotation, KeyRotationRequest, ModeRequest } from "../api/encryption.ts";
 import type { EncryptionInput, EncryptionProblem, EncryptionReport } from "../model.ts";
-import type { EncryptionStatus } from "../status.ts";
+import type { EncryptionStatus, SettledPeers } from "../status.ts";
 import { changeMode, findUnsupportedCluster, requireSupportedCluster } from "./change.ts";
 import type { EncryptionContext } from "./context.ts";
 import { OwnKey } from "./own-key.ts";
 import { ROTATE_KEY, requestRotation, rotateOwnKey } from "./rotation.ts";
+import { Settling } from "./settling.ts";
 import { buildEncryptionStatus } from "./status.ts";
 import { listUnencrypted } from "./unencrypted.ts";
 
-/** A join, a restart or a change of the mode leaves a peer unencrypted for a few seconds, which is not a finding. */
-const SETTLE_MS = 10_000;
 const NO_KEYS: VerifiedKeys = { accepted: new Map(), refused: new Map() };
 const NO_PATHS: ReadonlyMap<string, NatPath> = new Map();
 
@@ -42,8 +41,7 @@ export class EncryptionController {
   readonly #cancels: Cancel[] = [];
   #keys = NO_KEYS;
   #input: EncryptionInput | undefined;
-  /** The monotonic time since which each peer has not been encrypted. */
-  #unencryptedSince = new Map<string, number>();
+  readonly #settling = new Settling();
   #isStopped = false;
 
   constructor(context: EncryptionContext, inputs: ControllerInputs) {
@@ -78,13 +76,10 @@ export class EncryptionController {
     return this.#isIdle() ? undefined : this.describe();
   }
 
-  observe(): EncryptionStatus | undefined {
+  observe(): (EncryptionStatus & SettledPeers) | undefined {
     const status = this.#inputs.setting().mode === "off" ? undefined : this.describe();
-    const now = this.#context.clock.monotonic();
-    const unencrypted = status?.nodes.filter(({ tunnel }) => tunnel?.reason !== undefined) ?? [];
-    this.#unencryptedSince = new Map(unencrypted.map(({ id }) => [id, this.#unencryptedSince.get(id) ?? now]));
-    const nodes = unencrypted.filter(({ id }) => now - (this.#unencryptedSince.get(id) ?? now) >= SETTLE_MS);
-    return status && { ...status, nodes };
+    const peers = this.#settling.observe(status?.nodes ?? [], this.#context.clock.monotonic());
+    return status && { ...status, ...peers };
   }
 
   describe(): EncryptionStatus {

@@ -1,9 +1,9 @@
 import type { DiagnosisRule, RuleMatch } from "../../../agent/health/rule.ts";
-import type { EncryptionStatus, NodeEncryptionStatus, PeerEncryption, PeerReason } from "../status.ts";
+import type { EncryptionStatus, NodeEncryptionStatus, PeerEncryption, PeerReason, SettledPeers } from "../status.ts";
 
 export interface EncryptionObservations {
   /** Absent while encryption is off. Omits the peers whose state may only be the result of a change in progress. */
-  readonly encryption?: Pick<EncryptionStatus, "mode" | "problem" | "nodes"> | undefined;
+  readonly encryption?: (Pick<EncryptionStatus, "mode" | "problem"> & SettledPeers) | undefined;
 }
 
 /** A missing route or probe response is a consequence of the peer's encryption state. */

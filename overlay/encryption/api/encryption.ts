@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { StateSlot } from "../../../agent/http/state-slot.ts";
 import { strictObject } from "../../../lib/schema.ts";
-import type { EncryptionStatus } from "../status.ts";
+import type { EncryptionStatus, SettledPeers } from "../status.ts";
 
 export const modeRequest = strictObject({
   mode: v.picklist(["off", "preferred", "required"]),
@@ -26,7 +26,7 @@ export interface EncryptionState {
   /** Returns undefined while encryption is off and nothing of it remains on this node. */
   status(): EncryptionStatus | undefined;
   /** Like `status`, but omits the peers whose state is too recent to be a problem. */
-  observe(): EncryptionStatus | undefined;
+  observe(): (EncryptionStatus & SettledPeers) | undefined;
   /** Like `status`, but also describes a cluster whose encryption is off. Rejects if the node cannot take part. */
   describe(): Promise<EncryptionStatus>;
   setMode(request: ModeRequest): Promise<EncryptionStatus>;

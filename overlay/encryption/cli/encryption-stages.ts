@@ -3,7 +3,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { formatList, truncateList } from "../../../lib/log.ts";
 import type { ModeRequest } from "../api/encryption.ts";
-import { type EncryptionStatus, type NodeEncryptionStatus, requireNoObstacles } from "../status.ts";
+import { type EncryptionStatus, type NodeEncryptionStatus, requireNoNat, requireNoObstacles } from "../status.ts";
 
 const POLL_INTERVAL_MS = 250;
 /** Covers one repeated handshake. A tunnel that is still down after this time without progress is blocked. */
@@ -31,6 +31,7 @@ export async function changeEncryption(
   const tried = `set the encryption mode to ${target}`;
   let status = await options.request();
   if (target === "required" && status.mode !== "required") requireNoObstacles(status, tried, true);
+  if (target !== "required" && status.mode === "required") requireNoNat(status, tried);
   const needsPreferred = target !== "preferred" && (target === "required") !== (status.mode === "required");
   for (const mode of needsPreferred ? (["preferred", target] as const) : [target]) {
     await options.request({ mode, ...(port !== undefined && { port }) });

@@ -7,6 +7,7 @@ import type { App } from "../../../agent/feature.ts";
 import { ENCRYPTION_MODES, type EncryptionMode } from "../../../cluster/definition/kinds/encryption.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
+import { formatList } from "../../../lib/log.ts";
 import type { KeyRotation } from "../api/encryption.ts";
 import {
   type EncryptionStatus,
@@ -86,6 +87,14 @@ async function rotate(app: App, selector: string | undefined, options: RotateOpt
   const targets = nodes.filter(({ id, self, alive, publicKey }) => {
     return selected === undefined ? self === true || (all && alive && publicKey !== undefined) : id === selected;
   });
+  const separated = targets.flatMap(({ name, nat }) => (nat?.path === "separated" ? name : []));
+  if (separated.length > 0) {
+    throw new NetError("unavailable", {
+      tried: "rotate tunnel keys",
+      said: `these nodes and this node are behind different NATs: ${formatList(separated)}`,
+      remedy: "run the command on a node with a public address",
+    });
+  }
   const rotated: KeyRotation[] = [];
   for (const { id, name } of targets) {
     const result = (await queryAgent(app, options, "/v1/encryption/rotate", { node: id, force })) as KeyRotation;

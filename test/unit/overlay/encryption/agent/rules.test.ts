@@ -19,6 +19,11 @@ describe("the findings about a silent tunnel with encryption", () => {
     expect(diagnoseSilentTunnel({ mode: "preferred", nodes: [], problem })[0]?.remedy).to.include("VXLAN port");
   });
 
+  it("wait for a peer whose state is undecided", () => {
+    const undecided = EXAMPLES["tunnel-silent"]?.[0]?.paths?.map(({ node }) => node);
+    expect(diagnoseSilentTunnel({ mode: "required", nodes: [], undecided })).to.deep.equal([]);
+  });
+
   it("name the WireGuard port under `required` if no other cause is known", () => {
     expect(diagnoseSilentTunnel({ mode: "required", nodes: [] })[0]?.remedy).to.include("WireGuard port");
   });

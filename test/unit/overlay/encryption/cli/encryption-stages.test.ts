@@ -37,6 +37,12 @@ describe("a change of the encryption mode", () => {
     expect(lines).to.deep.equal(["These nodes keep their previous mode until they return: c."]);
   });
 
+  it("is refused with the requested mode if a node is behind NAT", async () => {
+    expect(await failureOf(change("required", "off", 1, (mode) => [node("b", mode, { nat: {} })]))).to.include(
+      "mode to off: VXLAN cannot reach the nodes behind NAT: b",
+    );
+  });
+
   it("waits for the traffic of live nodes to return to VXLAN", async () => {
     const encrypted = (mode: Mode) => [node("b", mode, { tunnel: { state: "encrypted" } }), absent];
     for (const nodesIn of [encrypted, (mode: Mode) => [node("b", mode)]])
