@@ -103,6 +103,7 @@ export class CanaryChecks {
     const dns = DNS_STATE.read(state);
     if (dns === undefined) return "dns is off";
     const { listening } = dns.report();
+    if (listening.length === 0) return "the DNS server has not reported its addresses";
     const endpoint = splitWords(config.dns_addresses)
       .map((address) => ({ ip: parseIp(address), port: config.dns_port }))
       .find((each) => each.ip.family === 4 && listening.includes(formatEndpoint(each)));
