@@ -3,7 +3,7 @@ import type { NetworkDetails } from "../../overlay/api/networks.ts";
 import { changeSettings } from "../hosts/agent.ts";
 import type { NatRouter } from "../hosts/nat-router.ts";
 import { parseSteps } from "../support/manual.ts";
-import { PROBE_SECONDS, retry } from "../support/wait.ts";
+import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 import { AGENT_UNIT } from "./cluster.ts";
 import {
   expectConnected,
@@ -101,9 +101,9 @@ export function describeHomeServer(kind: WireguardKind): void {
         expect(trace).to.not.match(/unreachable|not confirm|FAIL|broken/);
       }
       await host.write("/root/policy.yaml", `{ name: closed, tasks: { framework: lab, name: ${peer} }, ingress: [] }`);
-      await host.must("dcos-net policy apply /root/policy.yaml");
+      await host.must(`dcos-net policy apply /root/policy.yaml --wait ${REPLY_SECONDS}`);
       expect((await host.run(formatGet(name, peer))).code).to.not.equal(0);
-      await host.must("dcos-net policy rm closed");
+      await host.must(`dcos-net policy rm closed --wait ${REPLY_SECONDS}`);
       await expectTraffic();
     }
   });
