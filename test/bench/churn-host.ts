@@ -8,12 +8,14 @@ import { ADDRESS, addressOf, agentStatus, DIRECTORY, memoryOfNode, startSingleAg
 // The host process for churn.ts. Each request repeats one change, and the reply is its cost.
 
 /** With `peers`, the change is a new container link, and the cost is CPU milliseconds. Otherwise it is a load and a
- * removal of virtual IPs, and the cost is the anonymous RSS in MB while they exist. */
+ * removal of virtual IPs, and the cost is the peak anonymous RSS in MB. */
 export type Spec = { readonly peers: number } | { readonly vips: number };
 
 const LIMIT_MS = 300_000;
 /** Covers the passes and the checks that a new link causes. */
 const LINK_SETTLES_MS = 8000;
+/** One sample per round would depend on the time since the last garbage collection. */
+const SAMPLE_MS = 250;
 const BACKENDS = 3;
 const TASKS_PER_FILE = 2000;
 const TASK_DIRECTORY = `${DIRECTORY}/tasks`;
@@ -56,10 +58,17 @@ async function addLink(peers: number): Promise<number> {
 async function loadAndRemove(vips: number): Promise<number> {
   await Bun.write(`${TASK_DIRECTORY}/README`, "");
   agent ??= startSingleAgent([EXECUTABLE], { task_dir: TASK_DIRECTORY, canary: "off", l4lb_drain_ms: 0 });
+  await waitFor(() => true);
+  let peak = 0;
+  const sampler = setInterval(() => {
+    peak = Math.max(peak, memoryOfNode("RssAnon"));
+  }, SAMPLE_MS);
+  // Longer names would need more memory.
+  const label = String(round).padStart(3, "0");
   const tasks = Array.from({ length: vips * BACKENDS }, (_, number) => {
-    const name = `app${round}-${Math.floor(number / BACKENDS)}`;
+    const name = `app${label}-${Math.floor(number / BACKENDS)}`;
     const ports = [{ container: 8080, vips: [`${name}:80`] }];
-    return { id: `task${round}.${number}`, name, addresses: [addressOf(number)], ports };
+    return { id: `task${label}.${number}`, name, addresses: [addressOf(number)], ports };
   });
   const paths = Array.from(
     { length: Math.ceil(tasks.length / TASKS_PER_FILE) },
@@ -68,10 +77,10 @@ async function loadAndRemove(vips: number): Promise<number> {
   for (const [n, path] of paths.entries())
     await Bun.write(path, JSON.stringify({ tasks: tasks.slice(n * TASKS_PER_FILE, (n + 1) * TASKS_PER_FILE) }));
   await waitFor((status) => status.vips?.services === vips);
-  const megabytes = memoryOfNode("RssAnon") / 1e6;
   for (const path of paths) rmSync(path);
   await waitFor((status) => status.vips?.services === 0);
-  return megabytes;
+  clearInterval(sampler);
+  return peak / 1e6;
 }
 
 await serve<null, number>(() => {

@@ -37,9 +37,9 @@ export const VIP_ROUNDS: Benchmark = {
     const rounds = await repeat({ vips: 10_000 }, runs);
     const middle = runs >> 1;
     return [
-      { name: "Anonymous RSS with 10,000 VIPs, first round", unit: "MB", dcosNet: summarize(rounds.slice(0, 1)) },
+      { name: "Peak anonymous RSS with 10,000 VIPs, first round", unit: "MB", dcosNet: summarize(rounds.slice(0, 1)) },
       {
-        name: "Anonymous RSS, last three rounds vs. middle three",
+        name: "Peak anonymous RSS, last three rounds vs. middle three",
         unit: "MB",
         reference: "earlier rounds",
         dcosNet: summarize(rounds.slice(-3)),
