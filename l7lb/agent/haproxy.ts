@@ -50,7 +50,8 @@ export function createHaproxyHost(
       if (unit !== undefined && (await hasUnit(unit))) {
         // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);
-        const { status, said: output } = await run(["systemctl", "restart", unit]);
+        // At shutdown, the unit can stop before the agent. The default job mode could then cancel the shutdown.
+        const { status, said: output } = await run(["systemctl", "restart", "--job-mode=fail", unit]);
         if (status === 0) return;
         throw new NetError("unavailable", {
           tried: `start ${unit}`,

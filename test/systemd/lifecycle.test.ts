@@ -202,6 +202,15 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect(await worker.retry(request)).to.equal("news");
     expect(await master.json(`systemctl show --value --property=NRestarts ${unit}`)).to.equal(0);
 
+    // The pool conflicts with this job as it does with a shutdown, but the agent keeps running.
+    await master.write(`/run/systemd/system/${unit}.d/pending.conf`, "[Unit]\nConflicts=pending.service\n");
+    await master.write("/run/systemd/system/pending.service", "[Service]\nType=oneshot\nExecStart=sleep infinity\n");
+    await master.must("systemctl daemon-reload; systemctl --no-block start pending");
+    await master.retry(`journalctl --unit ${AGENT_UNIT} | grep 'is destructive'`);
+    expect(await master.must("systemctl show --value --property=ActiveState pending")).to.equal("activating");
+    await master.must("systemctl stop pending");
+    expect(await worker.retry(request)).to.equal("news");
+
     const expectDisabled = async (): Promise<void> => {
       await expectHealthy(pair());
       expect(await readUnitState(master, unit)).to.deep.equal(STOPPED);
