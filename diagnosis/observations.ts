@@ -172,6 +172,8 @@ export interface PathObservation {
   /** `sent` is the number of recent small probes, and `lost` is the number of those probes that got no reply. */
   readonly sent: number;
   readonly lost: number;
+  /** Set if the losses are few enough to be chance on an ordinary internet path. */
+  readonly isLossSporadic?: true;
   /** Round-trip time. */
   readonly delayMs?: number;
   /** Duration of the current outage. Omitted while the peer responds. */

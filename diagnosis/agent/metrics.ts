@@ -50,7 +50,7 @@ function countFindings(isCounted: typeof isInHealthScope, name: string, help: st
 
 function classifyPath(path: PathObservation): (typeof STATES)[number] {
   if (path.silentMs !== undefined) return "silent";
-  if (lossRatio(path) >= LOSSY_THRESHOLD) return "lossy";
+  if (lossRatio(path) >= LOSSY_THRESHOLD && !path.isLossSporadic) return "lossy";
   return path.full?.passes === false ? "narrow" : "good";
 }
 

@@ -1,4 +1,5 @@
 import type { MtuObservation, PathObservation } from "../observations.ts";
+import { LossEvidence } from "./loss-evidence.ts";
 import type { ProbePayload } from "./payload.ts";
 
 /** A probe counts as lost after this timeout. */
@@ -40,6 +41,7 @@ export class Path {
   #lastReturned = 0;
   /** Outcomes of recent small probes, oldest first. */
   #smallOutcomes: boolean[] = [];
+  readonly #lossEvidence = new LossEvidence();
   #lostInRow = 0;
   #silentSince: number | undefined;
   /** True if a small probe was sent in the current round. */
@@ -172,9 +174,11 @@ export class Path {
 
   report(now: number): Omit<PathObservation, "node" | "name"> {
     const full = this.#buildMtuReport();
+    const lost = this.#smallOutcomes.filter((replied) => !replied).length;
     return {
       sent: this.#smallOutcomes.length,
-      lost: this.#smallOutcomes.filter((replied) => !replied).length,
+      lost,
+      ...(lost > 0 && !this.#lossEvidence.isConclusive && { isLossSporadic: true }),
       ...(this.#delay !== undefined && { delayMs: this.#delay }),
       ...(this.#lostInRow >= OUTAGE_THRESHOLD && { silentMs: now - (this.#silentSince ?? now) }),
       ...(this.#lastPeerProbe && {
@@ -205,6 +209,7 @@ export class Path {
     const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < MIN_SIZE).length;
     if (inRow < OUTAGE_THRESHOLD && this.#lastReturned > 0) return;
     this.#smallOutcomes = this.#smallOutcomes.slice(0, Math.max(0, this.#smallOutcomes.length - this.#lostInRow));
+    this.#lossEvidence.forgetOutage();
     for (const [sequence] of skipped) this.#pending.delete(sequence);
   }
 
@@ -243,5 +248,6 @@ export class Path {
 
   #recordOutcome(replied: boolean): void {
     this.#smallOutcomes = [...this.#smallOutcomes, replied].slice(-LOSS_WINDOW);
+    this.#lossEvidence.record(replied);
   }
 }

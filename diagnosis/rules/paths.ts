@@ -120,7 +120,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     *find({ paths = [] }) {
       for (const path of paths) {
         const lossRatio = path.lost / path.sent;
-        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded) continue;
+        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded || path.isLossSporadic) continue;
         yield {
           object: `tunnel to ${path.name}`,
           cause: `${path.lost} of the last ${path.sent} probes were lost${path.isUnconfirmed ? UNCONFIRMED : ""}`,

@@ -204,7 +204,8 @@ function toNodePath(path: PathObservation, now: number): NodePath {
   const { sent, lost, delayMs, silentMs, full, dropsPings } = path;
   if (dropsPings) return { condition: "ok", sent, lost, dropsPings };
   const isNarrow = full?.passes === false;
-  const condition = isSilent(path) ? "failing" : lost > 0 || isNarrow ? "degraded" : "ok";
+  const isLossy = lost > 0 && !path.isLossSporadic;
+  const condition = isSilent(path) ? "failing" : isLossy || isNarrow ? "degraded" : "ok";
   return {
     condition,
     sent,
