@@ -9,9 +9,18 @@ export function needsConfirmation({ lost, full }: PathObservation): boolean {
 export function confirmPath(pings: PathObservation, tcp: PathObservation | undefined): PathObservation {
   if (!needsConfirmation(pings)) return pings;
   if (tcp?.silentMs !== undefined) return pings.silentMs === undefined ? { ...pings, isUnconfirmed: true } : pings;
-  const { silentMs, full: _, ...rest } = pings;
+  const { silentMs, isLossSporadic, full: _, ...rest } = pings;
   // No TCP probe has been answered yet, and too few have been lost to call the path silent.
   if (tcp === undefined || tcp.lost === tcp.sent) return { ...rest, sent: 0, lost: 0 };
   const { sent, lost, full } = tcp;
-  return { ...rest, sent, lost, ...(full && { full }), ...(silentMs !== undefined && { dropsPings: true }) };
+  // The evidence of the pings counts too, because TCP probes stop whenever the pings recover.
+  const isSporadic = tcp.isLossSporadic && (pings.lost === 0 || isLossSporadic);
+  return {
+    ...rest,
+    sent,
+    lost,
+    ...(isSporadic && { isLossSporadic: true }),
+    ...(full && { full }),
+    ...(silentMs !== undefined && { dropsPings: true }),
+  };
 }

@@ -5,6 +5,7 @@ import { confirmPath } from "../../../../diagnosis/paths/confirm.ts";
 import { PATH_RULES } from "../../../../diagnosis/rules/paths.ts";
 
 const GOOD: PathObservation = { node: "n2", name: "n2", sent: 40, lost: 0 };
+const SPORADIC: PathObservation = { ...GOOD, lost: 2, isLossSporadic: true };
 const LOSSY = { ...GOOD, lost: 12 };
 const SILENT = { ...GOOD, lost: 40, silentMs: 9000 };
 const NARROW = { ...GOOD, full: { bytes: 1450, passes: false } };
@@ -15,6 +16,14 @@ describe("the confirmation of ping results over TCP", () => {
     ["loss that TCP does not have", LOSSY, GOOD, []],
     ["loss before the first TCP result", LOSSY, undefined, []],
     ["loss that TCP has too", LOSSY, LOSSY, ["failing tunnel-lossy"]],
+    ["sporadic loss of both kinds", SPORADIC, SPORADIC, []],
+    [
+      "sporadic TCP loss on a narrow path",
+      { ...GOOD, full: { bytes: 1440, passes: false, pathMtu: 1412 } },
+      SPORADIC,
+      [],
+    ],
+    ["lasting ping loss that new TCP probes have too", LOSSY, SPORADIC, ["degraded tunnel-lossy"]],
     ["TCP loss behind a ping filter", SILENT, LOSSY, ["failing tunnel-lossy"]],
     ["loss without any TCP reply", LOSSY, SILENT, ["degraded tunnel-lossy"]],
     ["a ping filter", SILENT, GOOD, []],
