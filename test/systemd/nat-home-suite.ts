@@ -17,6 +17,7 @@ import {
   type WireguardKind,
 } from "./nat-lab.ts";
 
+const FAILURE = /unreachable|not confirm|FAIL|broken/;
 const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
 /** Longer than the router's timeout, and than the three minutes for which WireGuard keeps a session. */
 const OUTAGE_MS = 200_000;
@@ -87,23 +88,27 @@ export function describeHomeServer(kind: WireguardKind): void {
   });
 
   it("runs cluster commands, policies and traces from both sides", async () => {
+    // A virtual machine is too slow for the time limits of these commands.
+    const isEmulated = kind === "kernel";
+    const wait = isEmulated ? `--wait ${REPLY_SECONDS}` : "";
     for (const [host, name, peer] of [
       [server, "front", "back"],
       [home, "back", "front"],
     ] as const) {
-      await host.must(`dcos-net network create ${name}`);
+      const created = await host.must(`dcos-net network create ${name} 2>&1`);
+      if (!isEmulated) expect(created).to.not.match(FAILURE);
       await retry(async () => {
         const { nodes } = await host.json<NetworkDetails>(`dcos-net network inspect ${name} --json`);
         expect(nodes.map(({ state }) => state)).to.deep.equal(["ok", "ok"]);
       });
       for (const target of [peer, `${peer}.lab.l4lb.thisdcos.directory`]) {
-        const trace = await host.retry(`dcos-net trace --from ${name} ${target}:80 2>&1`);
-        expect(trace).to.not.match(/unreachable|not confirm|FAIL|broken/);
+        const trace = `dcos-net trace --from ${name} ${target}:80 2>&1`;
+        expect(await (isEmulated ? host.retry(trace) : host.must(trace))).to.not.match(FAILURE);
       }
       await host.write("/root/policy.yaml", `{ name: closed, tasks: { framework: lab, name: ${peer} }, ingress: [] }`);
-      await host.must(`dcos-net policy apply /root/policy.yaml --wait ${REPLY_SECONDS}`);
+      await host.must(`dcos-net policy apply /root/policy.yaml ${wait}`);
       expect((await host.run(formatGet(name, peer))).code).to.not.equal(0);
-      await host.must(`dcos-net policy rm closed --wait ${REPLY_SECONDS}`);
+      await host.must(`dcos-net policy rm closed ${wait}`);
       await expectTraffic();
     }
   });
