@@ -1,13 +1,11 @@
 import { SEVERITIES } from "../../agent/health/finding.ts";
 import { countBy, gauge, labelled, type Metric } from "../../agent/http/metric.ts";
 import type { PathObservation } from "../observations.ts";
-import { lossRatio } from "../paths/loss.ts";
+import { isLossy, lossRatio } from "../paths/loss.ts";
 import { isInHealthScope } from "./health.ts";
 import { PATH_STATE } from "./state.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
-/** Loss ratio at which a path counts as lossy. */
-const LOSSY_THRESHOLD = 0.05;
 
 /**
  * Metrics for findings and tunnel paths. The metrics have no per-peer label, because the number of series would then
@@ -50,7 +48,7 @@ function countFindings(isCounted: typeof isInHealthScope, name: string, help: st
 
 function classifyPath(path: PathObservation): (typeof STATES)[number] {
   if (path.silentMs !== undefined) return "silent";
-  if (lossRatio(path) >= LOSSY_THRESHOLD && !path.isLossSporadic) return "lossy";
+  if (isLossy(path)) return "lossy";
   return path.full?.passes === false ? "narrow" : "good";
 }
 

@@ -5,10 +5,11 @@ import { formatAge } from "../../lib/age.ts";
 import { formatList } from "../../lib/log.ts";
 import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
 import type { MisroutedSubnet, Observations, PathObservation } from "../observations.ts";
+import { isLossy, lossRatio } from "../paths/loss.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 
-/** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
-const LOSS = { degraded: 0.05, failing: 0.1 } as const;
+/** Transfers stall at this loss ratio. */
+const FAILING_LOSS_RATIO = 0.1;
 const MIN_PROBES = 20;
 const MAX_LISTED = 3;
 /** The inbound direction works if a probe from the peer arrived during the outage, and within this period. */
@@ -119,13 +120,12 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     severity: "degraded",
     *find({ paths = [] }) {
       for (const path of paths) {
-        const lossRatio = path.lost / path.sent;
-        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded || path.isLossSporadic) continue;
+        if (path.sent < MIN_PROBES || !isLossy(path)) continue;
         yield {
           object: `tunnel to ${path.name}`,
           cause: `${path.lost} of the last ${path.sent} probes were lost${path.isUnconfirmed ? UNCONFIRMED : ""}`,
           remedy: `find where packets are lost with \`dcos-net trace ADDRESS:PORT\` for a container on ${path.name}, and check both hosts for interface errors with \`ip -s link\``,
-          ...(lossRatio >= LOSS.failing &&
+          ...(lossRatio(path) >= FAILING_LOSS_RATIO &&
             !path.isUnconfirmed && {
               severity: "failing",
               impact: `connections to containers on ${path.name} are slow or fail`,

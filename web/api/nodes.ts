@@ -4,6 +4,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
 import type { KnownMember } from "../../cluster/member.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
+import { isLossy } from "../../diagnosis/paths/loss.ts";
 import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { compareText } from "../../lib/compare-text.ts";
@@ -204,8 +205,7 @@ function toNodePath(path: PathObservation, now: number): NodePath {
   const { sent, lost, delayMs, silentMs, full, dropsPings } = path;
   if (dropsPings) return { condition: "ok", sent, lost, dropsPings };
   const isNarrow = full?.passes === false;
-  const isLossy = lost > 0 && !path.isLossSporadic;
-  const condition = isSilent(path) ? "failing" : isLossy || isNarrow ? "degraded" : "ok";
+  const condition = isSilent(path) ? "failing" : isLossy(path) || isNarrow ? "degraded" : "ok";
   return {
     condition,
     sent,
