@@ -1,5 +1,6 @@
 import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
+import { isOnLink } from "../../cluster/own-address.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { probe } from "../../kernel/probe.ts";
@@ -104,8 +105,7 @@ function isNeighborUnresolved(kernel: Kernel, host: string): boolean {
 
 function isRemotePrivate(kernel: Kernel, host: string): boolean {
   const ip = parseIp(host);
-  const isOnLink = kernel.addresses().some(({ address }) => contains(address, ip));
-  return !isOnLink && PRIVATE_RANGES.some((range) => contains(range, ip));
+  return !isOnLink(kernel.addresses(), ip) && PRIVATE_RANGES.some((range) => contains(range, ip));
 }
 
 function routeRemedy(kernel: Kernel, host: string): string {
