@@ -80,6 +80,16 @@ export class Flows {
     this.#close(({ path, forbiddenAfter }) => matches(path, forbiddenAfter === undefined));
   }
 
+  /**
+   * Closes the flows that end with a container: its own attempts, and the revoked flows that it pushed, whose message
+   * numbers only it knows. The forbidden attempts to its address continue.
+   */
+  closeSentBy(place: Place): void {
+    this.#close(
+      ({ path, isRevoked }) => (isRevoked && path.kind === "push" && path.to === place) || path.from === place,
+    );
+  }
+
   /** Forbids all further messages of the matching flows. */
   async forbid(matches: (path: Path) => boolean): Promise<void> {
     const reports = await this.#places.report();
@@ -148,8 +158,9 @@ function findViolation(flow: Flow, reports: Reports): string | undefined {
   const { path, forbiddenAfter, hiddenAfter } = flow;
   const [client, server] = [read(reports, path.from, flow), read(reports, path.to, flow)];
   if (client.corrupt || server.corrupt) return "a flow was corrupted";
-  if (hiddenAfter !== undefined && (read(reports, "outside", flow).readable ?? 0) > hiddenAfter)
-    return `a flow was readable on the underlay after message ${hiddenAfter}`;
+  const { readable = 0 } = read(reports, "outside", flow);
+  if (hiddenAfter !== undefined && readable > hiddenAfter)
+    return `message ${readable} was readable on the underlay, which is allowed only up to message ${hiddenAfter}`;
   if (forbiddenAfter === undefined) return client.error === undefined ? undefined : "an allowed flow ended";
   if (Math.max(client.received ?? 0, server.received ?? 0) > forbiddenAfter.message)
     return `a forbidden flow arrived after message ${forbiddenAfter.message}`;
