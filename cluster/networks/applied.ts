@@ -69,6 +69,8 @@ export interface AppliedOverlay {
   readonly routes: readonly Route[];
   /** The overlay addresses that never follow the default route. */
   readonly claimed: readonly Prefix[];
+  /** The lowered MTUs of the routes to other nodes, in bytes by node ID. Absent if there are none. */
+  readonly pathMtus?: ReadonlyMap<string, number>;
   /** Absent if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup;
 }

@@ -85,8 +85,13 @@ export class CanaryMonitor {
 
   /** Drops the failures of targets that no longer exist. */
   retain(kind: CheckKind, exists: (name: string) => boolean): void {
-    for (const { name, kind: own } of [...this.#running.values(), ...this.suspects(kind)]) {
-      if (own !== kind || exists(name)) continue;
+    this.discard((check) => check.kind === kind && !exists(check.name));
+  }
+
+  /** Drops the failures and the running attempts of the matching targets. */
+  discard(matches: (target: CheckTarget) => boolean): void {
+    const checks = [...this.#running.values(), ...this.#suspects.values().map(({ check }) => check)];
+    for (const { name } of checks.filter(matches)) {
       this.#running.delete(name);
       this.#suspects.delete(name);
     }

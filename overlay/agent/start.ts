@@ -303,6 +303,7 @@ export class RunningOverlay implements RunningFeature {
       claimed,
       routes: report.routes,
       addresses: report.plan.links.length + report.plan.local.length === 0 ? report.addresses : kernel.addresses(),
+      ...(this.#pathMtus().size > 0 && { pathMtus: new Map(this.#pathMtus()) }),
       ...(encryption && { encryption }),
     });
   }

@@ -59,6 +59,9 @@ export class RunningCanary implements RunningFeature {
 
   overlayApplied(overlay: AppliedOverlay): void {
     const hasChanged = overlay.cluster !== this.#overlay?.cluster || overlay.networks !== this.#overlay.networks;
+    const previousMtus = this.#overlay?.pathMtus;
+    // Large packets are lost until the agent has found the path MTU, so the earlier failures no longer apply.
+    this.monitor.discard(({ node }) => node !== undefined && previousMtus?.get(node) !== overlay.pathMtus?.get(node));
     this.#overlay = overlay;
     const isDamaged = this.#current?.site.attachment.isIntact() === false;
     if (isDamaged || (hasChanged && !this.#fits(this.#plan()))) this.#requestRound();

@@ -50,6 +50,18 @@ describe("the canary's monitor", () => {
     expect([state()?.state, monitor.failures()]).to.deep.equal(["verified", []]);
   });
 
+  it("withdraws a discarded failure at once, and confirms it anew if it lasts", async () => {
+    const { monitor, runFor } = setUp({ node: "n2" });
+    await runFor(6000);
+    monitor.discard(({ node }) => node === "n3");
+    expect(monitor.failures()).to.have.length(1);
+    monitor.discard(({ node }) => node === "n2");
+    await runFor(3500);
+    expect(monitor.failures()).to.deep.equal([]);
+    await runFor(2500);
+    expect(monitor.failures()).to.have.length(1);
+  });
+
   it("reports the symptom if the capture fails", async () => {
     const { monitor, runFor } = setUp({ capture: () => Promise.reject(new Error("busy")) });
     await runFor(6000);
