@@ -80,16 +80,6 @@ export class Flows {
     this.#close(({ path, forbiddenAfter }) => matches(path, forbiddenAfter === undefined));
   }
 
-  /**
-   * Closes the flows that end with a container: its own attempts, and the revoked flows that it pushed, whose message
-   * numbers only it knows. The forbidden attempts to its address continue.
-   */
-  closeSentBy(place: Place): void {
-    this.#close(
-      ({ path, isRevoked }) => (isRevoked && path.kind === "push" && path.to === place) || path.from === place,
-    );
-  }
-
   /** Forbids all further messages of the matching flows. */
   async forbid(matches: (path: Path) => boolean): Promise<void> {
     const reports = await this.#places.report();
@@ -117,7 +107,11 @@ export class Flows {
   async requireEncryption(): Promise<void> {
     const reports = await this.#places.report();
     this.#isEncryptionRequired = true;
-    for (const flow of this.#flows) if (isEncryptable(flow.path)) flow.hiddenAfter ??= countSent(reports, flow);
+    for (const flow of this.#flows) {
+      if (!isEncryptable(flow.path)) continue;
+      // A replaced sender's count is lost, so the capture tells which of its messages were already readable.
+      flow.hiddenAfter ??= readSender(reports, flow).sent ?? read(reports, "outside", flow).readable ?? 0;
+    }
   }
 
   allowPlaintext(): void {
@@ -176,7 +170,11 @@ function hasProgressed(flow: Flow, start: Reports, now: Reports): boolean {
 }
 
 function countSent(reports: Reports, flow: Flow): number {
-  return read(reports, flow.path.kind === "push" ? flow.path.to : flow.path.from, flow).sent ?? 0;
+  return readSender(reports, flow).sent ?? 0;
+}
+
+function readSender(reports: Reports, flow: Flow): FlowCounters {
+  return read(reports, flow.path.kind === "push" ? flow.path.to : flow.path.from, flow);
 }
 
 function read(reports: Reports, place: Place, { id }: Flow): FlowCounters {

@@ -68,7 +68,8 @@ async function runStep(scene: Scene, before: State, step: Step): Promise<void> {
   flows.close((path, wasAllowed) => !wasAllowed && (isAllowed(path, state) || suspendsRules(event)));
   flows.close((path) => suspendsMasquerading(path, step));
   flows.close((path, wasAllowed) => wasAllowed && mayEnd(path, before, step));
-  if (event.type === "replace container") flows.closeSentBy(event.name);
+  // A replaced container's own attempts end with it, but the forbidden attempts to its address continue.
+  if (event.type === "replace container") flows.close(({ from }) => from === event.name);
   await applyEvent(scene, step);
   await flows.forbid((path) => !isAllowed(path, state));
   await checkState(scene, state);
