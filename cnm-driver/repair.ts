@@ -1,6 +1,6 @@
 import type { TableCache } from "../firewall/firewall.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
-import { formatPrefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { formatPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Services } from "../lib/services.ts";
 import { ensureBridge } from "./bridge.ts";
@@ -31,11 +31,18 @@ interface PassState {
   readonly tables: TableCache;
 }
 
+/** The overlay's settings on which the firewall entries of a network's endpoints depend. */
+interface FirewallInputs {
+  /** The ranges that are exempt from masquerading. */
+  readonly ranges: string;
+  readonly bindsAddresses: boolean;
+}
+
 /** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
 export class Repairer {
   readonly #dependencies: RepairDependencies;
-  /** The ranges that are currently exempt from masquerading, by network ID. */
-  #exemptRanges: ReadonlyMap<string, string> = new Map();
+  /** The settings that every endpoint's entries reflect, by network ID. */
+  #applied: ReadonlyMap<string, FirewallInputs> = new Map();
   /** The inputs of the last pass, if it succeeded. */
   #syncedInputs: readonly unknown[] | undefined;
   #nextTurn = 0;
@@ -92,25 +99,22 @@ export class Repairer {
     };
     const links = driver.store.endpoints().length === 0 ? [] : kernel.links();
     const state: PassState = { links: new Map(links.map((link) => [link.name, link])), tables: new Map() };
-    const exemptRanges = new Map<string, string>();
+    const applied = new Map<string, FirewallInputs>();
     for (const network of driver.store.networks()) {
       // The reconciler removes or reports such a network.
       if (hasLostOverlay(overlays, network)) continue;
       // CreateNetwork is about to create the bridge, which is not drift.
       if (driver.network.isSaving(network.id)) continue;
-      const ranges = resolveOverlay(overlays, network).overlayRanges.map(formatPrefix).join();
-      const rangesChanged = ranges !== this.#exemptRanges.get(network.id);
-      exemptRanges.set(network.id, ranges);
+      const { overlayRanges, guard } = resolveOverlay(overlays, network);
+      applied.set(network.id, { ranges: formatRanges(overlayRanges), bindsAddresses: guard?.bindAddresses === true });
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
-        attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () =>
-          this.#repairEndpoint(network, endpoint, overlays, rangesChanged, state),
-        );
+        attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () => this.#repairEndpoint(network, endpoint, overlays, state));
       }
     }
-    // Keep a range change pending until it has been applied to every endpoint.
+    // Keep a change pending until it has been applied to every endpoint.
     if (problems.length > 0) throw new Error(`${problems[0]}${formatRemainder(problems.length - 1)}`);
-    this.#exemptRanges = exemptRanges;
+    this.#applied = applied;
   }
 
   #repairNetwork(network: NetworkRecord, overlays: readonly DockerOverlay[]): void {
@@ -130,7 +134,6 @@ export class Repairer {
     network: NetworkRecord,
     endpoint: EndpointRecord,
     overlays: readonly DockerOverlay[],
-    rangesChanged: boolean,
     { links, tables }: PassState,
   ): void {
     const { kernel, log } = this.#dependencies;
@@ -141,19 +144,27 @@ export class Repairer {
     if (!isInSync && !hasPair(kernel, endpoint.id)) return;
     const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? overlay.mtu, isolated };
     const linkRepaired = !isInSync && ensurePair(kernel, spec);
-    const firewallRepaired = this.#repairFirewall(buildFirewallSpec(network, endpoint, overlay), rangesChanged, tables);
+    const firewallRepaired = this.#repairFirewall(buildFirewallSpec(network, endpoint, overlay), tables);
     if (linkRepaired || firewallRepaired)
       log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
 
-  /** Restores or updates the endpoint's firewall entries. Returns true if an entry was missing. */
-  #repairFirewall(spec: EndpointFirewallSpec, rangesChanged: boolean, tables: TableCache): boolean {
+  /** Restores or updates the endpoint's firewall entries. Returns true if an entry was lost. */
+  #repairFirewall(spec: EndpointFirewallSpec, tables: TableCache): boolean {
     const { kernel, files } = this.#dependencies;
-    const missing = !hasEndpointFirewall(kernel, spec, tables);
-    if (missing) tables.clear();
-    if (missing || rangesChanged) addEndpointFirewall(kernel, files, spec);
-    return missing;
+    const applied = this.#applied.get(spec.network.id);
+    const isIncomplete = !hasEndpointFirewall(kernel, spec, tables);
+    // The binding that a new policy requires is missing, but it was not lost.
+    const previous = applied?.bindsAddresses === false ? { ...spec, bindsAddresses: false } : spec;
+    const hasLostEntry = isIncomplete && !hasEndpointFirewall(kernel, previous, tables);
+    if (isIncomplete) tables.clear();
+    if (isIncomplete || formatRanges(spec.overlayRanges) !== applied?.ranges) addEndpointFirewall(kernel, files, spec);
+    return hasLostEntry;
   }
+}
+
+function formatRanges(ranges: readonly Prefix[]): string {
+  return ranges.map(formatPrefix).join();
 }
 
 function formatRemainder(count: number): string {

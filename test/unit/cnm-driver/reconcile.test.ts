@@ -250,6 +250,24 @@ describe("the reconciliation with the Docker engine", () => {
     }
   });
 
+  it("binds addresses for a new policy without reporting a repair, and reports a lost binding", async () => {
+    await start();
+    const { kernel, driver } = plugin;
+    const warnings: string[] = [];
+    const log = { ...SILENT_LOG, warn: (event: string) => void warnings.push(event) };
+    const repairer = new Repairer({ kernel, driver, files: linuxFiles, log });
+    const guarded = [{ ...DCOS, guard: { tables: [], bindAddresses: true } }];
+    const bound = () => kernel.nftables.elements("bridge", "dcos_bind", "bound_ports") ?? [];
+    repairer.pass([DCOS]);
+    expect(bound()).to.have.length(0);
+    repairer.pass(guarded);
+    expect([bound().length, warnings]).to.deep.equal([1, []]);
+
+    kernel.nftables.run(["delete table bridge dcos_bind"]);
+    repairer.pass(guarded);
+    expect([bound().length, warnings]).to.deep.equal([1, ["Docker endpoint repaired"]]);
+  });
+
   it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
     await start();
     expect(leases()).to.deep.equal([`9.0.1.140: docker-${ENDPOINT}`]);
