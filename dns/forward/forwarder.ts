@@ -124,6 +124,8 @@ export class Forwarder implements Forwarding {
     stale: 0,
     failed: 0,
   };
+  /** The upstreams of the zones that are not assumed. */
+  #configured: ReadonlySet<string> = new Set();
   #routes: Routes;
   #cache: AnswerCache;
   #cancelTick: Cancel = () => {};
@@ -343,6 +345,9 @@ export class Forwarder implements Forwarding {
     for (const { zone } of zones) {
       if (!this.#times.has(zone)) this.#times.set(zone, { durations: new Histogram(LATENCY_BUCKETS), failures: 0 });
     }
+    this.#configured = new Set(
+      zones.flatMap(({ upstreams, assumed }) => (assumed ? [] : upstreams.map(formatEndpoint))),
+    );
     const wanted = new Map(zones.flatMap(({ upstreams }) => upstreams.map((each) => [formatEndpoint(each), each])));
     for (const [text, upstream] of this.#upstreams) {
       if (wanted.has(text)) continue;
@@ -370,7 +375,7 @@ export class Forwarder implements Forwarding {
 
   readonly #onChange = (upstream: Upstream, up: boolean): void => {
     const { upstream: name, lastFailure } = upstream.status();
-    const log = this.#selectLogger(name);
+    const log = this.#selectLogger(upstream);
     if (up) {
       this.#failures.clear();
       log("upstream answers again", { upstream: name });
@@ -380,13 +385,15 @@ export class Forwarder implements Forwarding {
     }
   };
 
-  /** Rate-limits warnings so that a flapping upstream cannot flood the log. */
-  #selectLogger(upstream: string): Log["warn"] {
+  /** Warns neither about an assumed upstream that may not exist, nor about every change of a flapping one. */
+  #selectLogger(upstream: Upstream): Log["warn"] {
     const { log, clock } = this.#options;
+    const { upstream: name, answered } = upstream.status();
+    const mayNotExist = answered === 0 && !this.#configured.has(name);
     const now = clock.monotonic();
-    const isRateLimited = now < (this.#lastWarningAt.get(upstream) ?? Number.NEGATIVE_INFINITY) + LOG_GAP_MS;
-    if (isRateLimited) return (event, fields) => log.debug(event, fields);
-    this.#lastWarningAt.set(upstream, now);
+    const isRateLimited = now < (this.#lastWarningAt.get(name) ?? Number.NEGATIVE_INFINITY) + LOG_GAP_MS;
+    if (mayNotExist || isRateLimited) return (event, fields) => log.debug(event, fields);
+    this.#lastWarningAt.set(name, now);
     return (event, fields) => log.warn(event, fields);
   }
 

@@ -335,6 +335,25 @@ describe("the forwarder", () => {
     expect((await resolve(query(), "tcp")).answers?.length).to.equal(60);
   });
 
+  it("warns about an assumed upstream only after it has answered", async () => {
+    const fail = async () => {
+      network.onMessage = () => {};
+      network.probes = false;
+      for (let index = 0; index < 4; index++) await within(2000, resolve(query(`${index}.${clock.monotonic()}.mesos`)));
+    };
+    network.probes = false;
+    forwarder.setZones([{ zone: "mesos", upstreams: [endpoint("192.0.2.9", 61053)], assumed: true }]);
+    await fail();
+    expect(events).to.deep.equal([]);
+
+    network.probes = true;
+    await clock.advance(600_000);
+    expect(forwarder.status().zones[0]?.upstreams.map(({ health }) => health)).to.deep.equal(["good"]);
+    events.length = 0;
+    await fail();
+    expect(events).to.deep.equal(["upstream is down"]);
+  });
+
   it("detects a forwarding loop and stops using the upstream", async () => {
     forwarder.stop();
     network.probes = false;
