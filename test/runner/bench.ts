@@ -33,6 +33,7 @@ import { VIP_IPVS } from "../bench/vip-ipvs.ts";
 import { VIP_LARGE } from "../bench/vip-large.ts";
 import { VIP_NFT } from "../bench/vip-nft.ts";
 import { VIP_SOCKET } from "../bench/vip-socket.ts";
+import { sweepLabsBeforeExit } from "../support/lab.ts";
 import { PAGE, writePage } from "./bench-page.ts";
 
 // Runs benchmarks and prints each measurement with its baseline and budget.
@@ -113,11 +114,22 @@ async function measure({ name, runs, whyNot, run }: Benchmark, wanted: number | 
   return true;
 }
 
+/** The standalone benchmark that is running. */
+let program: Bun.Subprocess | undefined;
+
+/** Labs consist of detached processes, which a signal does not reach. */
+async function exitCleanly(): Promise<never> {
+  program?.kill();
+  await program?.exited;
+  await sweepLabsBeforeExit();
+  process.exit(1);
+}
+
 /** Runs a standalone benchmark. Returns true if it succeeds. */
 async function runProgram(command: readonly string[]): Promise<boolean> {
   const root = join(import.meta.dir, "../..");
-  const child = Bun.spawn([process.execPath, ...command], { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
-  return (await child.exited) === 0;
+  program = Bun.spawn([process.execPath, ...command], { cwd: root, stdio: ["ignore", "inherit", "inherit"] });
+  return (await program.exited) === 0;
 }
 
 const { values, positionals } = parseArgs({
@@ -133,6 +145,13 @@ if (chosen.length + programs.length < positionals.length || !usable) {
   console.error(`usage: bench [--runs N] [--page] [NAME...]; benchmarks: ${names.join(", ")}`);
   process.exit(2);
 }
+/** Set by a signal. Awaiting it keeps the next benchmark from starting. */
+let exiting: Promise<never> | undefined;
+for (const signal of ["SIGINT", "SIGTERM"] as const) {
+  process.on(signal, () => {
+    exiting ??= exitCleanly();
+  });
+}
 if (chosen.length > 0) console.log(HEAD);
 const measured: string[] = [];
 for (const benchmark of chosen) {
@@ -144,10 +163,12 @@ for (const benchmark of chosen) {
     console.error(`${benchmark.name} failed:`, error);
     process.exitCode = 1;
   }
+  await exiting;
 }
 for (const [name, command] of programs) {
   if (await runProgram(command)) measured.push(name);
   else process.exitCode = 1;
+  await exiting;
 }
 if (values.page) {
   writePage(measured);

@@ -115,10 +115,19 @@ function requireSuccess(command: readonly string[], { status, stdout, stderr }: 
 }
 
 /** Removes the labs left by killed test runs. */
-export async function sweepLabs(): Promise<void> {
+export function sweepLabs(): Promise<void> {
+  return removeLabsExcept((pid) => existsSync(`/proc/${pid}`));
+}
+
+/** Also removes the labs of this process, which would outlive it. */
+export function sweepLabsBeforeExit(): Promise<void> {
+  return removeLabsExcept((pid) => pid !== String(process.pid) && existsSync(`/proc/${pid}`));
+}
+
+async function removeLabsExcept(isInUse: (pid: string) => boolean): Promise<void> {
   for (const name of readdirSync(tmpdir())) {
     const pid = name.startsWith(PREFIX) ? name.slice(PREFIX.length).split("-")[0] : undefined;
-    if (pid === undefined || existsSync(`/proc/${pid}`)) continue;
+    if (pid === undefined || isInUse(pid)) continue;
     await takeDownAll(join(tmpdir(), name, "labs"));
     // Another run may be cleaning up concurrently.
     rmSync(join(tmpdir(), name), { recursive: true, force: true });
