@@ -28,8 +28,8 @@ export interface RestState {
   poll(): void;
   /** Registers a check in progress, for {@link whenChecked}. */
   track(check: Promise<unknown>): void;
-  /** Resolves when the checks that the end of a rest has started have their results. */
-  whenChecked(): Promise<void>;
+  /** Resolves when the checks that the end of a rest has started on `clock` have their results. */
+  whenChecked(clock: Clock): Promise<void>;
 }
 
 export interface ClockScope {

@@ -1,4 +1,5 @@
 import type { Cancel, Clock, ClockScope } from "./clock.ts";
+import { runDueWork, scheduleWork } from "./due-work.ts";
 import { messageOf } from "./error.ts";
 import type { Pace } from "./rest.ts";
 
@@ -26,15 +27,7 @@ function startWakeUp(clock: Clock, pending: Map<number, WakeUp>, due: number): W
   const actions = new Set<() => void>();
   const run = (): void => {
     pending.delete(due);
-    try {
-      for (const action of actions) {
-        actions.delete(action);
-        action();
-      }
-    } finally {
-      // An action that throws must not stop unrelated timers.
-      if (actions.size > 0) clock.schedule(0, run);
-    }
+    runDueWork(clock, actions);
   };
   // Timers truncate fractions of a millisecond.
   const wakeUp = { actions, cancel: clock.schedule(Math.max(0, Math.ceil(due - clock.monotonic())), run) };
@@ -91,9 +84,9 @@ function everyInScope(scope: ClockScope, gap: number | Pace, action: (lateMs: nu
 /** Periodic work wakes an idle agent at multiples of this interval. */
 export const WAKE_UP_MS = 500;
 
-/** Like `clock.schedule`, but runs a delay of a second or more up to 500 ms early, to share a wake-up. */
+/** Like `scheduleWork`, but runs a delay of a second or more up to 500 ms early, to share a wake-up. */
 export function scheduleWithin(clock: Clock, maxDelayMs: number, action: () => void): Cancel {
-  if (maxDelayMs < 2 * WAKE_UP_MS) return clock.schedule(maxDelayMs, action);
+  if (maxDelayMs < 2 * WAKE_UP_MS) return scheduleWork(clock, maxDelayMs, action);
   const due = Math.floor((clock.monotonic() + maxDelayMs) / WAKE_UP_MS) * WAKE_UP_MS;
   return scheduleShared(clock.scope?.parent ?? clock, due, () => action());
 }

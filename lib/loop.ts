@@ -1,5 +1,6 @@
 import { type Backoff, backoffMs } from "./backoff.ts";
 import type { Cancel } from "./clock.ts";
+import { scheduleWork } from "./due-work.ts";
 import { scheduleWithin, WAKE_UP_MS } from "./every.ts";
 import type { Services } from "./services.ts";
 
@@ -135,7 +136,7 @@ class Runner implements Loop {
       });
     };
     const { clock } = this.#options;
-    this.#cancel = mayBeEarly ? scheduleWithin(clock, delayMs, start) : clock.schedule(delayMs, start);
+    this.#cancel = mayBeEarly ? scheduleWithin(clock, delayMs, start) : scheduleWork(clock, delayMs, start);
   }
 
   async #runPass(): Promise<void> {

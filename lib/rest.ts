@@ -1,4 +1,5 @@
 import type { Cancel, Clock, RestState } from "./clock.ts";
+import { scheduleWork } from "./due-work.ts";
 
 /** The interval at rest of a check that only repairs what a notification would have announced. */
 export const REST_MS = 30_000;
@@ -17,14 +18,14 @@ export type Pace = readonly [activeMs: number, restMs: number];
  * slow down together. Anything that changes or fails calls {@link stir}, which runs them all at once.
  */
 export class Rest implements RestState {
-  readonly #clock: Pick<Clock, "monotonic" | "schedule">;
+  readonly #clock: Pick<Clock, "monotonic">;
   readonly #listeners = new Set<() => void>();
   readonly #signs = new Map<() => unknown, unknown>();
   readonly #running = new Set<Promise<unknown>>();
   #stirredAt: number;
   #isResting = false;
 
-  constructor(clock: Pick<Clock, "monotonic" | "schedule">) {
+  constructor(clock: Pick<Clock, "monotonic">) {
     this.#clock = clock;
     this.#stirredAt = clock.monotonic();
   }
@@ -68,8 +69,8 @@ export class Rest implements RestState {
     check.then(forget, forget);
   }
 
-  async whenChecked(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.schedule(1, resolve));
+  async whenChecked(clock: Clock): Promise<void> {
+    await new Promise<void>((resolve) => scheduleWork(clock, 1, resolve));
     await Promise.allSettled(this.#running);
   }
 

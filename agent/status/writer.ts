@@ -80,7 +80,7 @@ export class StatusWriter implements RunningFeature {
     const { rest } = clock;
     if (rest === undefined) return;
     if (!rest.isResting) {
-      await waitAtMost(CATCH_UP_MS, rest.whenChecked(), clock);
+      await waitAtMost(CATCH_UP_MS, rest.whenChecked(clock), clock);
       FINDINGS_STATE.read(state)?.expire?.();
     }
     this.#isResting = rest.isResting;

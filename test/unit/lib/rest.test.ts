@@ -58,10 +58,13 @@ describe("a rest", () => {
     const { time, rest } = setUp();
     const check = Promise.withResolvers<void>();
     await time.advance(2 * QUIET_MS);
-    every({ ...time, rest }, [2000, REST_MS], () => rest.track(check.promise));
+    const clock = { ...time, rest };
+    // Slow checks use several turns of the event loop before the last one starts.
+    for (let count = 0; count < 3; count++) every(clock, [2000, REST_MS], () => time.spend(20));
+    every(clock, [2000, REST_MS], () => rest.track(check.promise));
     let isChecked = false;
     rest.stir();
-    void rest.whenChecked().then(() => (isChecked = true));
+    void rest.whenChecked(clock).then(() => (isChecked = true));
     await time.advance(100);
     expect(isChecked).to.equal(false);
     check.reject(new Error("a failed check also has a result"));
