@@ -10,10 +10,9 @@ mount -t overlay -o lowerdir=/image,upperdir=upper,workdir=work "$1" root
 cp -a /images/qemu/usr/lib/modules root/usr/lib
 cp /images/qemu/usr/bin/kmod root/usr/sbin/modprobe
 cp /images/qemu/boot/vmlinuz-* vmlinuz
-mount -t tmpfs scratch /images/qemu/tmp
-TMPDIR=/tmp chroot /images/qemu mktirfs -o /tmp/initrd -m no -M no \
-  --include-modules=virtio_pci,virtio_blk,crc32c_generic,ext4 "$(ls root/lib/modules)"
-cp /images/qemu/tmp/initrd .
+# Several disks are created at once, so each needs a private mount.
+TMPDIR=/tmp unshare --mount sh -ec 'mount --bind . /images/qemu/tmp; exec chroot /images/qemu "$@"' sh \
+  mktirfs -o /tmp/initrd -m no -M no --include-modules=virtio_pci,virtio_blk,crc32c_generic,ext4 "$(ls root/lib/modules)"
 cd root
 
 ln -s ../run/systemd/resolve/stub-resolv.conf etc/resolv.conf
