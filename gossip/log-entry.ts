@@ -1,3 +1,5 @@
+import type { Sink } from "./wire.ts";
+
 /** An immutable key with an opaque value, as replicated by gossip. An undefined `value` marks a tombstone. */
 export interface LogEntry {
   readonly key: string;
@@ -21,7 +23,11 @@ class DecodedEntry implements LogEntry {
   }
 
   get value(): Uint8Array {
-    return UTF8.encode(JSON.stringify(this.#decoded));
+    return UTF8.encode(this.json);
+  }
+
+  get json(): string {
+    return JSON.stringify(this.#decoded);
   }
 
   withVersion(version: number): DecodedEntry {
@@ -55,6 +61,12 @@ export function withVersion(entry: LogEntry, version: number): LogEntry {
 /** Returns the value's length without encoding it, or undefined for a tombstone. */
 export function valueBytes(entry: Pick<LogEntry, "value">): number | undefined {
   return entry instanceof DecodedEntry ? entry.bytes : entry.value?.length;
+}
+
+/** Writes the value without an intermediate array. Many such arrays make garbage collections slow. */
+export function writeValue(out: Sink, entry: LogEntry): void {
+  if (entry instanceof DecodedEntry) out.text(entry.json);
+  else out.bytes(entry.value ?? new Uint8Array());
 }
 
 /** Returns false for a tombstone or a missing entry. */

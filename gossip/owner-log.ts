@@ -96,6 +96,11 @@ export class OwnerLog {
     return this.#entries;
   }
 
+  /** Returns a copy of the entries, without tombstones. */
+  facts(): LogEntry[] {
+    return this.#tombstones === undefined ? this.entries().slice() : this.entries().filter(hasValue);
+  }
+
   get(key: string): LogEntry | undefined {
     return this.#index === undefined ? this.#entries.find((entry) => entry.key === key) : this.#index.get(key);
   }

@@ -144,7 +144,7 @@ export class Replica {
 
   /** Returns an owner's facts, excluding tombstones. */
   facts(owner: string): readonly LogEntry[] {
-    return this.#logs.get(owner)?.entries().filter(hasValue) ?? [];
+    return this.#logs.get(owner)?.facts() ?? [];
   }
 
   get(owner: string, key: string): Uint8Array | undefined {
@@ -298,7 +298,7 @@ export class Replica {
 
   #report(owner: string, previous: OwnerLog | undefined, log: OwnerLog | undefined): void {
     const changes: ValueChange[] = [];
-    for (const { key } of previous?.entries().filter(hasValue) ?? []) {
+    for (const { key } of previous?.facts() ?? []) {
       if (!hasValue(log?.get(key))) changes.push({ key, value: undefined });
     }
     for (const { key, value } of log?.entries() ?? []) {

@@ -3,7 +3,7 @@ import { equalBytes } from "../lib/bytes.ts";
 import { replaceDurably } from "../lib/durable.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import type { LogEntry } from "./log-entry.ts";
+import { type LogEntry, writeValue } from "./log-entry.ts";
 import { type MemberRecord, memberRecord } from "./member.ts";
 import { WIRE } from "./settings.ts";
 import type { NodeState, SavedLog } from "./state.ts";
@@ -18,7 +18,6 @@ const HEAD_BYTES = MAGIC.length + 1 + HASH_BYTES;
 const MAX_FILE = 512 * 1024 * 1024;
 const MAX_COUNT = 1_000_000;
 const CHUNK_BYTES = 256 * 1024;
-const EMPTY = new Uint8Array(0);
 const FORMAT = 2;
 
 type ReadContent = (input: Reader) => NodeState;
@@ -119,7 +118,7 @@ function* encodeChunks({ savedAt, generation, members, logs }: NodeState): Gener
     for (const entry of entries) {
       out.text(entry.key);
       out.varint(entry.version);
-      out.bytes(entry.value ?? EMPTY);
+      writeValue(out, entry);
       if (out.length < CHUNK_BYTES) continue;
       yield out.finish();
       out.clear();

@@ -1,6 +1,5 @@
 import { NetError } from "../lib/error.ts";
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
 /** An encoding target that either writes bytes or only counts them. */
@@ -62,11 +61,11 @@ export class Counter implements Sink {
 
 /** Encodes values into a growable buffer. */
 export class Writer implements Sink {
-  #buffer: Uint8Array;
+  #buffer: Buffer;
   #length = 0;
 
   constructor(capacity = 1500) {
-    this.#buffer = new Uint8Array(capacity);
+    this.#buffer = Buffer.alloc(capacity);
   }
 
   byte(value: number): void {
@@ -85,7 +84,10 @@ export class Writer implements Sink {
   }
 
   text(value: string): void {
-    this.bytes(encoder.encode(value));
+    const length = Buffer.byteLength(value);
+    this.varint(length);
+    this.#reserve(length);
+    this.#length += this.#buffer.write(value, this.#length);
   }
 
   bytes(value: Uint8Array): void {
@@ -106,12 +108,12 @@ export class Writer implements Sink {
 
   /** Returns the encoded bytes, which are valid until the next write. */
   finish(): Uint8Array {
-    return this.#buffer.subarray(0, this.#length);
+    return new Uint8Array(this.#buffer.buffer, this.#buffer.byteOffset, this.#length);
   }
 
   #reserve(more: number): void {
     if (this.#length + more <= this.#buffer.length) return;
-    const larger = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + more));
+    const larger = Buffer.alloc(Math.max(2 * this.#buffer.length, this.#length + more));
     larger.set(this.#buffer.subarray(0, this.#length));
     this.#buffer = larger;
   }
