@@ -96,6 +96,8 @@ export class PathProber {
   readonly #turns = { regular: new Rotation(), doubted: new Rotation(), silent: new Rotation() };
   /** Paths that need processing on the next tick. */
   #activeTargets = new Set<ProbeTarget>();
+  /** Paths that have changed since they were last found healthy. */
+  #uncheckedTargets = new Set<ProbeTarget>();
   #ticks = 0;
 
   constructor(options: ProberOptions) {
@@ -116,6 +118,7 @@ export class PathProber {
     });
     this.#byEndpoint = new Map(this.#targets.map((each) => [each.endpoint, each]));
     this.#activeTargets = new Set(this.#targets.filter(({ path }) => !path.isIdle));
+    this.#uncheckedTargets = new Set(this.#targets);
     this.#byNode = new Map(this.#targets.map((each) => [each.peer.node, each]));
     this.#lossyTargets = new Set(this.#targets.filter(({ path }) => path.hasLosses));
     this.#lossyPeers = undefined;
@@ -133,7 +136,11 @@ export class PathProber {
 
   /** True if all paths are healthy. */
   get isHealthy(): boolean {
-    return this.#targets.every(({ path }) => path.isHealthy);
+    for (const target of this.#uncheckedTargets) {
+      if (!target.path.isHealthy) return false;
+      this.#uncheckedTargets.delete(target);
+    }
+    return true;
   }
 
   report(): PathObservation[] {
@@ -165,6 +172,7 @@ export class PathProber {
 
   #endRound(target: ProbeTarget, now: number): void {
     target.path.expire(now);
+    this.#uncheckedTargets.add(target);
     if (target.path.hasLosses === this.#lossyTargets.has(target)) return;
     if (!this.#lossyTargets.delete(target)) this.#lossyTargets.add(target);
     this.#lossyPeers = undefined;
@@ -216,6 +224,7 @@ export class PathProber {
       const target = this.#byEndpoint.get(formatIp(from));
       const payload = decodeProbePayload(content);
       if (target === undefined || payload === undefined) continue;
+      this.#uncheckedTargets.add(target);
       if (type === "request") target.path.recordPeerProbe(clock.monotonic(), payload.at - at);
       else if (payload.session === this.#session) {
         target.path.returned(payload, Math.max(0, at - payload.at));

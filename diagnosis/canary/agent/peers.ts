@@ -10,6 +10,8 @@ import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 
 /** The time until a peer without a working canary is probed again. */
 const PAUSE_MS = 20_000;
+/** Bounds the search in a large cluster in which few nodes have a canary. Later turns reach the other nodes. */
+const MAX_NODES_PER_TURN = 256;
 
 /** A node whose canary is off has no handler for this method. */
 export const DESCRIBE_CANARY = defineMethod({
@@ -64,12 +66,12 @@ export class CanaryPeers {
   }
 
   /**
-   * Yields all peers, starting at a distance from this node that grows with `turn`. Nodes share the turn through their
+   * Yields the peers, starting at a distance from this node that grows with `turn`. Nodes share the turn through their
    * clocks, so each node is also the target of about as many probes as it sends.
    */
   *rotate(cluster: Cluster, network: string, turn: number): Generator<CanaryPeer, undefined> {
     const { sorted, own } = this.#index(cluster);
-    for (let step = 0; step < sorted.length - 1; step++) {
+    for (let step = 0; step < Math.min(sorted.length - 1, MAX_NODES_PER_TURN); step++) {
       const node = sorted[(own + 1 + ((turn + step) % (sorted.length - 1))) % sorted.length];
       const peer = node && this.describe(cluster, node, network);
       if (peer !== undefined) yield peer;

@@ -77,6 +77,21 @@ describe("tunnel probes", () => {
     }
   });
 
+  it("are unhealthy exactly while a path has losses or a wrong clock", async () => {
+    const { clock, network, prober } = started(20);
+    const isHealthyAfter = async (change: () => void) => {
+      change();
+      await clock.advance(20_000);
+      return prober.isHealthy;
+    };
+    expect(await isHealthyAfter(() => {})).to.equal(true);
+    expect(await isHealthyAfter(() => (network.passes = (_, to) => to !== "44.128.0.9"))).to.equal(false);
+    expect(await isHealthyAfter(() => (network.passes = () => true))).to.equal(true);
+    expect(await isHealthyAfter(() => network.request("44.128.0.5", 60_000))).to.equal(false);
+    expect(await isHealthyAfter(() => {})).to.equal(false);
+    expect(await isHealthyAfter(() => network.request("44.128.0.5", 0))).to.equal(true);
+  });
+
   it("detect an outage, its start time and the recovery within seconds", async () => {
     const { clock, network, prober } = started();
     await clock.advance(10_000);
