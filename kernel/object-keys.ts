@@ -1,5 +1,5 @@
 import type { Ip, Prefix } from "../lib/address.ts";
-import type { FdbEntry, Neighbor, Route, Rule } from "./kernel.ts";
+import type { FdbEntry, Link, Neighbor, Route, Rule } from "./kernel.ts";
 
 /** Routing table for traffic from containers to other nodes' underlay addresses. DC/OS uses the same number. */
 export const AGENT_TABLE = 42;
@@ -49,4 +49,16 @@ export function fdbKey({ dev, mac }: Pick<FdbEntry, "dev" | "mac">): string {
 export function subtract<T>(items: readonly T[], others: readonly T[], identify: (item: T) => string): T[] {
   const keys = new Set(others.map(identify));
   return items.filter((item) => !keys.has(identify(item)));
+}
+
+/** Lists the links with IPv4 routes. Such a link loses its routes without a notification when it goes down. */
+export function listRoutedLinks(routes: readonly Route[]): Set<string> {
+  const names = new Set<string>();
+  for (const { dst, dev } of routes) if (dst.ip.family === 4 && dev !== undefined) names.add(dev);
+  return names;
+}
+
+/** Changes if one of the named links goes down, comes up or is replaced. */
+export function linkStatesKey(links: readonly Link[], names: ReadonlySet<string>): string {
+  return links.flatMap(({ name, index, up }) => (names.has(name) ? `${name} ${index} ${up}` : [])).join();
 }

@@ -5,6 +5,7 @@ import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles 
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import { MAIN_TABLE } from "../kernel/object-keys.ts";
+import { readRouteVersion } from "../kernel/route-version.ts";
 import type { Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
@@ -24,7 +25,7 @@ import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, observeLocally, observePeers, readHostLinks } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay, planPeers } from "./plan.ts";
 import { SERVICE_SETS, type ServiceSets } from "./service-sets.ts";
-import { readRouteVersion, SyncedPeers } from "./synced-peers.ts";
+import { SyncedPeers } from "./synced-peers.ts";
 import { SysctlDrift } from "./sysctl-drift.ts";
 import { computeDesiredStateInSteps, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";

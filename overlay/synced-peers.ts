@@ -1,14 +1,12 @@
-import type { Kernel, Route } from "../kernel/kernel.ts";
+import type { Route } from "../kernel/kernel.ts";
+import { linkStatesKey, listRoutedLinks } from "../kernel/object-keys.ts";
 import { isOwnRoute } from "./host-routes.ts";
 import type { HostNetworkState } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
-import type { DesiredState } from "./table.ts";
+import { type DesiredState, KERNEL_PROTOCOL } from "./table.ts";
 
 type PeerPlan = Pick<Plan, "peers" | "routeConflicts">;
 type HostLinks = Pick<HostNetworkState, "links" | "addresses">;
-
-/** The kernel announces all changes of routes, so this audit only guards against a kernel bug. */
-export const AUDIT_INTERVAL_MS = 600_000;
 
 /**
  * The result of comparing the routes, neighbors and FDB entries of all peers. While it holds, a pass neither reads nor
@@ -19,38 +17,37 @@ export class SyncedPeers {
   readonly hostRoutes: readonly Route[];
   readonly desired: DesiredState;
   readonly version: string;
+  readonly #connectedRoutes: readonly Route[];
+  readonly #routedLinks: ReadonlySet<string>;
   readonly #links: string;
   readonly #result: PeerPlan;
 
-  /** `version` is the result of {@link readRouteVersion} before the pass. */
+  /** `version` is the result of `readRouteVersion` before the pass. */
   constructor(version: string, desired: DesiredState, host: HostNetworkState, { peers, routeConflicts }: PeerPlan) {
     this.hostRoutes = host.routes.filter((route) => !isOwnRoute(route, desired));
     this.desired = desired;
     this.version = version;
-    this.#links = describeRoutedLinks(host, this.hostRoutes);
+    this.#connectedRoutes = this.hostRoutes.filter(({ protocol }) => protocol === KERNEL_PROTOCOL);
+    this.#routedLinks = listRoutedLinks(this.hostRoutes);
+    this.#links = this.#describeLinks(host);
     this.#result = { peers, routeConflicts };
   }
 
   holds(version: string, host: HostLinks): boolean {
-    return version === this.version && describeRoutedLinks(host, this.hostRoutes) === this.#links;
+    return version === this.version && this.#describeLinks(host) === this.#links;
   }
 
   /** Plans everything except the peers. Returns undefined if the peers may need a change too. */
   planLocally(desired: DesiredState, observe: () => KernelState): Plan | undefined {
     if (desired !== this.desired) return undefined;
-    const plan = planOverlay({ ...desired, routes: new Map(), neighbors: new Map(), fdb: new Map() }, observe());
+    const observed = { ...observe(), routes: this.#connectedRoutes };
+    const plan = planOverlay({ ...desired, routes: new Map(), neighbors: new Map(), fdb: new Map() }, observed);
     return plan.links.length + plan.local.length > 0 ? undefined : { ...plan, ...this.#result };
   }
-}
 
-export function readRouteVersion(kernel: Kernel, monotonicMs: number): string {
-  return `${kernel.notifications().routes} ${Math.floor(monotonicMs / AUDIT_INTERVAL_MS)}`;
-}
-
-/** A link that goes down loses its IPv4 routes without a notification. */
-function describeRoutedLinks({ links, addresses }: HostLinks, hostRoutes: readonly Route[]): string {
-  const routed = new Set(addresses.flatMap(({ dev, scope }) => (scope === "global" ? dev : [])));
-  // A VPN's link can have routes without an address.
-  for (const { dst, dev } of hostRoutes) if (dst.ip.family === 4 && dev !== undefined) routed.add(dev);
-  return links.flatMap(({ name, index, up }) => (routed.has(name) ? `${name} ${index} ${up}` : [])).join();
+  #describeLinks({ links, addresses }: HostLinks): string {
+    const addressed = new Set(addresses.flatMap(({ dev, scope }) => (scope === "global" ? dev : [])));
+    // A VPN's link can have routes without an address.
+    return linkStatesKey(links, addressed.union(this.#routedLinks));
+  }
 }

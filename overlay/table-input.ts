@@ -1,8 +1,15 @@
 import type { Cluster } from "../cluster/networks/cluster.ts";
 import { NetError } from "../lib/error.ts";
+import { memoLast } from "../lib/memo.ts";
 import type { HostNetworkState } from "./observe.ts";
 import { type DesiredStateInput, ROUTE_PROTOCOL } from "./table.ts";
 import { findUnderlay } from "./underlay.ts";
+
+const splitNodes = memoLast((nodes: Cluster["nodes"], name: string) => {
+  const self = nodes.find((node) => node.name === name);
+  if (self === undefined) throw unknownNode(name);
+  return { self, peers: nodes.filter((node) => node !== self) };
+});
 
 /** Collects the inputs for a node's desired state. Throws a NetError `not-found` if the node is not in the cluster. */
 export function collectDesiredStateInput(
@@ -10,9 +17,7 @@ export function collectDesiredStateInput(
   name: string,
   hostNetwork: HostNetworkState,
 ): DesiredStateInput {
-  const self = cluster.nodes.find((node) => node.name === name);
-  if (self === undefined) throw unknownNode(name);
-  const peers = cluster.nodes.filter((node) => node !== self);
+  const { self, peers } = splitNodes(cluster.nodes, name);
   // Exclude overlay routes, which do not describe the underlay.
   const underlayRoutes = hostNetwork.routes.filter(({ protocol }) => protocol !== ROUTE_PROTOCOL);
   return {

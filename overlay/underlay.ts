@@ -1,6 +1,7 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import type { Link, LinkAddress, Route } from "../kernel/kernel.ts";
 import { contains, equalIp } from "../lib/address.ts";
+import { memoWeak } from "../lib/memo.ts";
 
 /** The underlay's MTU constraints. */
 export interface Underlay {
@@ -11,6 +12,10 @@ export interface Underlay {
   /** The lowest path MTU to any peer in bytes, from a route's `mtu` or a node's `path_mtu`. */
   readonly pathMtu: number | undefined;
 }
+
+const selectNarrowPeers = memoWeak((peers: readonly ClusterNode[]) =>
+  peers.filter(({ pathMtu }) => pathMtu !== undefined),
+);
 
 /** Finds the underlay of `self`. `routes` is the main table without the overlay's routes. */
 export function findUnderlay(
@@ -24,7 +29,7 @@ export function findUnderlay(
 ): Underlay {
   const dev = kernel.addresses.find(({ address }) => equalIp(address.ip, self.address))?.dev;
   const linkMtu = kernel.links.find((link) => link.name === dev)?.mtu;
-  const limits = [self, ...peers].flatMap((node) => node.pathMtu ?? []);
+  const limits = [self, ...selectNarrowPeers(peers)].flatMap((node) => node.pathMtu ?? []);
   for (const route of kernel.routes) {
     if (route.mtu !== undefined && route.mtu > 0 && leadsToPeer(route, kernel.routes, peers)) limits.push(route.mtu);
   }

@@ -61,7 +61,7 @@ export function selectReserved({ addresses, advertised, overlayRanges, dns }: Ho
 /** Lists the next hops outside the cluster, starting with those of the default routes. */
 export function listGateways(routes: readonly Route[], overlayRanges: readonly ReservedRange[]): string[] {
   const gateways = routes
-    .filter(({ protocol }) => protocol !== ROUTE_PROTOCOL)
+    .filter(({ protocol, gateway }) => gateway !== undefined && protocol !== ROUTE_PROTOCOL)
     .sort((a, b) => a.dst.length - b.dst.length)
     .flatMap(({ gateway }) => gateway ?? [])
     .filter((ip) => isUsableAddress(ip) && !overlayRanges.some(({ prefix }) => contains(prefix, ip)));

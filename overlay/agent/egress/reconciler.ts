@@ -1,7 +1,11 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
+import type { Route } from "../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import type { Prefix } from "../../../lib/address.ts";
 import { every } from "../../../lib/every.ts";
+import { memoLast } from "../../../lib/memo.ts";
 import { REST_MS } from "../../../lib/rest.ts";
 import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
 import { usesNat } from "../tracking/nat-use.ts";
@@ -17,6 +21,10 @@ export class EgressReconciler implements RunningFeature {
   readonly #table: ManagedTable;
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
   #commands: readonly string[] | undefined;
+  readonly #buildCommands = memoLast(
+    (cluster: Cluster, node: string, claimed: readonly Prefix[], routes: readonly Route[], keepsSource: boolean) =>
+      buildEgressCommands({ cluster, node, claimed, routes }, keepsSource),
+  );
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
@@ -24,8 +32,9 @@ export class EgressReconciler implements RunningFeature {
     every(dependencies.clock, [DRIFT_CHECK_INTERVAL_MS, REST_MS], () => this.#reconcile());
   }
 
-  overlayApplied(overlay: AppliedOverlay): void {
-    this.#commands = buildEgressCommands(overlay, this.#dependencies.config.tunnel_masquerade === "off");
+  overlayApplied({ cluster, node, claimed, routes }: AppliedOverlay): void {
+    const keepsSource = this.#dependencies.config.tunnel_masquerade === "off";
+    this.#commands = this.#buildCommands(cluster, node, claimed, routes, keepsSource);
     this.#reconcile();
   }
 

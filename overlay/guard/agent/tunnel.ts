@@ -7,6 +7,7 @@ import { LIMIT } from "../../../facts/limit.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { AUDIT_INTERVAL_MS } from "../../../kernel/route-version.ts";
 import { formatIp, ipFromBytes, parseIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
@@ -15,7 +16,6 @@ import { type Loop, startLoop } from "../../../lib/loop.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import { WATCHFUL_REST_MS } from "../../../lib/rest.ts";
 import { GUEST_RULES } from "../../agent/inputs.ts";
-import { AUDIT_INTERVAL_MS } from "../../synced-peers.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
 import {
   buildTunnelFilter,
@@ -49,6 +49,7 @@ export class TunnelGuard {
   readonly #loop: Loop;
   readonly #cancellations: readonly Cancel[];
   readonly #findTrackingNeedAt = memoLast((_generation: number) => findTrackingNeed(this.#dependencies.kernel));
+  readonly #listAnnounced = memoLast(listAnnouncedSources);
   #trackingNeed: string | undefined;
   #filter: TunnelFilter | undefined;
   #hasFilter = false;
@@ -143,7 +144,7 @@ export class TunnelGuard {
     const { cluster, isComplete } = known;
     const guards = [...computeGuards(cluster.overlays, this.#requests()).values()];
     this.#hasTenants = guards.some(({ bindAddresses }) => bindAddresses);
-    const announced = listAnnouncedSources(source.facts.view.snapshot());
+    const announced = this.#listAnnounced(source.facts.view.snapshot().nodes);
     const sources = chooseTunnelSources({
       cluster,
       mode: config.vxlan_filter,
@@ -225,7 +226,7 @@ export class TunnelGuard {
   }
 }
 
-function listAnnouncedSources({ nodes }: Snapshot) {
+function listAnnouncedSources(nodes: Snapshot["nodes"]) {
   return new Map([...nodes].map(([id, { fact }]) => [id, fact.body.tunnelSources?.map(parseIp)]));
 }
 
