@@ -67,10 +67,10 @@ export interface Dataplane {
    */
   isQuiet?(): boolean;
   /**
-   * Reads in steps what `isQuiet` and `read` would otherwise read at once, such as the routes of a large cluster.
-   * Returns undefined if there is nothing to read.
+   * Does the work that needs no full pass. Returns the steps of any long read that `isQuiet` and `read` would otherwise
+   * do at once, such as that of a large cluster's routes.
    */
-  readAhead?(): Steps<unknown> | undefined;
+  workAhead?(): Steps<unknown> | undefined;
   /**
    * Applies changes in order, batching where possible. The cost depends on the changes, not on the number of services.
    * Continues after a failure and returns one error or undefined per change. A failed change may be applied fully,

@@ -379,7 +379,7 @@ export class Vips implements VipReport {
     const { clock } = this.#options;
     if (!this.#isSettled && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
       return runSliced(this.#loadInSteps(), clock);
-    const reading = this.#options.chosen.dataplane.readAhead?.();
+    const reading = this.#options.chosen.dataplane.workAhead?.();
     if (reading === undefined) return this.#checkKernel();
     return runSliced(reading, clock).then(() => (this.#isStopped ? undefined : this.#checkKernel()));
   }

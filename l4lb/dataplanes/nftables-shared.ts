@@ -1,9 +1,21 @@
-import type { Kernel } from "../../kernel/kernel.ts";
+import type { Kernel, Link } from "../../kernel/kernel.ts";
+import { linkStatesKey, listRoutedLinks } from "../../kernel/object-keys.ts";
+import { readRouteVersion } from "../../kernel/route-version.ts";
 import { contains, type Ip, type Prefix } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
 import { runSteps, type Steps } from "../../lib/steps.ts";
 import type { IsExclusive } from "../dataplane.ts";
 import { addressKey } from "./nftables-elements.ts";
+
+interface RouteListing {
+  readonly version: string;
+  readonly routedLinks: ReadonlySet<string>;
+  readonly linkStates: string;
+  /** The destinations of the main table, shortest prefix first. */
+  readonly destinations: readonly Prefix[];
+}
 
 /**
  * Tracks the virtual IPs that must not have a route to the device, because their other traffic belongs to another host.
@@ -12,15 +24,18 @@ import { addressKey } from "./nftables-elements.ts";
 export class SharedAddresses {
   /** The addresses that are not exclusive, by address key. */
   readonly #addresses = new Map<string, { readonly ip: Ip; readonly isReachable: boolean }>();
-  /** The kernel's revision at the last successful check. */
-  #currentRevision: number | undefined;
-  /** The destinations of the main table at one revision of the kernel, shortest prefix first. */
-  #routed: { readonly revision: number; readonly destinations: readonly Prefix[] } | undefined;
+  #listing: RouteListing | undefined;
+  /** The listing of the last successful check. */
+  #checkedListing: RouteListing | undefined;
+  readonly #readLinks: () => readonly Link[];
 
   constructor(
     private readonly kernel: Kernel,
+    private readonly clock: Pick<Clock, "monotonic">,
     private readonly isExclusive: IsExclusive,
-  ) {}
+  ) {
+    this.#readLinks = memoUntilChange(kernel, () => kernel.links());
+  }
 
   /** Returns true if the address must not have a route to the device. */
   staysUnrouted(key: string): boolean {
@@ -35,38 +50,44 @@ export class SharedAddresses {
   add(addresses: readonly Ip[]): void {
     const shared = addresses.filter((ip) => !this.isExclusive(ip) && !this.#addresses.has(addressKey(ip)));
     if (shared.length === 0) return;
-    const isReachable = this.#readReachability();
-    for (const ip of shared) this.#addresses.set(addressKey(ip), { ip, isReachable: isReachable(ip) });
+    const listing = runSteps(this.#readListing());
+    for (const ip of shared) this.#addresses.set(addressKey(ip), { ip, isReachable: reaches(listing, ip) });
   }
 
   /** Returns false if a route change has made an address reachable or unreachable. */
   isCurrent(): boolean {
     if (this.#addresses.size === 0) return true;
-    const revision = this.kernel.revision();
-    if (revision === this.#currentRevision) return true;
-    const isReachable = this.#readReachability();
-    const isCurrent = this.#addresses.values().every((each) => each.isReachable === isReachable(each.ip));
-    if (isCurrent) this.#currentRevision = revision;
+    const listing = runSteps(this.#readListing());
+    if (listing === this.#checkedListing) return true;
+    const isCurrent = this.#addresses.values().every(({ ip, isReachable }) => isReachable === reaches(listing, ip));
+    if (isCurrent) this.#checkedListing = listing;
     return isCurrent;
   }
 
   /** Reads the routes for the next check. Returns undefined if that check needs none. */
   readAhead(): Steps<unknown> | undefined {
-    const isKnown = this.#addresses.size === 0 || this.kernel.revision() === this.#routed?.revision;
-    return isKnown ? undefined : this.#readDestinations();
+    return this.#addresses.size === 0 || this.#findValidListing() ? undefined : this.#readListing();
   }
 
-  #readReachability(): (ip: Ip) => boolean {
-    const destinations = runSteps(this.#readDestinations());
-    return (ip) => destinations.some((dst) => contains(dst, ip));
+  #findValidListing(): RouteListing | undefined {
+    const listing = this.#listing;
+    if (listing?.version !== readRouteVersion(this.kernel, this.clock.monotonic())) return undefined;
+    return linkStatesKey(this.#readLinks(), listing.routedLinks) === listing.linkStates ? listing : undefined;
   }
 
-  *#readDestinations(): Steps<readonly Prefix[]> {
-    const revision = this.kernel.revision();
-    if (revision === this.#routed?.revision) return this.#routed.destinations;
-    const routes = yield* this.kernel.inSteps.routes({});
-    const destinations = routes.flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst));
-    this.#routed = { revision, destinations: destinations.sort((a, b) => a.length - b.length) };
-    return destinations;
+  *#readListing(): Steps<RouteListing> {
+    const valid = this.#findValidListing();
+    if (valid !== undefined) return valid;
+    const version = readRouteVersion(this.kernel, this.clock.monotonic());
+    const links = this.#readLinks();
+    const routes = (yield* this.kernel.inSteps.routes({})).filter(({ dev }) => dev !== VIP_DEVICE);
+    const routedLinks = listRoutedLinks(routes);
+    const destinations = routes.map(({ dst }) => dst).sort((a, b) => a.length - b.length);
+    this.#listing = { version, routedLinks, linkStates: linkStatesKey(links, routedLinks), destinations };
+    return this.#listing;
   }
+}
+
+function reaches({ destinations }: RouteListing, ip: Ip): boolean {
+  return destinations.some((dst) => contains(dst, ip));
 }

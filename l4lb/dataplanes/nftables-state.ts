@@ -1,6 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family, Ip } from "../../lib/address.ts";
+import { runSteps } from "../../lib/steps.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { AddressStates } from "./nftables-addresses.ts";
 import {
@@ -119,7 +120,7 @@ export function readState(
       ? before?.held(serviceKey)
       : { service, lead: buildSlotMap(service) };
   };
-  for (const ip of readVipRoutes(kernel)) state.addresses.set(addressKey(ip), "route", true);
+  for (const ip of runSteps(readVipRoutes(kernel))) state.addresses.set(addressKey(ip), "route", true);
   const outline = kernel.nftables.outline("inet", L4LB_TABLE);
   for (const set of outline?.sets ?? []) state.sets.add(set);
   const elements = (set: string) => kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? [];

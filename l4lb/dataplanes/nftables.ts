@@ -5,7 +5,7 @@ import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { CANARY_VIP, VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Steps } from "../../lib/steps.ts";
+import { runSteps, type Steps } from "../../lib/steps.ts";
 import type { Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { checkService } from "./check-service.ts";
@@ -59,7 +59,7 @@ export function openNftablesDataplane(
   clock: Pick<Clock, "monotonic" | "schedule">,
   isExclusive: IsExclusive = () => true,
 ): Dataplane {
-  return new NftablesDataplane(kernel, clock, new SharedAddresses(kernel, isExclusive));
+  return new NftablesDataplane(kernel, clock, new SharedAddresses(kernel, clock, isExclusive));
 }
 
 /** A change and its index in the batch. */
@@ -97,8 +97,9 @@ class NftablesDataplane implements Dataplane {
   readonly #unusedAddresses = new Map<string, { readonly ip: Ip; readonly since: number }>();
   /** Reports changes to the device and its routes. */
   #routeWatch: Watch | undefined;
-  /** The routes in `#state` may be stale. */
-  #mayRoutesBeStale = true;
+  /** Counts the reports of the watch. The routes in `#state` may be stale unless the current count is verified. */
+  #routeChanges = 0;
+  #verifiedRouteChanges: number | undefined;
   /** Set once there has been a virtual IP with clients. */
   #refuses = false;
   readonly #cleanups: PendingCleanups;
@@ -127,14 +128,18 @@ class NftablesDataplane implements Dataplane {
   read(expected?: Iterable<Service>): Service[] {
     const isKnown = this.#state !== undefined && this.#stateEpoch === this.#table.epoch();
     this.#pollRouteWatch();
-    const state = isKnown && this.#verifyRoutes() ? this.#state : undefined;
+    const state = isKnown && runSteps(this.#verifyRoutes()) ? this.#state : undefined;
     const current = state ?? this.#readAll(expected);
     this.#releaseSharedRoutes(current);
     return current.services((key) => this.shared.staysUnrouted(key));
   }
 
-  readAhead(): Steps<unknown> | undefined {
-    return this.shared.readAhead();
+  workAhead(): Steps<unknown> | undefined {
+    if (this.#state === undefined) return undefined;
+    // After an error, the addresses stay expired, so a full pass follows and reports it.
+    attempt(() => this.#removeExpiredAddresses());
+    this.#pollRouteWatch();
+    return this.#routeChanges === this.#verifiedRouteChanges ? this.shared.readAhead() : this.#readAllRoutesAhead();
   }
 
   isQuiet(): boolean {
@@ -148,7 +153,7 @@ class NftablesDataplane implements Dataplane {
       this.#findExpiredAddresses().length === 0 &&
       this.kernel.link(VIP_DEVICE)?.up === true &&
       // The agent's own route changes also trigger the watch. Reading the routes costs a tenth of a full pass.
-      this.#verifyRoutes() &&
+      runSteps(this.#verifyRoutes()) &&
       this.shared.isCurrent()
     );
   }
@@ -194,7 +199,6 @@ class NftablesDataplane implements Dataplane {
     this.#table.close();
     this.#routeWatch?.close();
     this.#routeWatch = undefined;
-    this.#mayRoutesBeStale = true;
     this.#state = undefined;
   }
 
@@ -204,7 +208,7 @@ class NftablesDataplane implements Dataplane {
     const state = readState(this.kernel, this.#state, expected);
     this.#state = state;
     this.#stateEpoch = epoch;
-    this.#mayRoutesBeStale = false;
+    this.#verifiedRouteChanges = this.#routeChanges;
     if (this.#startsRefusing(state.addresses.list())) this.#intactEpoch = undefined;
     const since = this.clock.monotonic();
     const idle = new Map(state.addresses.listUnused().map((ip) => [addressKey(ip), ip]));
@@ -225,17 +229,24 @@ class NftablesDataplane implements Dataplane {
 
   /** Call before reading the routes, so that no change is missed. */
   #pollRouteWatch(): void {
-    if (this.#routeWatch === undefined) {
-      this.#routeWatch = this.kernel.watchHostRoutes(VIP_DEVICE);
-      this.#mayRoutesBeStale = true;
-    } else if (this.#routeWatch.changed()) this.#mayRoutesBeStale = true;
+    if (this.#routeWatch?.changed() !== false) this.#routeChanges++;
+    this.#routeWatch ??= this.kernel.watchHostRoutes(VIP_DEVICE);
   }
 
-  #verifyRoutes(): boolean {
-    if (!this.#mayRoutesBeStale) return true;
-    if (this.#state === undefined || !routesMatchState(this.kernel, this.#state)) return false;
-    this.#mayRoutesBeStale = false;
+  /** Returns true if the routes in `#state` are those of the kernel. */
+  *#verifyRoutes(): Steps<boolean> {
+    const changes = this.#routeChanges;
+    if (changes === this.#verifiedRouteChanges) return true;
+    const routes = yield* readVipRoutes(this.kernel);
+    if (this.#state === undefined || !routesMatchState(routes, this.#state)) return false;
+    this.#verifiedRouteChanges = changes;
     return true;
+  }
+
+  *#readAllRoutesAhead(): Steps<void> {
+    yield* this.shared.readAhead() ?? [];
+    this.#pollRouteWatch();
+    yield* this.#verifyRoutes();
   }
 
   /** Returns the rejected changes and appends the successful steps to `done`. */
@@ -442,8 +453,7 @@ class NftablesDataplane implements Dataplane {
   }
 }
 
-function routesMatchState(kernel: Kernel, state: NftablesState): boolean {
-  const routes = readVipRoutes(kernel);
+function routesMatchState(routes: readonly Ip[], state: NftablesState): boolean {
   return (
     routes.length === state.addresses.countRoutes() &&
     routes.every((ip) => state.addresses.has(addressKey(ip), "route"))

@@ -2,6 +2,7 @@ import type { Kernel, LinkSpec, Operation, Route } from "../../kernel/kernel.ts"
 import { formatIp, hostPrefix, type Ip } from "../../lib/address.ts";
 import { VIP_DEVICE, VIP_DEVICE_ALIAS, VIP_ROUTE_PROTOCOL } from "../../lib/dcos-names.ts";
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
+import { runSteps, type Steps } from "../../lib/steps.ts";
 
 const MAIN_TABLE = 254;
 const LOCAL_TABLE = 255;
@@ -50,7 +51,7 @@ function ensureLink(kernel: Kernel): string[] {
 /** Removes the device if the agent created it and no virtual IP routes remain. Another data plane may still use it. */
 export function removeVipDevice(kernel: Kernel): void {
   removeRenamedDevices(kernel);
-  if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || listManagedRoutes(kernel).length > 0) return;
+  if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || runSteps(listManagedRoutes(kernel)).length > 0) return;
   if (kernel.routes({ table: LOCAL_TABLE, dev: VIP_DEVICE, local: true }).length > 0) return;
   if (kernel.routes({ table: FENCE_TABLE, dev: VIP_DEVICE }).length > 0) return;
   kernel.apply([{ do: "link.delete", dev: VIP_DEVICE }]);
@@ -63,16 +64,16 @@ function removeRenamedDevices(kernel: Kernel): void {
 
 /** Removes the virtual IP routes from the main table. */
 export function removeVipRoutes(kernel: Kernel): void {
-  kernel.apply(listManagedRoutes(kernel).map((route): Operation => ({ do: "route.delete", route })));
+  kernel.apply(runSteps(listManagedRoutes(kernel)).map((route): Operation => ({ do: "route.delete", route })));
 }
 
 /** Returns the addresses that have a virtual IP route. */
-export function readVipRoutes(kernel: Kernel): Ip[] {
-  return listManagedRoutes(kernel).map(({ dst }) => dst.ip);
+export function* readVipRoutes(kernel: Kernel): Steps<Ip[]> {
+  return (yield* listManagedRoutes(kernel)).map(({ dst }) => dst.ip);
 }
 
-function listManagedRoutes(kernel: Kernel): Route[] {
-  const routes = kernel.routes({ table: MAIN_TABLE, dev: VIP_DEVICE });
+function* listManagedRoutes(kernel: Kernel): Steps<Route[]> {
+  const routes = yield* kernel.inSteps.routes({ table: MAIN_TABLE, dev: VIP_DEVICE });
   return routes.filter(({ dst, protocol }) => protocol === VIP_ROUTE_PROTOCOL && isHostPrefix(dst));
 }
 

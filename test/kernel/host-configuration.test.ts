@@ -6,13 +6,16 @@ import { openLinux } from "../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import { TrialNetwork } from "../../kernel/trial-network.ts";
 import { IpvsAddresses } from "../../l4lb/dataplanes/ipvs-addresses.ts";
+import { SharedAddresses } from "../../l4lb/dataplanes/nftables-shared.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipRoutes } from "../../l4lb/dataplanes/vip-device.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { runSteps } from "../../lib/steps.ts";
 import { OverlayReconciler } from "../../overlay/apply.ts";
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
+import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { testCluster } from "../support/overlay-suite.ts";
 
@@ -100,9 +103,22 @@ describe("the host's own network configuration", () => {
     prepareVipDevice(kernel);
     for (const attempt of ["first", "repeated"])
       expect(changeVipRoutes(kernel, "add", vips), attempt).to.deep.equal([undefined, undefined]);
-    expect(readVipRoutes(kernel)).to.deep.equal(vips);
+    expect(runSteps(readVipRoutes(kernel))).to.deep.equal(vips);
     removeVipRoutes(kernel);
     expect(kernel.routes({ dev: "lan0" })).to.deep.include.members(original);
+  });
+
+  it("is not read again for a shared virtual IP until a route or its link changes", () => {
+    const shared = new SharedAddresses(kernel, fakeClock(), () => false);
+    ip("link add vpn0 up type bridge");
+    ip("route add 10.50.0.0/24 dev vpn0");
+    shared.reset([parseIp("10.50.0.7")]);
+    ip("link add veth0 up type veth peer name veth1");
+    expect([shared.readAhead(), shared.isCurrent()]).to.deep.equal([undefined, true]);
+    ip("link set vpn0 down");
+    expect(shared.isCurrent()).to.equal(false);
+    ip("route add default via 172.30.0.2");
+    expect(shared.isCurrent()).to.equal(true);
   });
 
   it("keeps the local route of an address that is also an IPVS virtual IP", () => {

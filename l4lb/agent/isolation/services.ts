@@ -49,7 +49,7 @@ export class IsolationServices {
         return this.#readServices(dataplane, expected);
       },
       ...(isQuiet && { isQuiet: () => !this.#needsPass && isQuiet.call(dataplane) }),
-      readAhead: () => dataplane.readAhead?.(),
+      workAhead: () => dataplane.workAhead?.(),
       apply: (changes) => (this.#needsServices() ? this.#apply(dataplane, changes) : dataplane.apply(changes)),
       counters: () => dataplane.counters(),
       remove: () => dataplane.remove(),

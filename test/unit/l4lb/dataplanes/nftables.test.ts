@@ -36,18 +36,28 @@ describe("nftables data plane with a shared address", () => {
       { do: "link.add", link: { kind: "bridge", name: "lan", up: true } },
       { do: "route.add", route: { dst: parsePrefix("192.0.2.0/24"), dev: "lan" } },
     ]);
-    const reading = plane.readAhead?.();
+    const reading = plane.workAhead?.();
     expect(reading && [...reading].length).to.be.greaterThan(0);
-    expect(plane.readAhead?.()).to.equal(undefined);
-    const routes = kernel.routes.bind(kernel);
-    kernel.routes = (filter) => {
-      expect(filter?.dev, "the link of a route listing").to.equal("minuteman");
-      return routes(filter);
-    };
+    expect(plane.workAhead?.()).to.equal(undefined);
+    const { routes } = kernel.inSteps;
+    kernel.inSteps.routes = () => expect.fail("listed the routes again");
     expect(plane.isQuiet?.()).to.equal(false);
-    kernel.routes = routes;
+    kernel.inSteps.routes = routes;
     expect(settle(plane, plane.read())).to.deep.equal([]);
-    expect(routes({ dev: "minuteman", family: 4 })).to.deep.equal([]);
+    expect(kernel.routes({ dev: "minuteman", family: 4 })).to.deep.equal([]);
+  });
+
+  it("notices a route that disappears while it reads ahead", () => {
+    const kernel = openFake();
+    const plane = open(kernel);
+    expect(settle(plane, [service("tcp 11.0.0.1:80", ["10.0.0.2"])])).to.deep.equal([]);
+    plane.prepare();
+    const reading = plane.workAhead?.();
+    expect(reading?.next().done).to.equal(false);
+    kernel.apply([{ do: "route.delete", route: { dst: parsePrefix("11.0.0.1/32"), dev: "minuteman" } }]);
+    Array.from(reading ?? []);
+    settle(plane, [service("tcp 11.0.0.1:80", ["10.0.0.2"])]);
+    expect(kernel.routes({ dev: "minuteman", family: 4 })).to.have.length(1);
   });
 });
 
@@ -217,6 +227,18 @@ describe("nftables isQuiet", () => {
     expect(plane.isQuiet?.(), "when it has to go").to.equal(false);
     pass(plane);
     pass(plane);
+    expect([plane.isQuiet?.(), kernel.routes({ dev: "minuteman", family: 4 })]).to.deep.equal([true, []]);
+  });
+
+  it("needs no full pass for an address that expires", () => {
+    const [kernel, clock] = [openFake(), fakeClock()];
+    const plane = open(kernel, clock);
+    settle(plane, [SERVICE]);
+    settle(plane, []);
+    pass(plane);
+    pass(plane);
+    clock.spend(60_000);
+    Array.from(plane.workAhead?.() ?? []);
     expect([plane.isQuiet?.(), kernel.routes({ dev: "minuteman", family: 4 })]).to.deep.equal([true, []]);
   });
 
