@@ -7,7 +7,7 @@ import { withoutPassword } from "../agent/config/settings-status.ts";
 import { definitionFeature } from "../agent/definition/feature.ts";
 import type { Feature } from "../agent/feature.ts";
 import { overridesFile, readHostState, withAgentOverrides } from "../agent/rollback/context.ts";
-import { convertSettings, convertTaskFiles, type PlannedEdit } from "../agent/rollback/documents.ts";
+import { convertSettings, type PlannedEdit } from "../agent/rollback/documents.ts";
 import type { RollbackContext, RollbackEffect } from "../agent/rollback/effects.ts";
 import { readJournal } from "../agent/rollback/journal.ts";
 import { readSecret } from "../cluster/secret.ts";
@@ -16,6 +16,7 @@ import { isPassphrase } from "../gossip/key.ts";
 import type { Log } from "../lib/log.ts";
 import { isBefore, type Release } from "../lib/releases.ts";
 import { FEATURES, KEYS, SCHEMA } from "./features.ts";
+import { convertTaskFiles } from "./rollback-tasks.ts";
 
 export interface RollbackRequest extends Pick<Host, "kernel" | "files"> {
   readonly release: Release;

@@ -3,7 +3,7 @@ import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../feature.ts";
 import { type ApiAddress, requestAllPages, requestApi } from "../http/client.ts";
-import { classifyApiError } from "../http/error-cause.ts";
+import { isUnknownPath } from "../http/error-cause.ts";
 import { UsageError, withUsageErrors } from "./checked.ts";
 import { readTolerantConfig } from "./tolerant-config.ts";
 
@@ -59,7 +59,7 @@ function toCliError(error: unknown): unknown {
   const { code, tried, said: reason, remedy } = error;
   if (code === "invalid")
     return new UsageError(code, { tried, ...(reason && { said: reason }), ...(remedy && { remedy }) });
-  if (classifyApiError(error) !== "unknown-path") return error;
+  if (!isUnknownPath(error)) return error;
   return new NetError("unsupported", {
     tried: "query this node's agent",
     said: "the agent does not support this request, because its cluster is static (a nodes file) or it is an older version",

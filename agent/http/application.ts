@@ -8,7 +8,7 @@ import { type Access, authorizeWrite, type Owner, type Peer } from "./access.ts"
 import { authorizeHost, normalizeDaemonTarget } from "./admin-router.ts";
 import { listIgnoredFields, readJson } from "./body.ts";
 import { TokenBucket } from "./bucket.ts";
-import { ERROR_CAUSES } from "./error-cause.ts";
+import { UNKNOWN_PATH } from "./error-cause.ts";
 import { type ErrorResponse, HttpError, internalErrorResponse, toErrorResponse } from "./http-error.ts";
 import { JSON_TYPE, matchesPath, type Route, type RouteResponse, readPathParameter, splitTarget } from "./route.ts";
 import { withWarnings } from "./route-builders.ts";
@@ -160,7 +160,7 @@ function findRoute(routes: readonly Route[], { request, path, tried }: Exchange)
   if (matching.length === 0) {
     throw new HttpError(404, "not-found", {
       tried,
-      said: ERROR_CAUSES["unknown-path"],
+      said: UNKNOWN_PATH,
       remedy: "use GET / to list the routes",
     });
   }

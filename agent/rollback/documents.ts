@@ -1,6 +1,3 @@
-import { statSync } from "node:fs";
-import { isTaskFileName } from "../../facts/sources/file.ts";
-import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../../facts/sources/file-definition.ts";
 import type { Files } from "../../lib/files.ts";
 import { formatJson } from "../../lib/json-file.ts";
 import { isObject } from "../../lib/object.ts";
@@ -18,7 +15,7 @@ export interface PlannedEdit extends FileEdit {
   readonly needsStoppedAgent?: boolean;
 }
 
-type Content = Record<string, unknown>;
+export type Content = Record<string, unknown>;
 
 /** `convert` changes the content in place and describes its changes. A file that no release can parse is left alone. */
 export function planEdit(
@@ -67,31 +64,6 @@ export function convertSettings(
     }
     return changes;
   });
-}
-
-/** Removes the keys for which the release would reject a task. */
-export function convertTaskFiles(files: Files, directory: string, release: Release): PlannedEdit[] {
-  const paths = (directory === "" ? [] : files.list(directory))
-    .filter(isTaskFileName)
-    .map((name) => `${directory}/${name}`);
-  return paths
-    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
-    .flatMap((path) =>
-      planEdit(files, path, ({ tasks }) => listObjects(tasks).flatMap((task) => convertTask(task, release))),
-    )
-    .map((edit) => ({ ...edit, needsStoppedAgent: true }));
-}
-
-function convertTask(task: Content, release: Release): string[] {
-  const changes = [
-    ...removeNewerKeys(task, TASK_KEY_RELEASES, release),
-    ...listObjects(task["ports"]).flatMap((port) => removeNewerKeys(port, PORT_KEY_RELEASES, release)),
-  ];
-  const labels = isObject(task["labels"]) ? Object.entries(task["labels"]) : [];
-  if (!isBefore(release, "0.3.0") || !labels.some(([, value]) => /[\n\t]/.test(String(value)))) return changes;
-  // A template can contain an access rule, so the task must not be exposed without it.
-  task["labels"] = Object.fromEntries(labels.filter(([name]) => !name.startsWith("HAPROXY_")));
-  return [...changes, `remove the HAPROXY labels of task ${task["name"]}, which has a multi-line template`];
 }
 
 export function removeNewerKeys(content: Content, keys: Readonly<Record<string, Release>>, release: Release): string[] {

@@ -1,4 +1,4 @@
-import { convertTaskFiles } from "../../agent/rollback/documents.ts";
+import { convertTaskFiles } from "../rollback-tasks.ts";
 import type { UpgradeCheck } from "./check.ts";
 
 /** The files that a rollback would have to convert are those with tasks that the old agent rejects. */

@@ -2,9 +2,9 @@ import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import type { Finding } from "../../agent/health/finding.ts";
-import { classifyApiError } from "../../agent/http/error-cause.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { isL4lbUnavailable } from "../../l4lb/api/error-cause.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NetworkSpec } from "../../overlay/api/networks.ts";
 import { Capturer, type QueryAgent } from "./capture.ts";
@@ -63,7 +63,7 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
 
 /** Replaces the error of a disabled layer 4 load balancer with undefined. */
 export function ignoreDisabledVips(error: unknown): undefined {
-  if (classifyApiError(error) !== "l4lb-unavailable") throw error;
+  if (!isL4lbUnavailable(error)) throw error;
   return undefined;
 }
 

@@ -1,4 +1,3 @@
-import { ERROR_CAUSES } from "../../agent/http/error-cause.ts";
 import { HttpError } from "../../agent/http/http-error.ts";
 import { readChoice, readQuery } from "../../agent/http/query.ts";
 import { isReachable } from "../../facts/reachable.ts";
@@ -10,6 +9,7 @@ import type { Vip } from "../label.ts";
 import type { ServiceState, VipReport, VipState } from "../report.ts";
 import { collectBackends, type Member, type VipBackend, type VipRow } from "../row.ts";
 import { backendName, serviceName } from "../service.ts";
+import { L4LB_IS_OFF } from "./error-cause.ts";
 
 /** A task behind a backend. */
 export interface VipTaskEntry {
@@ -86,7 +86,7 @@ export function requireVips(state: VipState | undefined): VipReport {
   const tried = "read this node's virtual IPs";
   if (state === undefined) {
     const remedy = "set l4lb to auto and restart the agent";
-    throw new HttpError(503, "unavailable", { tried, said: ERROR_CAUSES["l4lb-unavailable"], remedy });
+    throw new HttpError(503, "unavailable", { tried, said: L4LB_IS_OFF, remedy });
   }
   const vips = state.current();
   if (vips !== undefined) return vips;

@@ -1,17 +1,18 @@
 import { expect } from "chai";
-import { classifyApiError, ERROR_CAUSES } from "../../../../agent/http/error-cause.ts";
+import { isUnknownPath, UNKNOWN_PATH } from "../../../../agent/http/error-cause.ts";
+import { isL4lbUnavailable, L4LB_IS_OFF } from "../../../../l4lb/api/error-cause.ts";
 import { NetError } from "../../../../lib/error.ts";
 
 describe("API error causes", () => {
   // Released versions send and expect these exact texts. Do not reword them.
-  for (const [cause, code, message] of [
-    ["unknown-path", "not-found", "there is no such path"],
-    ["l4lb-unavailable", "unavailable", "the setting l4lb is off"],
+  for (const [sent, matches, code, message] of [
+    [UNKNOWN_PATH, isUnknownPath, "not-found", "there is no such path"],
+    [L4LB_IS_OFF, isL4lbUnavailable, "unavailable", "the setting l4lb is off"],
   ] as const) {
-    it(`keeps ${cause} compatible with released agents and clients`, () => {
-      expect(classifyApiError(new NetError(code, { tried: "query", said: message }))).to.equal(cause);
-      expect(ERROR_CAUSES[cause]).to.equal(message);
-      expect(classifyApiError(new NetError(code, { tried: "query", said: "other" }))).to.equal(undefined);
+    it(`keeps "${message}" compatible with released agents and clients`, () => {
+      expect(matches(new NetError(code, { tried: "query", said: message }))).to.equal(true);
+      expect(sent).to.equal(message);
+      expect(matches(new NetError(code, { tried: "query", said: "other" }))).to.equal(false);
     });
   }
 });
