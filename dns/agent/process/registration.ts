@@ -82,8 +82,9 @@ export async function terminateDnsProcess(registration: Registration): Promise<v
   const { supervised, pid } = registration;
   // The supervisor's process group includes a restarted process that has not registered yet.
   const target = supervised === undefined ? pid : -supervised.supervisor.pid;
-  if (listRunning().length > 0)
-    for (const signal of ["SIGTERM", "SIGCONT"]) tryOr(() => process.kill(target, signal), false);
+  // A standby handles only one SIGTERM. A second one would kill it with unanswered queries.
+  const signals = supervised === undefined ? ["SIGCONT"] : ["SIGTERM", "SIGCONT"];
+  if (listRunning().length > 0) for (const signal of signals) tryOr(() => process.kill(target, signal), false);
   if (await terminateProcesses(listRunning, GRACE_MS)) return;
   throw new NetError("busy", {
     tried: `stop DNS process ${pid}`,

@@ -25,6 +25,19 @@ describe("the registration of the DNS process", () => {
     expect([isAlive(standby), linuxFiles.list(directory)]).to.deep.equal([false, []]);
   });
 
+  it("ends a standby with a single SIGTERM, so that it can answer its pending queries", async () => {
+    write(JSON.stringify(spawn()));
+    // The kernel merges two signals unless the receiver runs between them, so only the sender can count them.
+    const { kill } = process;
+    const sent: unknown[] = [];
+    process.kill = (pid, signal) => {
+      sent.push(signal);
+      return kill(pid, signal);
+    };
+    await removeDnsProcess(linuxFiles, directory).finally(() => Object.assign(process, { kill }));
+    expect(sent).to.deep.equal(["SIGCONT", "SIGTERM"]);
+  });
+
   it("identifies a supervisor whose process has died, but reports no running process", async () => {
     const supervised = { supervisor: spawn(), slot: "a", identity: "" } as const;
     register(linuxFiles, directory, { pid: process.pid, start: "1", supervised });
