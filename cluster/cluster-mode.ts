@@ -1,6 +1,7 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { ContainerInspection } from "../facts/sources/docker-container.ts";
+import { SnapshotTail } from "../gossip/snapshot-tail.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
@@ -191,6 +192,7 @@ export class ClusterMode implements ClusterSource {
     this.#snapshots = new SnapshotWriter({
       path: snapshotPath(config.state_dir),
       state: () => member.gossip.state(),
+      tail: new SnapshotTail(files, snapshotPath(config.state_dir), id, member.gossip.replica),
       load: member.load,
       files,
       log,

@@ -1,4 +1,5 @@
 import { loadSnapshot, saveSnapshot, saveSnapshotInSteps } from "../gossip/snapshot.ts";
+import { replayTail, type SnapshotTail } from "../gossip/snapshot-tail.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
@@ -25,6 +26,8 @@ const BACKOFF_MS = { first: 5000, max: 10_000 };
 export interface SnapshotWriterOptions extends Pick<Services, "files" | "log" | "clock" | "random"> {
   readonly path: string;
   readonly state: () => NodeState;
+  /** Omitted if the node has no peers that hold its facts. */
+  readonly tail?: SnapshotTail;
   readonly load?: { readonly isActive: boolean };
   /** Records failed saves. */
   readonly retries: Retries;
@@ -38,7 +41,8 @@ const SAVE_OPERATION = "save the cluster snapshot";
  */
 export function loadPreviousState(files: Files, path: string, log: Log): NodeState | undefined {
   try {
-    return loadSnapshot(files, path);
+    const state = loadSnapshot(files, path);
+    return state && replayTail(files, path, state);
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "unsupported") throw error;
     log.error("last view of the cluster not used", { problem: messageOf(error) });
@@ -75,7 +79,8 @@ export class SnapshotWriter {
 
   /** Schedules a save after a change. */
   scheduleSave(): void {
-    const { clock } = this.#options;
+    const { clock, tail } = this.#options;
+    tail?.extend();
     const pauseMs = Math.min(MAX_PAUSE_MS, SAVE_DELAY_FACTOR * this.#workedMs);
     if (this.#cancelSave === undefined) this.#saveAfter(pauseMs, clock.monotonic() + MAX_LOAD_DELAY_MS);
   }
@@ -91,12 +96,14 @@ export class SnapshotWriter {
 
   /** Stops the loop and writes a final snapshot. */
   async stop(): Promise<void> {
-    const { files, path, state, log } = this.#options;
+    const { files, path, state, tail, log } = this.#options;
     this.#cancelSave?.();
     this.#stopping.abort();
     await this.#loop.stop();
     try {
-      await saveSnapshot(files, path, state());
+      const saved = state();
+      await saveSnapshot(files, path, saved);
+      tail?.restart(saved);
     } catch (error) {
       log.warn("last view of the cluster not saved", { problem: messageOf(error) });
     }
@@ -104,17 +111,19 @@ export class SnapshotWriter {
 
   /** Saves the state as of the start of the call, yielding to the event loop after each step. */
   async #save(): Promise<void> {
-    const { files, path, state, clock } = this.#options;
+    const { files, path, state, tail, clock } = this.#options;
     const { signal } = this.#stopping;
     let startedAt = clock.monotonic();
     let workedMs = 0;
-    const steps = saveSnapshotInSteps(files, path, state());
+    const saved = state();
+    const steps = saveSnapshotInSteps(files, path, saved);
     for (let step = steps.next(); step.done !== true; step = steps.next()) {
       workedMs += clock.monotonic() - startedAt;
       await (step.value ?? sleep(clock, 0, signal));
       if (signal.aborted) return void steps.return();
       startedAt = clock.monotonic();
     }
+    tail?.restart(saved);
     this.#workedMs = workedMs + clock.monotonic() - startedAt;
   }
 }

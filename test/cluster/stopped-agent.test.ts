@@ -1,13 +1,16 @@
-import { cpSync, readFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { loadPreviousState } from "../../cluster/snapshot-writer.ts";
+import { linuxFiles } from "../../kernel/file.ts";
 import type { DrainProgress } from "../../l4lb/api/drain-progress.ts";
 import { type ClusterLab, useClusterLab } from "../support/cluster-lab.ts";
+import { SILENT_LOG } from "../support/definition.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
-import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { PROBE_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DROP_PINGS = "table inet quiet { chain in { type filter hook input priority 0; icmp type echo-request drop; }; }";
 
@@ -164,5 +167,24 @@ describeLab("nodes that cannot follow a change", function () {
   it("do not prevent a change of the tunnel if their host is down", async () => {
     await lab.plug(3, false);
     expect(JSON.parse(await lab.run(1, "config set vxlan_vni 7 --json")).pendingOn).to.deep.equal(["n3"]);
+  });
+});
+
+describeLab("a host whose agent crashes before its next snapshot", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = useClusterLab();
+
+  it("has saved the tasks that its peers know", async () => {
+    await lab.upAndAgree(2);
+    const path = lab.path(2, "state/facts.snapshot");
+    await until(() => existsSync(path), "the first snapshot");
+    // The directory makes all further snapshots fail.
+    await retry(() => mkdirSync(`${path}.part`));
+    lab.setTasks(2, "shop", [{ name: "latest", addresses: ["9.0.1.9"] }]);
+    await retry(async () => expect(await lab.run(1, "task ls")).to.include("latest"));
+    await lab.signal(2, "SIGKILL");
+    expect(readFileSync(path, "utf8")).not.to.include("latest");
+    const own = loadPreviousState(linuxFiles, path, SILENT_LOG)?.logs.find(({ owner }) => owner === readId(lab, 2));
+    expect(own?.entries.filter(({ key }) => key.includes("latest"))).to.have.length(1);
   });
 });
