@@ -31,18 +31,19 @@ interface PassState {
   readonly tables: TableCache;
 }
 
-/** The overlay's settings on which the firewall entries of a network's endpoints depend. */
-interface FirewallInputs {
+/** The overlay's settings on which a network's bridge and the firewall entries of its endpoints depend. */
+interface AppliedSettings {
   /** The ranges that are exempt from masquerading. */
   readonly ranges: string;
   readonly bindsAddresses: boolean;
+  readonly mtu: number;
 }
 
 /** Repairs drift in recorded networks and endpoints: bridges, addresses, bridge ports, masquerading and host ports. */
 export class Repairer {
   readonly #dependencies: RepairDependencies;
   /** The settings that every endpoint's entries reflect, by network ID. */
-  #applied: ReadonlyMap<string, FirewallInputs> = new Map();
+  #applied: ReadonlyMap<string, AppliedSettings> = new Map();
   /** The inputs of the last pass, if it succeeded. */
   #syncedInputs: readonly unknown[] | undefined;
   #nextTurn = 0;
@@ -99,14 +100,18 @@ export class Repairer {
     };
     const links = driver.store.endpoints().length === 0 ? [] : kernel.links();
     const state: PassState = { links: new Map(links.map((link) => [link.name, link])), tables: new Map() };
-    const applied = new Map<string, FirewallInputs>();
+    const applied = new Map<string, AppliedSettings>();
     for (const network of driver.store.networks()) {
       // The reconciler removes or reports such a network.
       if (hasLostOverlay(overlays, network)) continue;
       // CreateNetwork is about to create the bridge, which is not drift.
       if (driver.network.isSaving(network.id)) continue;
-      const { overlayRanges, guard } = resolveOverlay(overlays, network);
-      applied.set(network.id, { ranges: formatRanges(overlayRanges), bindsAddresses: guard?.bindAddresses === true });
+      const { overlayRanges, guard, mtu } = resolveOverlay(overlays, network);
+      applied.set(network.id, {
+        ranges: formatRanges(overlayRanges),
+        bindsAddresses: guard?.bindAddresses === true,
+        mtu,
+      });
       attempt(`network ${network.id.slice(0, 12)}`, () => this.#repairNetwork(network, overlays));
       for (const endpoint of driver.store.endpoints(network.id)) {
         attempt(`endpoint ${endpoint.id.slice(0, 12)}`, () => this.#repairEndpoint(network, endpoint, overlays, state));
@@ -120,7 +125,8 @@ export class Repairer {
   #repairNetwork(network: NetworkRecord, overlays: readonly DockerOverlay[]): void {
     const { kernel, driver, log } = this.#dependencies;
     const overlay = resolveOverlay(overlays, network);
-    if (ensureBridge(kernel, buildBridgeSpec(network, overlay.mtu))) {
+    const hasNewMtu = overlay.mtu !== (this.#applied.get(network.id) ?? overlay).mtu;
+    if (ensureBridge(kernel, buildBridgeSpec(network, overlay.mtu)) && !hasNewMtu) {
       log.warn("Docker bridge repaired", { bridge: network.bridge, overlay: overlay.name });
     }
     if (network.isLocal === true || network.isFlat === true) return;
