@@ -3,6 +3,7 @@ import type { NetworkGuard } from "../lib/network-guard.ts";
 import type { Parser } from "../lib/shape.ts";
 import { parseArguments } from "./arguments.ts";
 import {
+  asAbsolutePath,
   asFlag,
   asInteger,
   asKeyword,
@@ -107,6 +108,7 @@ export function readGuard(config: ConfigObject): NetworkGuard | undefined {
       identities: { table: required(identities, "table", asText), pidFile: required(identities, "pidFile", asText) },
     }),
     tables: readList(section, "tables", asText),
+    source: optional(section, "source", asAbsolutePath),
     bindAddresses: optional(section, "bindAddresses", asFlag) ?? false,
     bridgeNetfilter: optional(section, "bridgeNetfilter", asFlag) ?? false,
   };

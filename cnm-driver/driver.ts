@@ -82,6 +82,7 @@ export class DockerDriver {
       files,
       clock,
       store: this.store,
+      overlays,
       leases: this.ipam,
       history,
       sandboxes: this.sandboxes,

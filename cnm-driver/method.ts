@@ -46,7 +46,7 @@ export function buildMethodTable(network: NetworkDriver, ipam: IpamDriver): Read
       // Docker ignores the content of the response, but an error response prevents the container from starting.
       { needs: "body", run: (request) => network.endpointInfo(request), withoutBody: { Value: {} } },
     ],
-    ["NetworkDriver.Join", overlays((request, nodeOverlays) => network.join(request, nodeOverlays))],
+    ["NetworkDriver.Join", overlays((request) => network.join(request))],
     ["NetworkDriver.Leave", body((request) => network.leave(request))],
     [
       "NetworkDriver.ProgramExternalConnectivity",

@@ -47,6 +47,7 @@ import type { DockerStore } from "./store.ts";
 
 export interface NetworkDependencies extends HostPortContext, Pick<Services, "files" | "clock"> {
   readonly store: DockerStore;
+  readonly overlays: () => readonly DockerOverlay[];
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
   readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;
   readonly history: AddressHistory;
@@ -231,11 +232,12 @@ export class NetworkDriver {
     return { Value: { "dcos.overlay": overlay, "dcos.addresses": endpoint.addresses, "dcos.host_ports": ports } };
   }
 
-  async join(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
+  async join(body: ConfigObject): Promise<object> {
     const { store, kernel, files, clock, sandboxes, gateways, awaitGatewayNetwork } = this.#dependencies;
     const request = readEndpointRequest(body);
-    const awaited = resolveOverlay(overlays, this.#requireNetwork(request));
-    if (awaited.guard !== undefined) await awaitGuard(kernel, clock, awaited);
+    const readOverlay = (): DockerOverlay =>
+      resolveOverlay(this.#dependencies.overlays(), this.#requireNetwork(request));
+    if (readOverlay().guard !== undefined) await awaitGuard(kernel, clock, readOverlay);
     const sandbox = readSandbox(body);
     const wantsGatewayLink = sandbox && this.#requireNetwork(request).reportsPorts && hasExposedPorts(body);
     const gateway =
@@ -244,7 +246,7 @@ export class NetworkDriver {
       describeDockerPorts(this.#dependencies, readPortRequests(body));
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
-    const overlay = resolveOverlay(overlays, network);
+    const overlay = readOverlay();
     const joining = {
       ...(gateway && { gateway }),
       ...endpoint,

@@ -2,6 +2,8 @@
 export interface NetworkGuard {
   /** The inet tables that must list the overlay's bridge in their {@link READY_SET}. */
   readonly tables: readonly string[];
+  /** The CNI file with the current guard. A runtime may have read its copy before a table became unnecessary. */
+  readonly source?: string | undefined;
   readonly bindAddresses?: boolean;
   readonly bridgeNetfilter?: boolean;
   readonly identities?: IdentityGuard;

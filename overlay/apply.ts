@@ -305,9 +305,9 @@ export class OverlayReconciler {
 
   #planFileChanges(desired: DesiredState): CniFileChanges | undefined {
     const { files, cni } = this.#options;
-    return cni === undefined
-      ? undefined
-      : planCniFileChanges(files, cni.dir, this.#cniFiles(desired.networks, cni.dataDir, this.#options.services?.()));
+    if (cni === undefined) return undefined;
+    const wanted = this.#cniFiles(desired.networks, cni.dataDir, this.#options.services?.(), cni.dir);
+    return planCniFileChanges(files, cni.dir, wanted);
   }
 
   #applyPlan(

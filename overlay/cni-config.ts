@@ -47,16 +47,19 @@ export const CAPABILITIES = { portMappings: true, ips: true, mac: true, bandwidt
  * `<name>.conf` is for Mesos. It has one plugin and omits `cniVersion`, because Mesos parses only 0.2.0 results. The
  * conflist ({@link conflistFileName}) is for Podman, containerd and others, and lets them pass port mappings, IP
  * addresses and a MAC address. Mesos ignores conflists, so both files can share a directory.
- * `dataDir` overrides the plugin's default lease directory.
+ * `dataDir` overrides the plugin's default lease directory. `directory` is the destination of the files.
  */
 export function generateCniFiles(
   networks: readonly LocalNetwork[],
   dataDir: string | undefined,
   services?: ContainerServices,
+  directory?: string,
 ): Map<string, string> {
   const files = new Map<string, string>();
-  for (const network of networks) {
-    if (network.isDockerOnly) continue;
+  for (const local of networks) {
+    if (local.isDockerOnly) continue;
+    const source = directory && `${directory}/${local.name}.conf`;
+    const network = local.guard ? { ...local, guard: { ...local.guard, source } } : local;
     const plugin = buildPluginConfig(network, dataDir, services?.ranges ?? []);
     const routes = [...plugin.ipam.routes, ...buildExecutorRoutes(network, services)];
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.

@@ -268,6 +268,30 @@ describe("the reconciliation with the Docker engine", () => {
     expect([bound().length, warnings]).to.deep.equal([1, ["Docker endpoint repaired"]]);
   });
 
+  it("reports a bridge's MTU as repaired only if the overlay's MTU is unchanged", async () => {
+    await start();
+    const { kernel, driver } = plugin;
+    const warnings: string[] = [];
+    const log = { ...SILENT_LOG, warn: (event: string) => void warnings.push(event) };
+    const repairer = new Repairer({ kernel, driver, files: linuxFiles, log });
+    const lowered = [{ ...DCOS, mtu: 1300 }];
+    repairer.pass([DCOS]);
+    repairer.pass(lowered);
+    expect([kernel.link("d-dcos")?.mtu, warnings]).to.deep.equal([1300, []]);
+    kernel.apply([{ do: "link.set", dev: "d-dcos", set: { mtu: 1400 } }]);
+    repairer.pass(lowered);
+    expect([kernel.link("d-dcos")?.mtu, warnings]).to.deep.equal([1300, ["Docker bridge repaired"]]);
+  });
+
+  it("lets a container join if the table that it awaits is no longer required", async () => {
+    await start();
+    plugin.driver.overlays.set([{ ...DCOS, guard: { tables: ["dcos_policy"] } }]);
+    const fields = { NetworkID: NETWORK, EndpointID: ENDPOINT, SandboxKey: "/x" };
+    const joining = plugin.driver.network.join({ at: "", fields });
+    plugin.driver.overlays.set([DCOS]);
+    expect(await joining).to.have.property("InterfaceName");
+  });
+
   it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
     await start();
     expect(leases()).to.deep.equal([`9.0.1.140: docker-${ENDPOINT}`]);
