@@ -302,7 +302,13 @@ class NftablesDataplane implements Dataplane {
         newAddresses.set(address.element.key, address);
     }
     const add = groupBySet("create", [[...newAddresses.values()], ...steps.map((step) => step.add)]);
-    if (this.#startsRefusing(steps.flatMap(({ after }) => after?.service.ip ?? []))) this.#ensureTable([]);
+    if (this.#startsRefusing(steps.flatMap(({ after }) => after?.service.ip ?? []))) {
+      // If the change fails, the next pass must repeat it.
+      const intactEpoch = this.#intactEpoch;
+      this.#intactEpoch = undefined;
+      this.#ensureTable([]);
+      this.#intactEpoch = intactEpoch;
+    }
     this.#ensureMaps(state, add);
     this.#changeElements([
       ...groupBySet(

@@ -74,12 +74,35 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
     }
   });
 
+  it("adds the chains of the first service in the next pass if the kernel refuses them once", () => {
+    const listChains = (failures: Failure[]) => {
+      const { kernel, close } = open();
+      let isFailing = false;
+      const plane = planeOf(failingKernel(kernel, () => (isFailing ? failures.shift() : undefined)));
+      const reconciler = new VipReconciler({ dataplane: plane, metrics: newVipMetrics(), monotonic: () => 0 });
+      const after = service("tcp 11.0.0.1:80", []);
+      try {
+        for (let pass = 0; pass < 2; pass++) reconciler.reconcile(new Map(), true);
+        isFailing = true;
+        reconciler.change([[serviceName(after), { before: undefined, after }]], true);
+        reconciler.reconcile(new Map([[serviceName(after), after]]), true);
+        return kernel.nftables.chains("inet", "dcos_l4lb");
+      } finally {
+        plane.close();
+        close();
+      }
+    };
+    expect(listChains([{ errno: "ENOBUFS", isDone: false }])).to.deep.equal(listChains([]));
+  });
+
   it("detects an applied change on the next pass after a lost reply and a failed read", () => {
     const { kernel, close } = open();
     const failures: Failure[] = [];
     const plane = planeOf(failingKernel(kernel, () => failures.shift()));
     const reconciler = new VipReconciler({ dataplane: plane, metrics: newVipMetrics(), monotonic: () => 0 });
     try {
+      // The first service also creates chains, which would use up the failures.
+      reconciler.reconcile(new Map(WEB.map((each) => [serviceName(each), each])), true);
       reconciler.reconcile(new Map(), true);
       failures.push({ errno: "ENOBUFS", isDone: true }, { errno: "ENOBUFS", isDone: false });
       const after = service("tcp [fd11::1]:1", []);

@@ -48,6 +48,7 @@ export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
       for (const error of attempt(operations)) if (error !== undefined) throw error;
     },
     routes: (filter) => withFailure(decide, () => kernel.routes(filter)),
+    inSteps: { ...kernel.inSteps, routes: (filter) => withFailure(decide, () => kernel.inSteps.routes(filter)) },
     setSysctl: (path, value) => withFailure(decide, () => kernel.setSysctl(path, value)),
     nftables: failingNftables(kernel.nftables, decide),
     conntrack: failingConntrack(kernel.conntrack, decide),
