@@ -43,7 +43,7 @@ describeLab("captures between agents", function () {
     await retry(() => lab.inContainer("client", "curl", "-fs", "-m", "2", `http://${VIP}/`));
   });
 
-  it("names a rule on the backend's node, and its command restores the virtual IP", async () => {
+  it("names a rule on the backend's node, and leaves its removal to the operator", async () => {
     const rule = ["-t", "raw", "-A", "PREROUTING", "-d", await lab.addressOf("web"), "-j", "DROP"];
     await lab.onHost(2, "iptables-nft", ...rule);
     const { explanation } = await retry(async () => {
@@ -52,7 +52,8 @@ describeLab("captures between agents", function () {
       return result;
     });
     expect(explanation.rule).to.include({ table: "raw", chain: "PREROUTING" });
-    await lab.onHost(2, "sh", "-c", explanation.command ?? "false");
+    expect(explanation.command).to.equal(undefined);
+    await lab.onHost(2, "iptables-nft", ...rule.with(2, "-D"));
     await retry(async () => expect((await capture()).explanation.kind).to.equal("answered"));
   });
 

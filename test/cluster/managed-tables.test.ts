@@ -96,15 +96,18 @@ describeLab("the nftables tables of an agent", function () {
 
   it("can be saved and loaded after a clean stop of an agent that protects them", async function () {
     if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
-    const waitForOwned = (count: number) =>
-      retry(() => expect(ruleset.save().match(/^\tflags owner/gm) ?? []).to.have.length(count));
+    const waitForOwned = () =>
+      retry(() => {
+        const owned = ruleset.save().match(/\w+(?= \{.*\n\tflags owner)/g);
+        expect(owned).to.have.members(["dcos_nat", "dcos_overlay", "dcos_policy", "dcos_tunnel"]);
+      });
     await lab.restart(1, { protect_tables: "on" });
-    await waitForOwned(3);
+    await waitForOwned();
     await lab.signal(1, "SIGTERM");
     await expectRepair(ruleset.save());
     await expectStranger("refused");
     await lab.start(1);
-    await waitForOwned(3);
+    await waitForOwned();
     await lab.restart(1, { protect_tables: "off" });
     await waitForRevision(lab);
     await waitForTables(["dcos_traffic", "dcos_tunnel"]);

@@ -1,6 +1,7 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
+import { statusPath } from "../../agent/status/status-file.ts";
 import { describeShape } from "../released/output.ts";
 import { callFirstNode, type RpcCapture } from "../released/record-rpc.ts";
 import { setCurrentBootId } from "../released/recording.ts";
@@ -87,6 +88,8 @@ for (const recorded of RECORDED) {
           const from = join(recorded, `n${number}`, name);
           if (existsSync(from)) cpSync(from, to, { recursive: true });
         }
+        // The status file would show that this build, and not the release, last ran on the host.
+        rmSync(statusPath(lab.path(number, "run")));
         if (hasLayer7) lab.configure(number, { ...lab.config(number), l7: "on" });
         setCurrentBootId(lab.path(number, "leases"));
       }

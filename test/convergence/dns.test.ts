@@ -87,7 +87,7 @@ const model: Model = {
       `ip address add 192.0.2.9/32 dev ${device}`,
       `ip address add ${firstAddress(input)}/24 dev ${device}`,
       "nft 'add table inet dcos_dns; add chain inet dcos_dns stale'",
-      ...(notrack === "on" ? ["nft flush ruleset", "nft insert rule inet dcos_dns output drop"] : []),
+      ...(notrack === "on" ? ["nft flush ruleset", "nft insert rule inet dcos_dns answers drop"] : []),
       ...(file !== undefined && port === 53 ? fileCommands : []),
     ];
   },

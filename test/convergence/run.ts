@@ -3,13 +3,13 @@ import { eventually } from "../support/lab.ts";
 import { diffLines, type Observer, Reference, waitForMatch } from "./compare.ts";
 import { DEADLINE_MS, Host } from "./host.ts";
 import { type Input, initialInput, type Model, selectSettings } from "./model.ts";
-import { currentFindings, isVxlanFilter, readStatus } from "./observe.ts";
+import { currentFindings, readStatus } from "./observe.ts";
 import type { Step } from "./steps.ts";
+import { predictStoppedState } from "./stopped-state.ts";
 
 const HEALTHY = /^status exit 0$/;
 /** Longer than the interval of the repair loops. */
 const IDLE_MS = 3000;
-const TENANT_TABLE = /^table inet dcos_(?:overlay|policy)$/;
 /** A node keeps rejecting the subnets of removed nodes, so this record is an input of the fresh host too. */
 const ALLOCATED_FILE = "/var/lib/dcos-net/allocated-ranges";
 const LOG_LINES_SHOWN = 5;
@@ -183,12 +183,9 @@ export class Run {
     return this.#model.delayedRemoval?.omit(state) ?? state;
   };
 
-  /** By default, a stopping agent removes the VXLAN filter unless a network is isolated or under policy. */
   readonly #stateWhileStopped: Observer = async (host) => {
     const state = await this.#state(host);
-    const hasTenants = state.some((line) => TENANT_TABLE.test(line));
-    const isKept = host === this.#subject || hasTenants || this.#input["vxlan_filter"] === "on";
-    return isKept ? state : state.filter((line) => !isVxlanFilter(line));
+    return host === this.#subject ? state : predictStoppedState(state, this.#input["vxlan_filter"] === "on");
   };
 
   readonly #traffic: Observer = (host) => this.#model.traffic(host, this.#input);

@@ -10,7 +10,8 @@ const COUNTER = /^table (?:inet|bridge) dcos_traffic set (?:edges|resumed|overfl
 
 const model: Model = {
   name: "traffic counters",
-  settings: { traffic_counters: ["on", "connections"], api_port: [62_080, 62_090] },
+  // The observed connection comes from a process of the host.
+  settings: { traffic_counters: ["on", "connections"], traffic_host_clients: ["all"], api_port: [62_080, 62_090] },
   resources: { subnet: ["9.0.0.0/8", "10.64.0.0/12", undefined], port: [undefined, 4789] },
   disabled: { traffic_counters: "off" },
   invalidFiles: [{ path: NODES_FILE, text: '{"nodes": [' }],

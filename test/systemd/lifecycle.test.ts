@@ -174,7 +174,8 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     await worker.retry("dcos-net overlay show");
     await worker.must(`nft 'table inet site { chain input {
       type filter hook input priority 0; policy drop; ct state established,related accept; iif lo accept; }; }'`);
-    expect((await worker.run("dcos-net preflight")).stdout).to.include("udp dport { 62501, 4789 }");
+    const preflight = await worker.run("dcos-net preflight");
+    expect(preflight.stdout).to.include("udp dport 4789 accept").and.include("udp dport 62501 accept");
     await worker.retry("report=$(dcos-net status --json || true); [[ $report == *dns-dropped* ]]");
     const { code, stdout } = await worker.run("dcos-net status");
     expect(code).to.equal(1);

@@ -26,7 +26,7 @@ export function describeEncryptedTunnel(
       node,
       "ip -brief link | cut -d ' ' -f 1 | sort; ip route show table all | grep -v fe80 | sort; for hook in ingress egress; do tc filter show dev eth0 $hook; done",
     );
-    return state.replaceAll(/^.*(?:dcos-net-canary|pref 65535|198\.51\.100\.8\b).*\n/gm, "");
+    return state.replaceAll(/^.*(?:dcos-net-canary|pref 65535|198\.51\.100\.8\b).*\n?/gm, "").trim();
   };
   const expectSecrecy = async (event: "sent" | "answered") => {
     await lab.waitForTraffic(event);
