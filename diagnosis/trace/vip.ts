@@ -3,6 +3,7 @@ import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos-names.ts";
 import { explainUnshared } from "../../overlay/fence.ts";
+import type { Explanation } from "../evidence/model.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import {
   type BackendProbe,
@@ -68,6 +69,8 @@ export async function traceNamedVip(
   return hops.toSpliced(body.hops.length, 0, lookup, ...others);
 }
 
+const KNOWN_CAUSES: readonly (Explanation["kind"] | undefined)[] = ["rule", "drop", "diverted"];
+
 /**
  * Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. If
  * `requestsRoot` is set, HTTP backends also receive a request for `/`.
@@ -82,8 +85,8 @@ export async function traceVipBackends(
   const probed = await probeServices(context, origin, services, requestsRoot);
   // Backends that count as unreachable can still work, for example if a firewall drops only the agent's probes.
   const works = probed.every(({ ok }) => ok) && probed.some(({ verified }) => verified);
-  // The capture of a probe has the reason why they count as unreachable.
-  const hasCause = probed.some(({ ok, explanation }) => !ok && explanation !== undefined);
+  // The capture of a probe can have the reason why they count as unreachable.
+  const hasCause = probed.some(({ ok, explanation }) => !ok && KNOWN_CAUSES.includes(explanation?.kind));
   return [...hops.map((hop) => (hop.ok || !(works || hasCause) ? hop : asWarning(hop))), ...probed];
 }
 
