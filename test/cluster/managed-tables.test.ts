@@ -98,7 +98,7 @@ describeLab("the nftables tables of an agent", function () {
     if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
     const waitForOwned = () =>
       retry(() => {
-        const owned = ruleset.save().match(/\w+(?= \{.*\n\tflags owner)/g);
+        const owned = ruleset.save().match(/\w+(?= +\{.*\n\tflags owner)/g);
         expect(owned).to.have.members(["dcos_nat", "dcos_overlay", "dcos_policy", "dcos_tunnel"]);
       });
     await lab.restart(1, { protect_tables: "on" });

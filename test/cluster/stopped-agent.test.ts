@@ -180,7 +180,7 @@ describeLab("a host whose agent crashes before its next snapshot", function () {
     await until(() => existsSync(path), "the first snapshot");
     // The directory makes all further snapshots fail.
     await retry(() => mkdirSync(`${path}.part`));
-    lab.setTasks(2, "shop", [{ name: "latest", addresses: ["9.0.1.9"] }]);
+    lab.setTasks(2, "shop", [{ id: "latest", name: "latest", addresses: ["9.0.1.9"] }]);
     await retry(async () => expect(await lab.run(1, "task ls")).to.include("latest"));
     await lab.signal(2, "SIGKILL");
     expect(readFileSync(path, "utf8")).not.to.include("latest");

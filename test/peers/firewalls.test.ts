@@ -19,8 +19,8 @@ const OPEN = "host, other host, its containers, from there, outside, host port, 
 const CONFIGURED = ["dcos-net", "--config", `${HOST}/config.json`];
 /** Identifies the host's agent by its command line. */
 const AGENT = `--config ${HOST}/config.json agent`;
-/** The paths that the suggested rules open. */
-const REQUIRED = "its containers, from there, names";
+/** The paths that the suggested rules open. Containers reach another host through the tunnel. */
+const REQUIRED = "other host, its containers, from there, names";
 /** A typical restrictive /etc/nftables.conf. */
 const SITE_RULES = `table inet site {
   chain incoming {

@@ -294,7 +294,9 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: async (lab) => {
       const { pid } = (await lab.node(2)).agent;
-      const open = await lab.onHost(2, "sh", "-c", `ls /proc/${pid}/fd | wc -l`);
+      // One sample could include the short-lived sockets of a round of probes.
+      const samples = `for _ in $(seq 30); do ls /proc/${pid}/fd | wc -l; sleep 0.1; done`;
+      const open = await lab.onHost(2, "sh", "-c", `${samples} | sort -n | head -n 1`);
       await lab.onHost(2, "prlimit", "--pid", String(pid), `--nofile=${Number(open) + 2}:`);
     },
     cause: /^agent: \d+ of \d+ file descriptors are in use/,
