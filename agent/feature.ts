@@ -58,7 +58,10 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
    * removes the feature's unused `resources`. If the hook throws, `status` reports the error and the agent retries.
    */
   disable?(context: FeatureContext): Promise<void>;
-  /** The names of the feature's inet tables. The agent keeps them absent while the feature does not use them. */
+  /**
+   * The feature's nftables tables, as `NAME` in the inet family and otherwise as `FAMILY NAME`. The agent keeps them
+   * absent while the feature does not use them.
+   */
   readonly tables?: readonly string[];
   /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;

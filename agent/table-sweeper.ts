@@ -17,10 +17,11 @@ export function startTableSweeper(
   listUnused: () => readonly string[],
 ): Cancel {
   const tables = new Map<string, ManagedTable>();
-  const sweep = (name: string): string[] => {
+  const sweep = (key: string): string[] => {
+    const [name = key, family = "inet"] = key.split(" ").reverse();
     try {
-      const table = tables.getOrInsertComputed(name, () => new ManagedTable(kernel.nftables, name));
-      if (table.put([]) === "removed") log.warn("unused table removed", { table: `inet ${name}` });
+      const table = tables.getOrInsertComputed(key, () => new ManagedTable(kernel.nftables, name, { family }));
+      if (table.put([]) === "removed") log.warn("unused table removed", { table: `${family} ${name}` });
       return [];
     } catch (error) {
       return [messageOf(error)];

@@ -43,8 +43,13 @@ describeLab("the nftables tables of an agent", function () {
   async function expectRepair(damage: string): Promise<void> {
     const before = ruleset.describe();
     ruleset.load(damage);
-    await retry(() => expect(ruleset.describe()).to.deep.equal(before));
-    for (const table of Object.keys(before)) damaged.add(table.split(" ")[1] ?? "");
+    await retry(() => {
+      // The difference between two whole rulesets is too long to print.
+      const after = ruleset.describe();
+      for (const table in { ...before, ...after }) expect(after[table], table).to.deep.equal(before[table]);
+    });
+    for (const table of Object.keys(before))
+      damaged.add(CONTAINER_TABLES.find((name) => table.endsWith(name)) ?? table.replace("inet ", ""));
     for (const connection of connections)
       for (const end of ["client", "server"] as const) expect(await connection.carries(end, true), end).to.equal(true);
   }
@@ -84,7 +89,8 @@ describeLab("the nftables tables of an agent", function () {
       before(async () => {
         if (mode === "off") return;
         await lab.command(1, "encryption", "set", mode);
-        await waitForTables(["dcos_encryption"], ["dcos_egress"]);
+        await waitForTables(["dcos_encryption", "dcos_egress"]);
+        await retry(() => expect(String(ruleset.describe()["inet dcos_egress"])).not.to.include("masquerade"));
       });
 
       for (const [name, buildCommands] of Object.entries(RULESET_DAMAGE))

@@ -40,6 +40,6 @@ export const trafficCountersFeature: Feature = {
     const { view } = context.get(clusterFeature).source.facts;
     return new TrafficCounting({ ...context, view }, context.get(trafficFeature).feed);
   },
-  tables: [TRAFFIC_TABLE],
+  tables: [TRAFFIC_TABLE, `bridge ${TRAFFIC_TABLE}`],
   resources: async (host) => listTrafficResources(host),
 };
