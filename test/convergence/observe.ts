@@ -49,7 +49,7 @@ function isKernelGenerated(line: string): boolean {
 /** Reads the nftables ruleset without counters, one line per object, rule and element. Each rule is prefixed with its
  *  position, because order matters. Lines that `omit` selects do not count. */
 export async function readNftables(host: Host, omit: LineFilter = () => false): Promise<string[]> {
-  const listing = (await host.shell("nft --stateless list ruleset")).join("\n");
+  const listing = (await host.shell("nft --stateless list ruleset")).join("\n").replace(/ # progname .*/g, "");
   const unfolded = listing.replace(/^elements = \{ ([^}]*) \}$/gm, (_, list: string) =>
     list.replace(/^|,\s/g, "\nelement ").trim(),
   );

@@ -172,7 +172,9 @@ const gossipCluster: Model = {
   state: readState,
   traffic: async () => [],
   required: ({ vxlan_vni: vni, vxlan_port: port, vxlan_filter: filter, subnet }) => [
-    ...(filter === "off" ? [] : [new RegExp(`^table inet dcos_tunnel chain input: .* udp dport ${port} `)]),
+    ...(filter === "off"
+      ? []
+      : [new RegExp(`^table inet dcos_tunnel chain prerouting: .* udp dport ${port} goto arriving$`)]),
     new RegExp(`^link vtep${vni} .*"port":${port}`),
     new RegExp(`^rule4 .* ${subnet} `),
     /dcos.conf:/,

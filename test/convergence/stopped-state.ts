@@ -6,11 +6,13 @@ const UNTRACKING = /^table inet dcos_tunnel chain (?:leaving\b|arriving: .* notr
 
 /**
  * Predicts the state that a clean stop leaves. The agent removes the VXLAN filter unless a tenant or the setting
- * requires it. A filter that stays no longer exempts packets from connection tracking.
+ * requires it. A filter that stays no longer exempts packets from connection tracking. The NAT anchor ends with
+ * its process.
  */
 export function predictStoppedState(running: readonly string[], isFilterOn: boolean): string[] {
   const isKept = isFilterOn || running.some((line) => TENANT_TABLE.test(line));
-  return isKept ? withoutUntracking(running) : withoutFilter(running);
+  const lasting = running.filter((line) => !line.startsWith("table inet dcos_nat"));
+  return isKept ? withoutUntracking(lasting) : withoutFilter(lasting);
 }
 
 function withoutUntracking(running: readonly string[]): string[] {
