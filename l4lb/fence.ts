@@ -58,13 +58,16 @@ export function readFence(kernel: Kernel): Fence {
   };
 }
 
-/** Adds the missing objects and, with `allowRemoval`, deletes the others. Returns true if anything changed. */
-export function applyFence(kernel: Kernel, wanted: Fence, allowRemoval: boolean): boolean {
+/**
+ * Adds the missing objects, and deletes each unwanted one if `mayRemove` accepts its ID, which is the same in every
+ * call. Returns true if anything changed.
+ */
+export function applyFence(kernel: Kernel, wanted: Fence, mayRemove: (id: string) => boolean): boolean {
   if (wanted.routes.length > 0) prepareVipDevice(kernel);
   const present = readFence(kernel);
   const families = listFamilies(kernel);
   const missing = subtract(wanted, present);
-  const obsolete = allowRemoval ? subtract(present, wanted) : NO_FENCE;
+  const obsolete = select(subtract(present, wanted), mayRemove);
   const operations: Operation[] = [
     ...obsolete.rules.map((rule): Operation => ({ do: "rule.delete", rule })),
     ...obsolete.routes.map((route): Operation => ({ do: "route.delete", route })),
@@ -79,10 +82,14 @@ export function applyFence(kernel: Kernel, wanted: Fence, allowRemoval: boolean)
 }
 
 function subtract(fence: Fence, other: Fence): Fence {
-  const [routes, rules] = [new Set(other.routes.map(identifyRoute)), new Set(other.rules.map(identifyRule))];
+  const ids = new Set([...other.routes.map(identifyRoute), ...other.rules.map(identifyRule)]);
+  return select(fence, (id) => !ids.has(id));
+}
+
+function select(fence: Fence, accepts: (id: string) => boolean): Fence {
   return {
-    routes: fence.routes.filter((route) => !routes.has(identifyRoute(route))),
-    rules: fence.rules.filter((rule) => !rules.has(identifyRule(rule))),
+    routes: fence.routes.filter((route) => accepts(identifyRoute(route))),
+    rules: fence.rules.filter((rule) => accepts(identifyRule(rule))),
   };
 }
 

@@ -11,7 +11,7 @@ import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
 import { REST_MS } from "../../lib/rest.ts";
 import { PORT_RULES_SINCE } from "../dataplanes/ipvs-port-rules.ts";
-import { FENCE_TABLE, removeVipDevice } from "../dataplanes/vip-device.ts";
+import { FENCE_TABLE, LINGER_MS, removeVipDevice } from "../dataplanes/vip-device.ts";
 import { applyFence, NO_FENCE, planFence, readFence } from "../fence.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import type { Vips } from "../vips.ts";
@@ -33,8 +33,11 @@ export interface FenceOptions extends FenceHost, Pick<FeatureContext, "clock" | 
 export class FenceReconciler {
   readonly #options: FenceOptions;
   readonly #pending = new Deferred(() => this.reconcile());
-  readonly #applyAfterChange: (serviceChanges: number, isRequired: boolean, isSettled: boolean) => void;
-  #serviceChanges = 0;
+  readonly #applyAfterChange: (changes: number, isRequired: boolean, isSettled: boolean) => void;
+  /** Counts the reasons for a pass that the kernel does not announce. */
+  #changes = 0;
+  /** When to remove each object that no service needs, in monotonic time. */
+  #expiries = new Map<string, number>();
   /** Undefined at first, because the previous run may have left a fence. */
   #isRequired: boolean | undefined;
   #cancelChecks: Cancel | undefined;
@@ -52,7 +55,7 @@ export class FenceReconciler {
 
   /** Call this after a service was added or removed. */
   noteServices(): void {
-    this.#serviceChanges++;
+    this.#changes++;
     if (this.#isRequired) this.#pending.request(this.#options.clock, BATCH_DELAY_MS);
   }
 
@@ -61,8 +64,10 @@ export class FenceReconciler {
     const { clock, retries, vips, isEncryptionRequired } = this.#options;
     const isRequired = isEncryptionRequired();
     this.#isRequired = isRequired;
+    const now = clock.monotonic();
+    if (this.#expiries.values().some((expiry) => expiry <= now)) this.#changes++;
     try {
-      this.#applyAfterChange(this.#serviceChanges, isRequired, vips()?.isSettled === true);
+      this.#applyAfterChange(this.#changes, isRequired, vips()?.isSettled === true);
       retries.note(OPERATION, undefined);
       if (!isRequired) {
         this.stop();
@@ -76,6 +81,7 @@ export class FenceReconciler {
 
   /** Leaves the fence in the kernel. */
   stop(): void {
+    this.#expiries.clear();
     this.#pending.cancel();
     this.#cancelChecks?.();
     this.#cancelChecks = undefined;
@@ -83,7 +89,7 @@ export class FenceReconciler {
 
   /** Until the services are settled, the previous run's fence may cover some that this run does not know yet. */
   #raise(isSettled: boolean): void {
-    const { config, kernel } = this.#options;
+    const { config, kernel, clock } = this.#options;
     const vips = this.#options.vips();
     if (vips === undefined) return;
     const services = Array.from(vips.rows(), ({ service }) => service);
@@ -92,7 +98,16 @@ export class FenceReconciler {
       coversPools: vips.dataplane.kind === "socket",
       coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),
     });
-    if (applyFence(kernel, fence, isSettled) && fence.routes.length === 0) releaseDevice(this.#options);
+    const now = clock.monotonic();
+    const expiries = new Map<string, number>();
+    const hasChanged = applyFence(kernel, fence, (id) => {
+      if (!isSettled) return false;
+      const expiry = this.#expiries.get(id) ?? now + LINGER_MS;
+      if (expiry > now) expiries.set(id, expiry);
+      return expiry <= now;
+    });
+    this.#expiries = expiries;
+    if (hasChanged && fence.routes.length === 0) releaseDevice(this.#options);
   }
 }
 
@@ -103,7 +118,7 @@ export function fenceResources(host: FenceHost): ManagedResource[] {
 }
 
 export function removeFence(host: FenceHost): void {
-  if (applyFence(host.kernel, NO_FENCE, true)) releaseDevice(host);
+  if (applyFence(host.kernel, NO_FENCE, () => true)) releaseDevice(host);
 }
 
 /** The data planes other than `socket` need the device too, and remove it themselves. */

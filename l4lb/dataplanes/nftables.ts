@@ -25,7 +25,14 @@ import { SharedAddresses } from "./nftables-shared.ts";
 import { type NftablesState, readState } from "./nftables-state.ts";
 import { findForeignChains, type MapSpec, parseMapName, planTableRepair, type SlotType } from "./nftables-table.ts";
 import { L4LB_TABLE } from "./table-names.ts";
-import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
+import {
+  changeVipRoutes,
+  LINGER_MS,
+  prepareVipDevice,
+  readVipRoutes,
+  removeVipDevice,
+  removeVipRoutes,
+} from "./vip-device.ts";
 import { deleteFlows } from "./vip-flows.ts";
 
 /**
@@ -33,11 +40,6 @@ import { deleteFlows } from "./vip-flows.ts";
  * temporary objects enlarge the heap.
  */
 const TRANSACTION_ELEMENTS = 4000;
-/**
- * Grace period before an address without services is removed. During this period, clients are rejected immediately
- * instead of timing out.
- */
-const LINGER_MS = 60_000;
 /**
  * The search for rejected changes in a batch stops after this many rejections. Each rejection costs about 15 ms,
  * because the kernel waits for all readers before it rolls back.

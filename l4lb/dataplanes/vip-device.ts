@@ -8,6 +8,11 @@ const MAIN_TABLE = 254;
 const LOCAL_TABLE = 255;
 /** The routing table of ../fence.ts. */
 export const FENCE_TABLE = 62_173;
+/**
+ * How long an address stays on the device after its last service. Clients keep sending while a deployment replaces the
+ * last task, and their packets must not follow the default route.
+ */
+export const LINGER_MS = 60_000;
 
 /**
  * Ensures that the device exists and is up, and returns descriptions of the repairs. If the kernel lacks the dummy

@@ -94,18 +94,37 @@ describe("the fence around virtual IPs", () => {
     state.names = ["udp 10.1.2.3:54"];
     fence.noteServices();
     await clock.advance(200);
+    expect(await findLinks("10.1.2.3 udp 54")).to.deep.equal(["minuteman"]);
+    await clock.advance(63_000);
     expect(await findLinks("10.1.2.3 udp 53", "10.1.2.3 udp 54")).to.deep.equal(["eth0", "minuteman"]);
     await runIn(kernel, "ip link delete minuteman; ip rule delete priority 173");
     await clock.advance(2500);
     expect(await findLinks("10.1.2.3 udp 54")).to.deep.equal(["minuteman"]);
   });
 
+  it("covers a service for one minute after each removal of its last task", async () => {
+    const { fence, state, clock } = start("socket");
+    const packets = ["10.1.2.3 udp 53", "fd02::9 tcp 80", "11.0.0.1 tcp 80"];
+    for (const names of [[], SERVICES, []]) {
+      state.names = names;
+      fence.noteServices();
+      await clock.advance(59_000);
+      expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "minuteman"]);
+    }
+    await clock.advance(4000);
+    expect(await findLinks(...packets)).to.deep.equal(["eth0", "eth0", "eth0"]);
+    expect([readFence(kernel), kernel.link("minuteman")]).to.deep.equal([NO_FENCE, undefined]);
+  });
+
   it("keeps the previous run's objects until the services are settled", async () => {
     start("nftables").fence.stop();
-    const { fence, state } = start("nftables", { isSettled: false, names: [] });
+    const { fence, state, clock } = start("nftables", { isSettled: false, names: [] });
+    await clock.advance(120_000);
     expect(await findLinks("10.1.2.3 udp 53")).to.deep.equal(["minuteman"]);
     state.isSettled = true;
     fence.reconcile();
+    expect(await findLinks("10.1.2.3 udp 53")).to.deep.equal(["minuteman"]);
+    await clock.advance(63_000);
     expect(readFence(kernel)).to.deep.equal(NO_FENCE);
     expect(kernel.link("minuteman")?.up, "the device of the data plane").to.equal(true);
   });
