@@ -1,5 +1,5 @@
 import type { Kernel, Operation, Route, Rule } from "../kernel/kernel.ts";
-import { contains, type Family, formatPrefix, hostPrefix, type Prefix } from "../lib/address.ts";
+import { contains, type Family, formatPrefix, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../lib/dcos-names.ts";
 import { FENCE_TABLE, prepareVipDevice } from "./dataplanes/vip-device.ts";
 import type { ServiceKey } from "./service.ts";
@@ -20,8 +20,10 @@ export interface Fence {
 
 export interface FenceScope {
   readonly pools: readonly Prefix[];
-  /** False if the data plane routes the addresses in the pools itself. */
+  /** False if the data plane keeps its own route to a service's address in the pools. */
   readonly coversPools: boolean;
+  /** Addresses in the pools to cover although they have no service. */
+  readonly unused: readonly Ip[];
   /** False if the kernel's rules cannot match a port. */
   readonly coversPorts: boolean;
 }
@@ -29,14 +31,13 @@ export interface FenceScope {
 export const NO_FENCE: Fence = { routes: [], rules: [] };
 
 /** Outside the pools, an address can belong to a real host, so the fence covers only the ports of its services. */
-export function planFence(services: Iterable<ServiceKey>, { pools, coversPools, coversPorts }: FenceScope): Fence {
+export function planFence(services: Iterable<ServiceKey>, scope: FenceScope): Fence {
+  const { pools, unused, coversPools, coversPorts } = scope;
   const routes = new Map<string, Route>();
   const rules = new Map<string, Rule>();
-  for (const { ip, protocol, port } of services) {
-    const pool = pools.find((range) => contains(range, ip));
-    if (!(pool === undefined ? coversPorts : coversPools)) continue;
+  const findPool = (ip: Ip): Prefix | undefined => pools.find((range) => contains(range, ip));
+  const cover = (ip: Ip, selector: Pick<Rule, "to" | "toPort">): void => {
     const route: Route = { dst: hostPrefix(ip), dev: VIP_DEVICE, table: FENCE_TABLE, protocol: VIP_ROUTE_PROTOCOL };
-    const selector = pool === undefined ? { to: route.dst, toPort: { protocol, port } } : { to: pool };
     const rule: Rule = {
       ...selector,
       family: ip.family,
@@ -46,7 +47,13 @@ export function planFence(services: Iterable<ServiceKey>, { pools, coversPools, 
     };
     routes.set(identifyRoute(route), route);
     rules.set(identifyRule(rule), rule);
+  };
+  for (const { ip, protocol, port } of services) {
+    const pool = findPool(ip);
+    if (pool !== undefined && coversPools) cover(ip, { to: pool });
+    if (pool === undefined && coversPorts) cover(ip, { to: hostPrefix(ip), toPort: { protocol, port } });
   }
+  for (const ip of unused) cover(ip, { to: findPool(ip) ?? hostPrefix(ip) });
   return { routes: [...routes.values()], rules: [...rules.values()] };
 }
 

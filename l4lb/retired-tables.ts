@@ -1,6 +1,5 @@
 import type { FactView } from "../facts/view.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
-import type { Service } from "./service.ts";
 import type { VipTable } from "./table.ts";
 
 /**
@@ -52,8 +51,8 @@ export class RetiredTables {
     return [...this.#tables.keys()].map((table) => table.tick()).some(({ services }) => services.size > 0);
   }
 
-  *services(): Generator<Service> {
-    for (const table of this.#tables.keys()) for (const { service } of table.rows) yield service;
+  tables(): Iterable<VipTable> {
+    return this.#tables.keys();
   }
 
   clear(): void {

@@ -85,6 +85,10 @@ export class VipTable {
     this.#losses = new Drains(Math.min(options.drainMs, LOST_GRACE_MS));
   }
 
+  get pools(): VipPools {
+    return this.#options.pools;
+  }
+
   /**
    * Loads the initial snapshot. Call once, before any delta. A task's drain starts at the time at which its state was
    * observed.

@@ -79,7 +79,7 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
    * active data plane may share.
    */
   readonly onSettled: () => boolean;
-  /** Called when the table has gained or lost a service, possibly during an update of the view. */
+  /** Called when a table may have gained or lost a service, possibly during an update of the view. */
   readonly onServicesChanged?: () => void;
   /** Called when the report may have changed. */
   readonly onChange: () => void;
@@ -122,7 +122,10 @@ export class Vips implements VipReport {
     const { chosen, settings, view, clock, random, log } = options;
     this.#options = options;
     this.#table = this.#createTable(settings.pools);
-    this.#retired = new RetiredTables(view, clock, () => this.request());
+    this.#retired = new RetiredTables(view, clock, () => {
+      this.request();
+      options.onServicesChanged?.();
+    });
     this.#reconciler = new VipReconciler({
       dataplane: chosen.dataplane,
       metrics: this.metrics,
@@ -199,6 +202,11 @@ export class Vips implements VipReport {
 
   rows(): Iterable<VipRow> {
     return this.#table.rows;
+  }
+
+  /** Returns the current table, followed by those of the previous pools that are still draining. */
+  servedTables(): readonly { readonly pools: VipPools; readonly rows: Iterable<VipRow> }[] {
+    return [this.#table, ...this.#retired.tables()];
   }
 
   problems(): IteratorObject<string> {
@@ -420,8 +428,8 @@ export class Vips implements VipReport {
   #collectServices(): Map<string, Service> {
     const wanted = new Map<string, Service>();
     if (this.#localService !== undefined) wanted.set(serviceName(this.#localService), this.#localService);
-    for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
-    for (const [name, { service }] of this.#table.rows.entries()) wanted.set(name, service);
+    for (const { rows } of [...this.#retired.tables(), this.#table])
+      for (const [name, { service }] of rows.entries()) wanted.set(name, service);
     return wanted;
   }
 

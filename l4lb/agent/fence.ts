@@ -2,7 +2,9 @@ import { release } from "node:os";
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
-import { parseVipSettings, vipRanges } from "../../cluster/networks/vip-pools.ts";
+import { vipRanges } from "../../cluster/networks/vip-pools.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import type { Ip } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -10,9 +12,11 @@ import { every } from "../../lib/every.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
 import { REST_MS } from "../../lib/rest.ts";
+import { runSteps } from "../../lib/steps.ts";
 import { PORT_RULES_SINCE } from "../dataplanes/ipvs-port-rules.ts";
-import { FENCE_TABLE, LINGER_MS, removeVipDevice } from "../dataplanes/vip-device.ts";
+import { FENCE_TABLE, LINGER_MS, readVipRoutes, removeVipDevice } from "../dataplanes/vip-device.ts";
 import { applyFence, NO_FENCE, planFence, readFence } from "../fence.ts";
+import { NamedAddresses } from "../named-addresses.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import type { Vips } from "../vips.ts";
 
@@ -26,7 +30,7 @@ type FenceHost = Pick<Host, "config" | "kernel" | "files">;
 export interface FenceOptions extends FenceHost, Pick<FeatureContext, "clock" | "retries"> {
   readonly isEncryptionRequired: () => boolean;
   /** Returns undefined while no data plane is available. */
-  readonly vips: () => Pick<Vips, "rows" | "dataplane" | "isSettled"> | undefined;
+  readonly vips: () => Pick<Vips, "servedTables" | "dataplane" | "isSettled"> | undefined;
 }
 
 /** Keeps the fence of ../fence.ts in sync with the services while encryption is required. */
@@ -38,6 +42,7 @@ export class FenceReconciler {
   #changes = 0;
   /** When to remove each object that no service needs, in monotonic time. */
   #expiries = new Map<string, number>();
+  #named: NamedAddresses | undefined;
   /** Undefined at first, because the previous run may have left a fence. */
   #isRequired: boolean | undefined;
   #cancelChecks: Cancel | undefined;
@@ -82,6 +87,7 @@ export class FenceReconciler {
   /** Leaves the fence in the kernel. */
   stop(): void {
     this.#expiries.clear();
+    this.#named = undefined;
     this.#pending.cancel();
     this.#cancelChecks?.();
     this.#cancelChecks = undefined;
@@ -89,13 +95,19 @@ export class FenceReconciler {
 
   /** Until the services are settled, the previous run's fence may cover some that this run does not know yet. */
   #raise(isSettled: boolean): void {
-    const { config, kernel, clock } = this.#options;
+    const { kernel, clock } = this.#options;
     const vips = this.#options.vips();
     if (vips === undefined) return;
-    const services = Array.from(vips.rows(), ({ service }) => service);
+    const tables = vips.servedTables();
+    const rows = tables.flatMap((table) => [...table.rows]);
+    const pools = tables.flatMap(vipRanges);
+    const services = rows.map(({ service }) => service);
+    if (isSettled) this.#named ??= new NamedAddresses(readRoutedAddresses(kernel));
     const fence = planFence(services, {
-      pools: vipRanges(parseVipSettings(config)),
-      coversPools: vips.dataplane.kind === "socket",
+      pools,
+      unused: this.#named?.update(rows, pools) ?? [],
+      // IPVS deletes an address with its last service, before the next pass of the fence.
+      coversPools: vips.dataplane.kind !== "nftables",
       coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),
     });
     const now = clock.monotonic();
@@ -109,6 +121,11 @@ export class FenceReconciler {
     this.#expiries = expiries;
     if (hasChanged && fence.routes.length === 0) releaseDevice(this.#options);
   }
+}
+
+/** Includes the addresses whose last task ended while the agent was stopped. */
+function readRoutedAddresses(kernel: Kernel): Ip[] {
+  return [...readFence(kernel).routes.map(({ dst }) => dst.ip), ...runSteps(readVipRoutes(kernel))];
 }
 
 export function fenceResources(host: FenceHost): ManagedResource[] {

@@ -3,14 +3,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { cleanUp } from "../../agent/cleanup/resource.ts";
+import { parseVipSettings } from "../../cluster/networks/vip-pools.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { FenceReconciler, fenceResources } from "../../l4lb/agent/fence.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
+import { changeVipRoutes, prepareVipDevice, removeVipRoutes } from "../../l4lb/dataplanes/vip-device.ts";
 import { NO_FENCE, readFence } from "../../l4lb/fence.ts";
+import { MAX_UNUSED_ADDRESSES } from "../../l4lb/named-addresses.ts";
 import type { VipRow } from "../../l4lb/row.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { Retries } from "../../lib/retries.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
@@ -23,6 +27,8 @@ import { readConfig } from "../support/settings.ts";
 import { service } from "../support/vip-services.ts";
 
 const SERVICES = ["udp 10.1.2.3:53", "tcp [fd02::9]:80", "tcp 11.0.0.1:80", "tcp 10.77.0.1:80"];
+const POOL = "11.0.0.0-11.255.255.255";
+const LITERALS = /10\.1\.2\.3|fd02::9|10\.77\.0\.1|11\.9\.9\.9/;
 const UPLINK = `
   ip link set lo up; ip link add name eth0 up type veth peer name switch; ip link set switch up
   ip address add 10.77.0.1/24 dev eth0; ip address add fd77::1/64 dev eth0 nodad
@@ -46,20 +52,26 @@ describe("the fence around virtual IPs", () => {
   });
 
   function start(kind: DataplaneKind, initial: { isRequired?: boolean; isSettled?: boolean; names?: string[] } = {}) {
-    const state = { isRequired: true, isSettled: true, names: SERVICES, ...initial };
+    const state = { isRequired: true, isSettled: true, names: SERVICES, pools: [POOL], ...initial };
     const { config } = readConfig({ text: "{}", file: "test", env: {} });
     const [clock, files] = [fakeClock(), new FakeDisk().files()];
     files.makeDirectory(config.state_dir);
     new UsedDataplanes(files, config.state_dir).add(kind);
     const host = { config, kernel, files };
     const retries = new Retries(clock, SILENT_LOG);
-    const rows = () => state.names.map((name) => ({ service: service(name, []) }) as VipRow);
+    const toRow = (name: string) =>
+      ({ vip: { host: { kind: LITERALS.test(name) ? "ip" : "name" } }, service: service(name, []) }) as VipRow;
+    const servedTables = () =>
+      state.pools.map((pool, index) => ({
+        pools: parseVipSettings({ ...config, l4lb_pool: pool }).pools,
+        rows: index === 0 ? state.names.map(toRow) : [],
+      }));
     const fence = new FenceReconciler({
       ...host,
       clock,
       retries,
       isEncryptionRequired: () => state.isRequired,
-      vips: () => ({ rows, dataplane: { kind, reason: "" }, isSettled: state.isSettled }),
+      vips: () => ({ servedTables, dataplane: { kind, reason: "" }, isSettled: state.isSettled }),
     });
     fence.followMode();
     expect(retries.list()).to.deep.equal([]);
@@ -102,10 +114,11 @@ describe("the fence around virtual IPs", () => {
     expect(await findLinks("10.1.2.3 udp 54")).to.deep.equal(["minuteman"]);
   });
 
-  it("covers a service for one minute after each removal of its last task", async () => {
-    const { fence, state, clock } = start("socket");
-    const packets = ["10.1.2.3 udp 53", "fd02::9 tcp 80", "11.0.0.1 tcp 80"];
-    for (const names of [[], SERVICES, []]) {
+  it("covers a literal address for one minute after each removal of its last task", async () => {
+    const literals = ["udp 10.1.2.3:53", "tcp [fd02::9]:80", "tcp 11.9.9.9:80"];
+    const { fence, state, clock } = start("socket", { names: literals });
+    const packets = ["10.1.2.3 udp 53", "fd02::9 tcp 80", "11.9.9.9 tcp 80"];
+    for (const names of [[], literals, []]) {
       state.names = names;
       fence.noteServices();
       await clock.advance(59_000);
@@ -116,8 +129,59 @@ describe("the fence around virtual IPs", () => {
     expect([readFence(kernel), kernel.link("minuteman")]).to.deep.equal([NO_FENCE, undefined]);
   });
 
+  for (const kind of ["nftables", "socket", "ipvs"] as const) {
+    it(`covers the address of a name without tasks, also after a restart and drift (${kind})`, async () => {
+      const packets = ["11.0.0.1 udp 53", "fd01:c::1 udp 53", "11.0.0.2 udp 53"];
+      const first = start(kind, { names: ["udp 11.0.0.1:53", "udp [fd01:c::1]:53"] });
+      first.state.names = [];
+      first.fence.noteServices();
+      await first.clock.advance(300_000);
+      expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+      first.fence.stop();
+      const { clock } = start(kind, { names: [] });
+      await runIn(kernel, "ip link delete minuteman; ip rule delete priority 173");
+      await clock.advance(300_000);
+      expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+    });
+  }
+
+  it("covers an address of the nftables data plane whose last task ended while the agent was stopped", async () => {
+    prepareVipDevice(kernel);
+    changeVipRoutes(kernel, "add", [parseIp("11.0.0.1")]);
+    const { clock } = start("nftables", { names: [] });
+    removeVipRoutes(kernel);
+    await clock.advance(300_000);
+    expect(await findLinks("11.0.0.1 udp 53")).to.deep.equal(["minuteman"]);
+  });
+
+  it("forgets the address that has been unused longest", async () => {
+    const { fence, state, clock } = start("nftables", { names: ["tcp 11.2.0.1:80"] });
+    const newer = Array.from({ length: MAX_UNUSED_ADDRESSES }, (_, n) => `tcp 11.1.${n >> 8}.${n & 255}:80`);
+    for (const names of [newer, []]) {
+      state.names = names;
+      fence.noteServices();
+      await clock.advance(63_000);
+    }
+    expect(await findLinks("11.2.0.1 tcp 80", "11.1.0.0 tcp 80")).to.deep.equal(["eth0", "minuteman"]);
+    expect(readFence(kernel).routes).to.have.length(MAX_UNUSED_ADDRESSES);
+  });
+
+  it("covers a new pool, and the previous one until it has drained", async () => {
+    const { fence, state, clock } = start("socket");
+    const packets = ["11.0.0.1 tcp 80", "12.0.0.1 tcp 81"];
+    state.names = ["tcp 12.0.0.1:80"];
+    state.pools.unshift("12.0.0.0-12.0.0.255");
+    fence.noteServices();
+    await clock.advance(300_000);
+    expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman"]);
+    state.pools.pop();
+    fence.noteServices();
+    await clock.advance(63_000);
+    expect(await findLinks(...packets)).to.deep.equal(["eth0", "minuteman"]);
+  });
+
   it("keeps the previous run's objects until the services are settled", async () => {
-    start("nftables").fence.stop();
+    start("nftables", { names: ["udp 10.1.2.3:53"] }).fence.stop();
     const { fence, state, clock } = start("nftables", { isSettled: false, names: [] });
     await clock.advance(120_000);
     expect(await findLinks("10.1.2.3 udp 53")).to.deep.equal(["minuteman"]);
