@@ -158,7 +158,7 @@ function formatUnencrypted(unencrypted: Unencrypted): string[] {
   return [
     "Not encrypted:",
     "  traffic from host processes to other hosts and their published ports, and with machines outside the cluster",
-    "  packets to a literal virtual IP without tasks, whose address may belong to such a machine",
+    "  packets to released addresses: a literal virtual IP without tasks, or a previous pool of virtual IPs",
     ...describe("hosts and load balancers to services without an overlay address", serviceNames, serviceCount),
     ...describe("containers to addresses that nodes share or do not announce", addressNames, addressCount),
     ...(usesHostPorts
