@@ -2,13 +2,15 @@ import { type Command, Option } from "commander";
 
 /** Other tools use different verbs, so every command group accepts all of these synonyms. */
 const LIST_VERBS = ["ls", "list", "show"];
+const SHOW_VERBS = ["show", "inspect"];
 const REMOVE_VERBS = ["rm", "remove", "delete"];
 
 /** Adds the synonyms to every command group, and `-o json` to every command that has `--json`. */
 export function addCommonAliases(program: Command): void {
   for (const group of program.commands) {
     addSynonyms(group, LIST_VERBS, [...LIST_VERBS, "zones"]);
-    addSynonyms(group, REMOVE_VERBS);
+    addSynonyms(group, SHOW_VERBS);
+    addSynonyms(group, REMOVE_VERBS, [...REMOVE_VERBS, "revoke"]);
   }
   addOutputOption(program);
 }

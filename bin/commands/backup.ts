@@ -28,14 +28,16 @@ interface Options {
 export function addBackupCommands(parent: Command, app: App): void {
   parent
     .command("backup")
-    .description("save the allocations, overlays, cluster-wide settings and pools to a file; works on any node")
+    .description(
+      "save the allocations, overlays, cluster-wide settings, policies and pools to a file; works on any node",
+    )
     .argument("<file>", "file to create, or - for standard output")
     .option("--json", "print JSON")
     .action((file: string, options: Options) => backUp(app, file, options));
   parent
     .command("restore")
     .description(
-      "restore lost allocations, overlays, cluster-wide settings and pools; keeps changes made after the backup",
+      "restore lost allocations, overlays, cluster-wide settings, policies and pools; keeps changes made after the backup",
     )
     .argument("<file>", "file created by `dcos-net backup`")
     .option("--json", "print JSON")

@@ -16,7 +16,8 @@ import { createJsonLog, type Log } from "../../lib/log.ts";
 /** The warning for `--state` on a master that keeps its allocations in a local file. */
 const LAST_STORE_WARNING =
   "note: --state also removes the only store of this cluster's overlay allocations. A new master can recover them " +
-  "from running nodes. If no other node will be running, first run: dcos-net overlay backup FILE";
+  "from running nodes or from a backup.";
+const BACKUP_ADVICE = "If no other node will be running, first run: dcos-net overlay backup FILE";
 
 interface Options {
   readonly dryRun?: boolean;
@@ -46,6 +47,9 @@ Docker networks, CNI configurations and plugins. It also restores resolv.conf.
 The command does not remove logs, leases, labs, the settings in /etc/dcos-net, or bridges that belong
 to other CNI networks. It does not reset sysctls such as ip_forward.
 
+On a master, --state deletes the allocations.
+${BACKUP_ADVICE}
+
 On a DC/OS host that was migrated in the DC/OS mode, use \`dcos-net migrate undo\` instead.
 
 If a resource cannot be removed, fix the reported cause and run the command again.`,
@@ -65,7 +69,8 @@ async function cleanup(app: App, options: Options): Promise<void> {
     // Imported lazily because it loads every feature.
     const { cleanHost } = await import("../../containers/cleanup/clean-host.ts");
     const plugins = resolve(cniBinDir);
-    if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE_WARNING);
+    if (state && files.stat(storePath(config.state_dir)) !== undefined)
+      app.out.note(dryRun ? `${LAST_STORE_WARNING} ${BACKUP_ADVICE}` : LAST_STORE_WARNING);
     const steps = await cleanHost(
       { config, kernel, files },
       { dryRun, features: app.features, force, state, plugins, log: createCleanupLog(app) },

@@ -21,6 +21,7 @@ export const EXAMPLES: Examples = {
   ],
   "network ls": ["dcos-net network ls"],
   "network inspect": ["dcos-net network inspect payments"],
+  "network show": ["dcos-net network show payments"],
   "network update": ["dcos-net network update payments --ipv6"],
   "network rm": ["dcos-net network rm payments"],
 };

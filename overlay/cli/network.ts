@@ -39,20 +39,18 @@ export function addNetwork(program: Command, app: App): void {
     .action((name: string, options: ChangeOptions) => change(app, "create", name, options));
   withApi(network.command("ls"))
     .description("list the overlay networks")
-    .action(async (options: ApiOptions) => {
-      const entries = (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[];
-      show(app.out, options.json === true, entries, formatNetworks);
-    });
+    .action((options: ApiOptions) => listNetworks(app, options));
   withApi(network.command("inspect"))
     .description("show a network and each node's subnets")
     .argument("<name>", "network name")
-    .action(async (name: string, options: ApiOptions) => {
-      const problem = overlayNameProblem(name);
-      if (problem !== undefined)
-        throw new UsageError("invalid", { tried: "inspect the network", said: `the name ${problem}` });
-      const details = (await queryAgent(app, options, `/v1/networks/${encodeURIComponent(name)}`)) as NetworkDetails;
-      show(app.out, options.json === true, details, formatDetails);
-    });
+    .action((name: string, options: ApiOptions) => inspectNetwork(app, name, options));
+  // Without a name, `show` is a released synonym of `ls`.
+  withApi(network.command("show"))
+    .description("same as `inspect`; without a name, same as `ls`")
+    .argument("[name]", "network name")
+    .action((name: string | undefined, options: ApiOptions) =>
+      name === undefined ? listNetworks(app, options) : inspectNetwork(app, name, options),
+    );
   withSpecOptions(network.command("update"))
     .description("change a network; options that you omit keep their values")
     .option("--no-isolated", "remove the isolation")
@@ -70,6 +68,19 @@ export function addNetwork(program: Command, app: App): void {
     .option("--force", "remove a project's network even if nodes still have its Docker network")
     .option("--dry-run", "check the removal without applying it")
     .action((name: string, options: ChangeOptions) => change(app, "delete", name, options));
+}
+
+async function listNetworks(app: App, options: ApiOptions): Promise<void> {
+  const entries = (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[];
+  show(app.out, options.json === true, entries, formatNetworks);
+}
+
+async function inspectNetwork(app: App, name: string, options: ApiOptions): Promise<void> {
+  const problem = overlayNameProblem(name);
+  if (problem !== undefined)
+    throw new UsageError("invalid", { tried: "inspect the network", said: `the name ${problem}` });
+  const details = (await queryAgent(app, options, `/v1/networks/${encodeURIComponent(name)}`)) as NetworkDetails;
+  show(app.out, options.json === true, details, formatDetails);
 }
 
 function withSpecOptions(command: Command): Command {

@@ -170,6 +170,8 @@ describeLab("settings and networks in a running cluster", function () {
     expect(await fails(3, "network rm red")).to.include("n2 has 1 container");
     expect(await fails(3, "network update red --closed")).to.include("n2 has 1 container");
     const { state, subnet } = await json(3, "network inspect red");
+    expect(await json(3, "network show red")).to.include({ name: "red", subnet });
+    expect(await json(3, "network show")).to.be.an("array");
     expect(state).to.equal("active");
     await lab.labs.ok("lab", "stop", "--name", "user");
     await lab.signal(3, "SIGUSR1");

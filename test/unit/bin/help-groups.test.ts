@@ -14,6 +14,18 @@ describe("the list of commands", () => {
     expect(help.match(/(?<=^ {2})[a-z][\w-]*/gm)).to.have.members(visible.map((command) => command.name()));
   });
 
+  it("accepts show and inspect with the name of an object, and rm for a token", () => {
+    const { commands } = build();
+    const find = (group: string, verb: string) =>
+      commands
+        .find((each) => each.name() === group)
+        ?.commands.find((each) => [each.name(), ...each.aliases()].includes(verb));
+    for (const group of ["network", "node", "policy", "pool", "task", "vip"])
+      for (const verb of ["show", "inspect"])
+        expect(find(group, verb)?.registeredArguments, `${group} ${verb}`).to.have.length(1);
+    expect(find("token", "rm")?.name()).to.equal("revoke");
+  });
+
   it("accepts rm, remove and delete for the same command", () => {
     const groups = new Map(build().commands.map((group) => [group.name(), group.commands]));
     for (const group of ["binding", "compose", "network", "node", "policy", "pool"]) {
