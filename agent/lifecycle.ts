@@ -6,6 +6,7 @@ import { clusterFeature } from "./cluster/feature.ts";
 import { isDcosMode } from "./config/dcos-mode.ts";
 import type { AgentEnvironment, Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { FeatureRunner } from "./feature-runner.ts";
+import { TableInventory } from "./table-inventory.ts";
 import { startTableSweeper } from "./table-sweeper.ts";
 
 /** Starts, disables, reloads and stops features. They start in the given order, except that `needs` come first. */
@@ -16,6 +17,7 @@ export class Lifecycle {
   #isReady = false;
   #isStopping = false;
   #stopSweeper: Cancel | undefined;
+  #recordTables: (() => void) | undefined;
   #reloading: Promise<void> = Promise.resolve();
   #overlay: AppliedOverlay | undefined;
 
@@ -72,7 +74,15 @@ export class Lifecycle {
     // Disable features last, so that nothing is removed if an invalid setting makes startup fail.
     // A removal runs in the background, because it can wait for another program, such as Docker.
     for (const runner of this.#runners.values()) void runner.follow();
-    if (!isDcosMode(config)) this.#stopSweeper = startTableSweeper(this.#context, () => this.#listUnusedTables());
+    if (!isDcosMode(config)) this.#watchTables();
+  }
+
+  #watchTables(): void {
+    const { kernel, files, config, features } = this.#context;
+    const inventory = new TableInventory(kernel, files, config.run_dir);
+    const declared = features.flatMap(({ tables = [] }) => tables);
+    this.#recordTables = () => inventory.record(declared);
+    this.#stopSweeper = startTableSweeper(this.#context, () => this.#listUnusedTables(), this.#recordTables);
   }
 
   /** Rereads the settings and reloads the features. Concurrent calls run in order. Never rejects. */
@@ -95,6 +105,8 @@ export class Lifecycle {
     for (const runner of runners) await runner.close(reason);
     // A late removal of a disabled feature's resources could delete objects that the next agent creates.
     await Promise.all(runners.map((runner) => runner.settle()));
+    // Some features remove their tables when they stop.
+    this.#recordTables?.();
   }
 
   async #reloadSettings(): Promise<void> {

@@ -4,6 +4,7 @@ import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import { REST_MS } from "../lib/rest.ts";
 import type { AgentEnvironment } from "./feature.ts";
+import { parseTableKey } from "./table-inventory.ts";
 
 const POLL_INTERVAL_MS = 2000;
 const OPERATION = "remove unused nftables tables";
@@ -15,10 +16,11 @@ const OPERATION = "remove unused nftables tables";
 export function startTableSweeper(
   { kernel, clock, log, retries }: Pick<AgentEnvironment, "kernel" | "clock" | "log" | "retries">,
   listUnused: () => readonly string[],
+  afterSweep: () => void,
 ): Cancel {
   const tables = new Map<string, ManagedTable>();
   const sweep = (key: string): string[] => {
-    const [name = key, family = "inet"] = key.split(" ").reverse();
+    const { family, name } = parseTableKey(key);
     try {
       const table = tables.getOrInsertComputed(key, () => new ManagedTable(kernel.nftables, name, { family }));
       if (table.put([]) === "removed") log.warn("unused table removed", { table: `${family} ${name}` });
@@ -30,5 +32,6 @@ export function startTableSweeper(
   return every(clock, [POLL_INTERVAL_MS, REST_MS], () => {
     const [problem] = listUnused().flatMap(sweep);
     retries.note(OPERATION, problem, "outdated rules may block or redirect traffic");
+    afterSweep();
   });
 }

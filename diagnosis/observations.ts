@@ -21,6 +21,8 @@ export interface Observations {
   readonly invalidSettings?: readonly string[];
   /** True if DNS is enabled and no DNS process answers, so that only a running agent can restore DNS. */
   readonly dnsNeedsAgent?: boolean;
+  /** The nftables tables that have lost their rules since the agent exited. */
+  readonly lostTables?: readonly string[];
   /** True if the agent is starting the DNS process, and no other process answers meanwhile. */
   readonly isDnsStarting?: boolean;
   /** True if `dcos-net leave` has started on this host and has not finished. */

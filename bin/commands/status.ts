@@ -6,6 +6,7 @@ import { readTolerantSettings } from "../../agent/cli/tolerant-config.ts";
 import type { App, Feature } from "../../agent/feature.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../agent/health/finding.ts";
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
+import { readProcessState } from "../../agent/host/process.ts";
 import { isRunDirLocked } from "../../agent/run-dir.ts";
 import { type AgentStatus, formatRepairs } from "../../agent/status/status-file.ts";
 import { readCurrentStatus } from "../../agent/status/wake.ts";
@@ -59,7 +60,12 @@ export function addStatus(program: Command, app: App): void {
       const isLeaving =
         settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
       const isStatusOutdated = host.unwritableDirectories.length > 0 && isRunDirLocked(app.files, directory);
-      const observed = { host, dnsNeedsAgent, isLeaving, isStatusOutdated, invalidSettings: settings?.problems ?? [] };
+      const hasExited = agent !== undefined && readProcessState(agent.process) === undefined;
+      const lostTables = hasExited
+        ? (await import("../../diagnosis/lost-tables.ts")).findLostTables(app.kernel, app.files, directory)
+        : [];
+      const invalidSettings = settings?.problems ?? [];
+      const observed = { host, dnsNeedsAgent, isLeaving, isStatusOutdated, lostTables, invalidSettings };
       const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
       const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];

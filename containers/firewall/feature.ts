@@ -1,9 +1,19 @@
 import type { Feature } from "../../agent/feature.ts";
+import { ADDRESS_BINDING } from "../../firewall/address-binding.ts";
+import { overlayFeature } from "../../overlay/agent/feature.ts";
 
 /** Restores the host ports, masquerading and MAC spoofing protection of containers if another program removes them. */
 export const containerFirewallFeature: Feature = {
   name: "container_firewall",
   since: "0.3.0",
   needs: ["nftables"],
-  start: async (context) => new (await import("./reconciler.ts")).ContainerFirewallReconciler(context),
+  start: async (context) =>
+    new (await import("./reconciler.ts")).ContainerFirewallReconciler({
+      ...context,
+      runDir: context.config.run_dir,
+      onAdopted(table) {
+        // A saved ruleset can bring back bindings that no network needs anymore. A pass of the overlay removes them.
+        if (table === ADDRESS_BINDING) context.find(overlayFeature)?.reload();
+      },
+    }),
 };

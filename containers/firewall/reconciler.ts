@@ -1,4 +1,5 @@
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
+import { openLedgerFiles } from "../../agent/ledger-files.ts";
 import { type FirewallTable, type OwnedElement, tableRef } from "../../firewall/commands.ts";
 import { flushFlowsAfterRestore } from "../../firewall/flows.ts";
 import { Holders } from "../../firewall/holder.ts";
@@ -26,7 +27,11 @@ const LOCK_WAIT_MS = 100;
 const IMPACT = "some containers may lack host ports, masquerading or MAC spoofing protection";
 const MAX_LISTED = 5;
 
-type Dependencies = Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries">;
+interface Dependencies extends Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries"> {
+  readonly runDir: string;
+  /** Called after rules without a record were found and kept. */
+  readonly onAdopted?: (table: FirewallTable) => void;
+}
 
 /**
  * Compares the containers' nftables rules with the records that were saved when the rules were added, and restores any
@@ -44,8 +49,9 @@ export class ContainerFirewallReconciler implements RunningFeature {
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
     this.#records = new FirewallRecords(dependencies.kernel, dependencies.files);
+    const ledgers = openLedgerFiles(dependencies.files, dependencies.runDir);
     const manage = ({ name, family }: FirewallTable) =>
-      new ManagedTable(dependencies.kernel.nftables, name, { family });
+      new ManagedTable(dependencies.kernel.nftables, name, { family, ledgers });
     this.#tables = new Map(CONTAINER_TABLES.map((table) => [table, manage(table)]));
     this.stop = every(dependencies.clock, [POLL_INTERVAL_MS, REST_MS], () => this.#poll());
     this.#poll();
@@ -109,6 +115,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
     if (plan.removed.length > 0) log.warn("stale container firewall rules removed", summarize(plan.removed));
     // If records were created for existing rules, run another pass to add the containers' interface indexes to them.
     this.#isPassPending ||= plan.adopted.size > 0;
+    if (plan.adopted.size > 0) this.#dependencies.onAdopted?.(table);
     flushFlowsAfterRestore(kernel, table, plan);
     return plan.problems;
   }

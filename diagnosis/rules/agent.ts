@@ -7,6 +7,8 @@ const AGENT_DOWN_IMPACT =
   "existing containers stay connected, but new containers, DNS records and virtual IPs are not updated";
 const DNS_DOWN_IMPACT =
   "containers cannot resolve names; existing containers stay connected, but new containers and virtual IPs are not updated";
+const LOST_TABLES_IMPACT =
+  "firewall rules were removed, so connections may fail and traffic may be unfiltered until the agent starts";
 
 function describeImpact(dnsNeedsAgent: boolean): string {
   return dnsNeedsAgent ? DNS_DOWN_IMPACT : AGENT_DOWN_IMPACT;
@@ -41,7 +43,7 @@ export const AGENT_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "agent-ended",
     severity: "failing",
-    *find({ agent, invalidSettings = [], dnsNeedsAgent = false, isStatusOutdated }) {
+    *find({ agent, invalidSettings = [], dnsNeedsAgent = false, isStatusOutdated, lostTables = [] }) {
       if (agent?.pid === undefined || agent.isAlive || isStatusOutdated) return;
       yield {
         object: "agent",
@@ -49,6 +51,10 @@ export const AGENT_RULES: readonly DiagnosisRule<Observations>[] = [
         remedy:
           "restart the agent: `systemctl restart dcos-net-agent`; if it fails to start, run `dcos-net config check` and `journalctl --unit dcos-net-agent`",
         impact: describeImpact(dnsNeedsAgent),
+        ...(lostTables.length > 0 && {
+          cause: `the agent (process ${agent.pid}) has exited, and the nftables rules in ${lostTables.join(", ")} are missing`,
+          impact: `${dnsNeedsAgent ? "containers cannot resolve names; " : ""}${LOST_TABLES_IMPACT}`,
+        }),
         ...blameSettings(invalidSettings),
       };
     },

@@ -1,6 +1,6 @@
 import { tryOr } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
-import { ChainLedger } from "./chain-ledger.ts";
+import { ChainLedger, type LedgerStore } from "./chain-ledger.ts";
 import { ContentWatcher } from "./content-watcher.ts";
 import type { Nftables, NftOutline } from "./nftables.ts";
 import { createProtectedTable, listTableAndCopy, type ProtectedTable, unprotectTable } from "./protected-table.ts";
@@ -18,6 +18,8 @@ export interface ManagedTableOptions {
    * is not the default, because a listener slows down all large transactions.
    */
   readonly isLarge?: boolean;
+  /** Lets `inspect` detect the rules that were replaced before this process started. */
+  readonly ledgers?: LedgerStore | undefined;
 }
 
 /** `repaired` means that only another program's change made the write necessary. */
@@ -39,7 +41,7 @@ export class ManagedTable {
   readonly #writer: ProtectedTable;
   readonly #contents: ContentWatcher;
   readonly #watcher: Pick<TableWatcher, "epoch" | "change" | "close">;
-  readonly #ledger = new ChainLedger();
+  readonly #ledger: ChainLedger;
   readonly #listPresentAt = memoLast((_generation: number) =>
     listTableAndCopy(this.#nftables, this.#family, this.#name),
   );
@@ -49,11 +51,12 @@ export class ManagedTable {
   #written: { readonly epoch: number | undefined; readonly protects: boolean } | undefined;
 
   constructor(nftables: Nftables, name: string, options: ManagedTableOptions = {}) {
-    const { family = "inet", protects = () => false, ignoredSets = [], isLarge } = options;
+    const { family = "inet", protects = () => false, ignoredSets = [], isLarge, ledgers } = options;
     this.#nftables = nftables;
     this.#family = family;
     this.#name = name;
     this.#protects = protects;
+    this.#ledger = new ChainLedger(`${family}-${name}`, ledgers);
     this.#writer = createProtectedTable(nftables, family, name, protects);
     this.#contents = new ContentWatcher(nftables, family, name, ignoredSets);
     this.#watcher = isLarge ? new TableWatcher(nftables, family, name) : this.#contents;

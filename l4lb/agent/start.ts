@@ -1,6 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import { parseNetworkPool } from "../../agent/config/kinds.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
+import { openLedgerFiles } from "../../agent/ledger-files.ts";
 import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { parseVipSettings, type VipSettings } from "../../cluster/networks/vip-pools.ts";
 import type { NodeFacts } from "../../cluster/node-facts.ts";
@@ -197,7 +198,7 @@ export class RunningVips implements VipState {
   }
 
   #start(): Vips {
-    const { clock, config, kernel, log, source, dns, retries } = this.#dependencies;
+    const { clock, config, kernel, files, log, source, dns, retries } = this.#dependencies;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const needsSelfTest = config.l4lb === "auto" && !this.#usedDataplanes.others(undefined).includes("nftables");
     const allowed = createDataplaneFactories(
@@ -209,6 +210,7 @@ export class RunningVips implements VipState {
           "a host port may capture connections to a virtual IP",
         ),
       (ip) => this.#isInPool(ip),
+      openLedgerFiles(files, config.run_dir),
     );
     const factories = needsSelfTest ? withSelfTest(allowed) : allowed;
     const chosen = chooseDataplane(factories, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {

@@ -1,4 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
+import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { FAMILIES, type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
@@ -114,8 +115,8 @@ export interface IpvsFirewall {
   remove(): void;
 }
 
-export function createIpvsFirewall(kernel: Kernel): IpvsFirewall {
-  return new Firewall(kernel);
+export function createIpvsFirewall(kernel: Kernel, ledgers?: LedgerStore): IpvsFirewall {
+  return new Firewall(kernel, ledgers);
 }
 
 /**
@@ -135,8 +136,11 @@ class Firewall implements IpvsFirewall {
   unavailableReason: string | undefined;
   readonly #table: ManagedTable;
 
-  constructor(private readonly kernel: Kernel) {
-    this.#table = new ManagedTable(kernel.nftables, IPVS_TABLE, { ignoredSets: Object.keys(SETS) });
+  constructor(
+    private readonly kernel: Kernel,
+    ledgers: LedgerStore | undefined,
+  ) {
+    this.#table = new ManagedTable(kernel.nftables, IPVS_TABLE, { ignoredSets: Object.keys(SETS), ledgers });
   }
 
   prepare(addresses: readonly Ip[]): string[] {

@@ -1,5 +1,6 @@
 import type { IpvsDestinationState, IpvsOperation, IpvsServiceState } from "../../kernel/ipvs.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { catchNetError, hasErrno, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -39,6 +40,7 @@ export interface IpvsOptions {
   readonly isExclusive?: IsExclusive | undefined;
   /** The directory in which the `dcos-l4lb` CNI plugin registers containers that need a copy of the virtual IPs. */
   readonly namespaces?: { readonly files: Pick<Files, "list" | "read">; readonly directory: string };
+  readonly ledgers?: LedgerStore | undefined;
   /** Selects the DC/OS mode, in which iptables rules replace the nftables table. The caller maintains those rules. */
   readonly dcos?: {
     readonly hasSets: boolean;
@@ -87,7 +89,7 @@ class IpvsDataplane implements Dataplane {
     this.#portRules = hasPortRules
       ? new IpvsPortRules(kernel, (family) => this.#addresses.sourceOf(family))
       : undefined;
-    this.#firewall = isContainer || dcos !== undefined ? NO_FIREWALL : createIpvsFirewall(kernel);
+    this.#firewall = isContainer || dcos !== undefined ? NO_FIREWALL : createIpvsFirewall(kernel, options.ledgers);
     this.#sets = !isContainer && dcos?.hasSets === true ? new IpvsSets(kernel, dcos.onSetProblem) : undefined;
   }
 

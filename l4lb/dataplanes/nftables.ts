@@ -1,4 +1,5 @@
 import type { Kernel, Watch } from "../../kernel/kernel.ts";
+import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
@@ -60,8 +61,9 @@ export function openNftablesDataplane(
   kernel: Kernel,
   clock: Pick<Clock, "monotonic" | "schedule">,
   isExclusive: IsExclusive = () => true,
+  ledgers?: LedgerStore,
 ): Dataplane {
-  return new NftablesDataplane(kernel, clock, new SharedAddresses(kernel, clock, isExclusive));
+  return new NftablesDataplane(kernel, clock, new SharedAddresses(kernel, clock, isExclusive), ledgers);
 }
 
 /** A change and its index in the batch. */
@@ -111,9 +113,10 @@ class NftablesDataplane implements Dataplane {
     private readonly kernel: Kernel,
     private readonly clock: Pick<Clock, "monotonic" | "schedule">,
     private readonly shared: SharedAddresses,
+    ledgers: LedgerStore | undefined,
   ) {
     this.#cleanups = new PendingCleanups(clock);
-    this.#table = new ManagedTable(kernel.nftables, L4LB_TABLE, { isLarge: true });
+    this.#table = new ManagedTable(kernel.nftables, L4LB_TABLE, { isLarge: true, ledgers });
   }
 
   prepare(): PrepareResult {

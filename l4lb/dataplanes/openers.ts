@@ -2,6 +2,7 @@ import { release } from "node:os";
 import { basename, dirname } from "node:path";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";
 import type { IsExclusive } from "../dataplane.ts";
@@ -27,6 +28,7 @@ export function createDataplaneFactories(
   settings: DataplaneSettings,
   onSetProblem: (problem: string | undefined) => void = () => {},
   isExclusive?: IsExclusive,
+  ledgers?: LedgerStore,
 ): DataplaneFactories {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
@@ -38,6 +40,7 @@ export function createDataplaneFactories(
     release: release(),
     random: Math.random,
     isExclusive,
+    ledgers,
     namespaces: { files: linuxFiles, directory },
   };
   if (settings.migration_mode === "dcos") {
@@ -46,7 +49,7 @@ export function createDataplaneFactories(
   }
   const ipvs = (kernel: Kernel) => loadIpvs().openIpvsDataplane(kernel, options);
   return new Map([
-    ["nftables", (kernel: Kernel) => openNftablesDataplane(kernel, systemClock, isExclusive)],
+    ["nftables", (kernel: Kernel) => openNftablesDataplane(kernel, systemClock, isExclusive, ledgers)],
     ["socket", socket],
     ["ipvs", ipvs],
   ]);

@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { FEATURES } from "../../bin/features.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
@@ -40,9 +41,9 @@ describeLab("the nftables tables of an agent", function () {
       { from: stranger, address: web.addresses[0] ?? "", protocol: "tcp", port: 9000, expected },
     ]);
 
-  async function expectRepair(damage: string): Promise<void> {
+  async function expectRepair(damage: string | (() => Promise<void>)): Promise<void> {
     const before = ruleset.describe();
-    ruleset.load(damage);
+    await (typeof damage === "string" ? ruleset.load(damage) : damage());
     await retry(() => {
       // The difference between two whole rulesets is too long to print.
       const after = ruleset.describe();
@@ -83,6 +84,32 @@ describeLab("the nftables tables of an agent", function () {
       await getTraffic(lab).converse("tcp", near, at(80), VIP),
     ];
   });
+
+  for (const signal of ["SIGTERM", "SIGKILL"] as const)
+    describe(`while the agent is down after ${signal}`, () => {
+      const readStatus = async () => (await lab.tryCommand(1, "status")).stdout;
+
+      for (const [name, buildCommands] of Object.entries(RULESET_DAMAGE))
+        it(`are repaired at the next start after ${name}`, async () => {
+          await retry(() =>
+            expect(readFileSync(lab.path(1, "run/tables.json"), "utf8"))
+              .to.include("dcos_policy")
+              .and.include("dcos_l4lb"),
+          );
+          await expectRepair(async () => {
+            await lab.signal(1, signal);
+            expect(await readStatus()).to.include("existing containers stay connected");
+            const damage = buildCommands(ruleset);
+            ruleset.load(damage);
+            if (damage === "flush ruleset")
+              expect(await readStatus())
+                .to.match(/^NOT HEALTHY: firewall rules were removed/)
+                .and.match(/dcos_host_ports, dcos_l4lb, dcos_masquerade, dcos_overlay, dcos_policy/);
+            await lab.start(1);
+          });
+          await retry(() => expectStranger("refused"));
+        });
+    });
 
   for (const mode of ["off", "required"])
     describe(`with encryption ${mode}`, () => {
@@ -133,6 +160,20 @@ describeLab("the nftables tables of an agent", function () {
       await retry(() => expectStranger("passes"));
       await expectRepair(`${saved}\nadd table inet ${IPVS_TABLE}`);
       await expectStranger("passes");
+    });
+
+    it("lose the address bindings of a deleted policy without a periodic pass", async () => {
+      const readBindings = (listing: string) => /^table bridge dcos_bind \{.*?^\}/ms.exec(listing)?.[0] ?? "";
+      const expectUnbound = () => expect(readBindings(ruleset.save())).not.to.include('comment "dcos ');
+      await lab.restart(1, { resync_ms: "3600000", canary: "off" });
+      await lab.agree([1, 2], 2);
+      await retry(expectUnbound);
+      expect(readBindings(saved)).to.include('comment "dcos ');
+      // The passes that follow a start can hide a missing trigger in the first rounds.
+      for (let round = 0; round < 8; round++) {
+        ruleset.load(`delete table bridge dcos_bind\n${readBindings(saved)}`);
+        await retry(expectUnbound);
+      }
     });
 
     it("stay absent for disabled features", async () => {

@@ -93,7 +93,14 @@ describe("restoring container firewall rules", () => {
       (line) => logged.push(line),
     );
     const retries = new Retries(clock, log);
-    new ContainerFirewallReconciler({ kernel: net.host, files: net.files, clock, log, retries });
+    new ContainerFirewallReconciler({
+      kernel: net.host,
+      files: net.files,
+      clock,
+      log,
+      retries,
+      runDir: net.directory,
+    });
     return {
       logged,
       severities: () => diagnose({ unfinished: retries.list() }, () => 0, HOST_RULES).map(({ severity }) => severity),

@@ -1,10 +1,12 @@
 import { expect } from "chai";
+import { openLedgerFiles } from "../../agent/ledger-files.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { probe } from "../../kernel/probe.ts";
 import { createIpvsFirewall } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { FakeDisk } from "../fake-kernel/files.ts";
 import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
@@ -41,6 +43,21 @@ describe("a managed table", () => {
       firewall.prepare([]);
       expect([ruleset.describe(), firewall.prepare([])], name).to.deep.equal([before, []]);
     }
+  });
+
+  it("repairs the rules that support IPVS after a restart, and adopts intact ones", () => {
+    const files = new FakeDisk().files();
+    files.makeDirectory("/run");
+    const restart = () => createIpvsFirewall(kernel, openLedgerFiles(files, "/run")).prepare([]);
+    restart();
+    const before = ruleset.describe();
+    for (const [name, damage] of Object.entries(RULESET_DAMAGE)) {
+      ruleset.load(damage(ruleset));
+      restart();
+      expect([ruleset.describe(), restart()], name).to.deep.equal([before, []]);
+    }
+    files.replace("/run/chains-inet-dcos_l4lb_ipvs.json", "{");
+    expect(restart()).to.deep.equal([]);
   });
 
   it("marks a replaced rule, but not a chain that was created again in another encoding", () => {
