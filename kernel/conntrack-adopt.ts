@@ -1,13 +1,17 @@
-import { formatIp, ipBytes } from "../lib/address.ts";
+import { formatIp } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
-import { MessageWriter } from "./attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import type { MessageWriter } from "./attribute.ts";
+import { notifyForwardingChange } from "./changes.ts";
+import { startRequest } from "./conntrack-entry.ts";
+import { type Tuple, writeTuple } from "./conntrack-linux.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, type Request } from "./netlink.ts";
 import { NESTED, u32 } from "./nft/expression.ts";
 import type { Destination } from "./socket-diag.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
 const IPCTNL_MSG_CT_NEW = 1 << 8;
-const CTA = { original: 1, reply: 2, status: 3, protocolInfo: 4, timeout: 7 } as const;
+const IPCTNL_MSG_CT_DELETE = IPCTNL_MSG_CT_NEW | 2;
+const CTA = { reply: 2, status: 3, protocolInfo: 4, timeout: 7 } as const;
 const TCP_INFO = { tcp: 1, state: 1, originalFlags: 4, replyFlags: 5 } as const;
 const TCP_ESTABLISHED = 3;
 /** IP_CT_TCP_FLAG_SACK_PERM and IP_CT_TCP_FLAG_BE_LIBERAL: the window of an adopted connection is unknown. */
@@ -23,11 +27,35 @@ export interface OpenConnection {
   readonly server: Destination;
 }
 
-/** Tracks open connections in the current namespace, unless they are tracked already. Returns the number added. */
-export function adoptConnections(connections: readonly OpenConnection[]): number {
+/** Returns the tuples that a connection has without NAT. */
+export function tuplesOf({ protocol, client, server }: OpenConnection): { original: Tuple; reply: Tuple } {
+  const toTuple = (from: Destination, to: Destination): Tuple => ({
+    protocol: PROTOCOLS[protocol].number,
+    source: from.ip,
+    destination: to.ip,
+    sourcePort: from.port,
+    destinationPort: to.port,
+  });
+  return { original: toTuple(client, server), reply: toTuple(server, client) };
+}
+
+/**
+ * Tracks open connections in the current namespace, and returns the number added. A connection that is tracked already
+ * keeps its entry, unless it is in `reversed`.
+ */
+export function adoptConnections(
+  connections: readonly OpenConnection[],
+  reversed: ReadonlySet<OpenConnection> = new Set(),
+): number {
   using socket = Netlink.open(NETLINK_NETFILTER);
-  const errors = socket.transact(connections.map((connection) => encodeRequest(connection, writeNewState, true)));
-  const adopted = connections.filter((_, index) => errors[index] === undefined);
+  // Any packet recreates a deleted entry, so each deletion directly precedes its replacement.
+  const requests = connections.flatMap((connection): (Request & { readonly adds?: OpenConnection })[] => [
+    ...(reversed.has(connection) ? [encodeDeletion(connection)] : []),
+    { ...encodeRequest(connection, writeNewState, true), adds: connection },
+  ]);
+  const errors = socket.transact(requests);
+  if (reversed.size > 0) notifyForwardingChange();
+  const adopted = requests.flatMap(({ adds }, index) => (adds && errors[index] === undefined ? adds : []));
   // Kernels disagree on whether a new entry's status must include IPS_CONFIRMED, so a second request sets it.
   const updates = adopted.map((connection) => encodeRequest(connection, u32(CTA.status, ANSWERED), false));
   const isFailure = (error: Error | undefined) =>
@@ -37,34 +65,19 @@ export function adoptConnections(connections: readonly OpenConnection[]): number
   return adopted.length;
 }
 
+function encodeDeletion(connection: OpenConnection): Request {
+  const message = startRequest(IPCTNL_MSG_CT_DELETE, tuplesOf(connection).reply).finish();
+  return { message, tried: () => "delete a reversed connection" };
+}
+
 function encodeRequest(
   connection: OpenConnection,
   writeState: (writer: MessageWriter, connection: OpenConnection) => void,
   isNew: boolean,
 ): Request {
-  const { protocol, client, server } = connection;
-  const writer = new MessageWriter(IPCTNL_MSG_CT_NEW, NLM_F_REQUEST | (isNew ? NLM_F_CREATE | NLM_F_EXCL : 0));
-  const isIpv4 = client.ip.family === 4;
-  writer
-    .u8(isIpv4 ? 2 : 10)
-    .u8(0)
-    .u16(0);
-  for (const [type, from, to] of [
-    [CTA.original, client, server],
-    [CTA.reply, server, client],
-  ] as const) {
-    writer.nest(type | NESTED, (tuple) => {
-      tuple.nest(1 | NESTED, (ip) =>
-        ip.attribute(isIpv4 ? 1 : 3, ipBytes(from.ip)).attribute(isIpv4 ? 2 : 4, ipBytes(to.ip)),
-      );
-      tuple.nest(2 | NESTED, (ports) =>
-        ports
-          .attributeU8(1, PROTOCOLS[protocol].number)
-          .attributeU16Network(2, from.port)
-          .attributeU16Network(3, to.port),
-      );
-    });
-  }
+  const [{ server }, { original, reply }] = [connection, tuplesOf(connection)];
+  const writer = startRequest(IPCTNL_MSG_CT_NEW, original, isNew ? NLM_F_CREATE | NLM_F_EXCL : 0);
+  writeTuple(writer, CTA.reply, reply);
   writeState(writer, connection);
   return { message: writer.finish(), tried: () => `track a connection to ${formatIp(server.ip)} port ${server.port}` };
 }

@@ -101,8 +101,9 @@ export function readReplyTuple(tuple: Tuple): Tuple | undefined {
   }
 }
 
-function startRequest(type: number, tuple: Tuple): MessageWriter {
-  const writer = new MessageWriter(type, NLM_F_REQUEST).u8(AF[tuple.source.family]).u8(0).u16(0);
+/** Starts a request for the entry that has `tuple`. */
+export function startRequest(type: number, tuple: Tuple, flags = 0): MessageWriter {
+  const writer = new MessageWriter(type, NLM_F_REQUEST | flags).u8(AF[tuple.source.family]).u8(0).u16(0);
   writeTuple(writer, CTA.original, tuple);
   return writer;
 }

@@ -1,4 +1,4 @@
-import { adoptConnections, type OpenConnection } from "../kernel/conntrack-adopt.ts";
+import { adoptConnections, type OpenConnection, tuplesOf } from "../kernel/conntrack-adopt.ts";
 import { type ConntrackEntry, openConntrackEntries, TCP_FLAG } from "../kernel/conntrack-entry.ts";
 import type { Tuple } from "../kernel/conntrack-linux.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -6,7 +6,9 @@ import type { OpenNetns } from "../kernel/link.ts";
 import { inNetns } from "../kernel/netns.ts";
 import { openAllNetns } from "../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../kernel/socket-diag.ts";
-import { contains, FAMILIES, type Prefix } from "../lib/address.ts";
+import { contains, FAMILIES, type Ip, type Prefix } from "../lib/address.ts";
+import type { Clock } from "../lib/clock.ts";
+import { runSliced } from "../lib/time-slice.ts";
 import { PROTOCOL_NUMBER } from "./table/keys.ts";
 
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
@@ -14,24 +16,61 @@ import { PROTOCOL_NUMBER } from "./table/keys.ts";
 
 /** The start of the default net.ipv4.ip_local_port_range, which each container has for itself. */
 const FIRST_EPHEMERAL_PORT = 32_768;
+/** A server's packet can create a reversed entry at any moment before the correct one exists. */
+const CORRECTION_ATTEMPTS = 20;
 
 /**
- * Tracks the connections on `bridges` that are older than the first policy, and returns their number. Conntrack has not
- * seen those within a bridge, and may have picked up the others in the wrong direction.
+ * Tracks the connections on `bridges` that are older than the first policy or a conntrack flush, and returns their
+ * number. Conntrack has not seen those within a bridge, and may have picked up the others in the wrong direction.
  */
-export function* adoptOpenConnections(
+export async function adoptOpenConnections(
   kernel: Kernel,
   bridges: readonly string[],
   overlays: readonly Prefix[],
-): Generator<void, number> {
+  clock: Clock,
+): Promise<number> {
   const subnets = listSubnets(kernel, bridges);
-  const connections = yield* listConnections(subnets);
+  if (subnets.length === 0) return 0;
+  const connections = await runSliced(listConnections(subnets), clock);
   const bridged = connections.filter(({ client, server }) =>
-    subnets.some((subnet) => isContainer(subnet, client) && isContainer(subnet, server)),
+    subnets.some((subnet) => isContainer(subnet, client.ip) && isContainer(subnet, server.ip)),
   );
   const adopted = bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
   const directed = connections.filter((each) => each.protocol === "tcp" || hasEvidentClient(each, overlays));
-  return adopted + (yield* correctEntries(kernel, directed, overlays));
+  const corrected = await runSliced(correctEntries(kernel, directed, overlays), clock);
+  await forgetDoubtfulFlows(kernel, subnets, connections);
+  return adopted + corrected;
+}
+
+/**
+ * Deletes the UDP entries that look as if a reply had created them, unless a socket confirms them. An unconnected
+ * socket does not reveal its peers, and the ports alone are no proof: reversing a correct entry would block its flow
+ * permanently, whereas the client's next packet restores a deleted one.
+ */
+async function forgetDoubtfulFlows(
+  kernel: Kernel,
+  subnets: readonly Prefix[],
+  connections: readonly OpenConnection[],
+): Promise<void> {
+  const confirmed = new Set(connections.map(connectionKey));
+  const entries = openConntrackEntries((action) => kernel.enter(action));
+  const isDoubtful = (flow: Tuple) =>
+    flow.protocol === PROTOCOL_NUMBER.udp &&
+    areTypicalPorts(flow.destinationPort, flow.sourcePort) &&
+    subnets.some((subnet) => isContainer(subnet, flow.source) || isContainer(subnet, flow.destination)) &&
+    !confirmed.has(tupleKey(flow)) &&
+    isUntranslated(entries.get(flow));
+  try {
+    for (const family of FAMILIES) await kernel.conntrack.deleteAsync(family, isDoubtful);
+  } finally {
+    entries.close();
+  }
+}
+
+function isUntranslated(entry: ConntrackEntry | undefined): boolean {
+  if (entry === undefined) return false;
+  const { original, reply } = entry;
+  return original.source.value === reply.destination.value && original.destination.value === reply.source.value;
 }
 
 /**
@@ -55,8 +94,11 @@ export function* restoreDirections(
  * sockets therefore overrule an entry only if the ports agree with them. Flows that may need NAT are left unchanged.
  */
 function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly Prefix[]): boolean {
-  const hasTypicalPorts = client.port >= FIRST_EPHEMERAL_PORT && server.port < FIRST_EPHEMERAL_PORT;
-  return hasTypicalPorts && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
+  return areTypicalPorts(client.port, server.port) && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
+}
+
+function areTypicalPorts(clientPort: number, serverPort: number): boolean {
+  return clientPort >= FIRST_EPHEMERAL_PORT && serverPort < FIRST_EPHEMERAL_PORT;
 }
 
 function isOnOverlay({ ip }: Destination, overlays: readonly Prefix[]): boolean {
@@ -68,18 +110,35 @@ function* correctEntries(
   connections: readonly OpenConnection[],
   overlays: readonly Prefix[],
 ): Generator<void, number> {
-  const [reversed, wrong] = [new Set<string>(), [] as OpenConnection[]];
+  let [pending, count] = [connections, 0];
+  for (let attempt = 0; ; attempt++) {
+    const { wrong, reversed } = yield* findWrongEntries(kernel, pending, overlays);
+    if (wrong.length === 0) return count;
+    if (attempt === CORRECTION_ATTEMPTS)
+      throw new Error(`cannot correct the direction of ${wrong.length} of the tracked connections`);
+    count += kernel.enter(() => adoptConnections(wrong, reversed));
+    pending = wrong;
+  }
+}
+
+/** Returns the connections whose entries are missing or reversed. */
+function* findWrongEntries(
+  kernel: Kernel,
+  connections: readonly OpenConnection[],
+  overlays: readonly Prefix[],
+): Generator<void, { wrong: OpenConnection[]; reversed: Set<OpenConnection> }> {
+  const [reversed, wrong] = [new Set<OpenConnection>(), [] as OpenConnection[]];
   const entries = openConntrackEntries((action) => kernel.enter(action));
   try {
     for (const connection of connections) {
       const { protocol, client, server } = connection;
-      const reply = toTuple(protocol, server, client);
-      const entry = entries.get(reply) ?? entries.get(toTuple(protocol, client, server));
+      const { original, reply } = tuplesOf(connection);
+      const entry = entries.get(reply) ?? entries.get(original);
       const isReversed =
         entry !== undefined &&
         (protocol === "udp" || isPickedUp(entry)) &&
         tupleKey(entry.original) === tupleKey(reply);
-      if (isReversed) reversed.add(tupleKey(reply));
+      if (isReversed) reversed.add(connection);
       const isMissing = entry === undefined && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
       if (isReversed || isMissing) wrong.push(connection);
       yield;
@@ -87,10 +146,7 @@ function* correctEntries(
   } finally {
     entries.close();
   }
-  if (wrong.length === 0) return 0;
-  if (reversed.size > 0)
-    for (const family of FAMILIES) kernel.conntrack.delete(family, (flow) => reversed.has(tupleKey(flow)));
-  return kernel.enter(() => adoptConnections(wrong));
+  return { wrong, reversed };
 }
 
 /** Only a handshake reveals the window scale. */
@@ -98,9 +154,8 @@ function isPickedUp({ tcp }: ConntrackEntry): boolean {
   return ((tcp?.flags[0] ?? 0) & (TCP_FLAG.liberal | TCP_FLAG.windowScale)) === TCP_FLAG.liberal;
 }
 
-function toTuple(name: OpenConnection["protocol"], from: Destination, to: Destination): Tuple {
-  const [source, destination] = [from.ip, to.ip];
-  return { protocol: PROTOCOL_NUMBER[name], source, destination, sourcePort: from.port, destinationPort: to.port };
+function connectionKey(connection: OpenConnection): string {
+  return tupleKey(tuplesOf(connection).original);
 }
 
 function tupleKey({ protocol, source, sourcePort, destination, destinationPort }: Tuple): string {
@@ -113,33 +168,43 @@ function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
   return kernel.addresses().flatMap(({ dev, address }) => (names.has(dev) ? address : []));
 }
 
-/** Lists the connections that have a socket in a container in one of `subnets`. */
+/**
+ * Lists the connections that have a socket in a container in one of `subnets`. A UDP socket connects without its peer's
+ * consent, so a flow counts only if its client has one. A refused sender could otherwise pass as a server that replies.
+ */
 function* listConnections(subnets: readonly Prefix[]): Generator<void, OpenConnection[]> {
   if (subnets.length === 0) return [];
   const connections = new Map<string, OpenConnection>();
+  const senders = new Set<string>();
   const namespaces = openAllNetns();
   try {
     for (const netns of namespaces) {
-      collectConnections(netns, subnets, connections);
+      collectConnections(netns, subnets, connections, senders);
       yield;
     }
   } finally {
     for (const netns of namespaces) netns.close();
   }
-  return [...connections.values()];
+  return [...connections.values()].filter((each) => each.protocol === "tcp" || senders.has(connectionKey(each)));
 }
 
 /**
  * The server is the end that listens on its port. If neither end does, it is the end with the lower port. An end on
- * another host is assumed to listen.
+ * another host is assumed to listen. `senders` receives each UDP socket's connection, with that socket as its client.
  */
-function collectConnections(netns: OpenNetns, subnets: readonly Prefix[], found: Map<string, OpenConnection>): void {
+function collectConnections(
+  netns: OpenNetns,
+  subnets: readonly Prefix[],
+  found: Map<string, OpenConnection>,
+  senders: Set<string>,
+): void {
   using sockets = inNetns(netns, () => SocketDiag.open());
-  const isLocal = (end: Destination) => subnets.some((subnet) => isContainer(subnet, end));
+  const isLocal = (end: Destination) => subnets.some((subnet) => isContainer(subnet, end.ip));
   const open = sockets.established().filter(({ local, peer }) => isLocal(local) && local.ip.value !== peer.ip.value);
   if (open.length === 0) return;
   const listening = new Set(sockets.listening().map(({ protocol, port }) => `${protocol} ${port}`));
   for (const { protocol, local, peer } of open) {
+    if (protocol === "udp") senders.add(connectionKey({ protocol, client: local, server: peer }));
     const key = [protocol, ...[local, peer].map(({ ip, port }) => `${ip.value} ${port}`).sort()].join();
     const isListening = listening.has(`${protocol} ${local.port}`);
     if (!isListening && found.has(key)) continue;
@@ -149,6 +214,6 @@ function collectConnections(netns: OpenNetns, subnets: readonly Prefix[], found:
   }
 }
 
-function isContainer(gateway: Prefix, { ip }: Destination): boolean {
+function isContainer(gateway: Prefix, ip: Ip): boolean {
   return contains(gateway, ip) && ip.value !== gateway.ip.value;
 }

@@ -3,6 +3,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { runSliced } from "../../lib/time-slice.ts";
+import { FlushMarker } from "../flush-marker.ts";
 import type { Policy } from "../model.ts";
 import { adoptOpenConnections, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
@@ -17,7 +18,7 @@ const DELETION_GAP_MS = 5000;
 /** Each restoration reads the sockets of all containers, and any container can cause one. */
 const RESTORATION_GAP_MS = 3000;
 const IDLE_MS = 3_600_000;
-/** By this time, the overlay's next pass has enabled bridge netfilter. */
+/** By this time, the overlay's next pass has enabled bridge netfilter, and the flow cache has noticed a flush. */
 const SECOND_ADOPTION_MS = 3000;
 
 /** Keeps conntrack consistent with the containers, because the rules judge each packet by its tracked connection. */
@@ -25,6 +26,7 @@ export class ConnectionTracker {
   readonly #context: FeatureContext;
   readonly #self: string;
   readonly #staleFlows: StaleFlows;
+  readonly #marker: FlushMarker;
   readonly #deletions: Loop;
   readonly #restorations: Loop;
   #pickups = 0;
@@ -37,6 +39,7 @@ export class ConnectionTracker {
     this.#context = context;
     this.#self = self;
     this.#staleFlows = new StaleFlows(kernel.conntrack);
+    this.#marker = new FlushMarker(kernel);
     this.#deletions = startLoop({
       run: () => this.#staleFlows.delete().then(() => retries.note(operation, undefined)),
       clock,
@@ -58,13 +61,14 @@ export class ConnectionTracker {
     });
   }
 
-  /** Checks whether conntrack has lost open connections, for example to `conntrack -F`. */
-  poll(): void {
-    if (this.#last === undefined) return;
+  /** Checks whether conntrack has lost open connections. Returns true after a flush, which {@link adopt} repairs. */
+  poll(): boolean {
+    if (this.#last === undefined) return false;
     const [element] = this.#context.kernel.nftables.rawElements("inet", POLICY_TABLE, PICKED_UP.name) ?? [];
     const pickups = element?.packets ?? 0;
     if (pickups !== this.#pickups && pickups > 0) this.#restorations.request();
     this.#pickups = pickups;
+    return !this.#marker.renew();
   }
 
   /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
@@ -74,15 +78,18 @@ export class ConnectionTracker {
     else if (nodes.length > 0) this.#deletions.request();
   }
 
-  /** Adopts the open connections on the bridges that come under policy. `areTracked` is true after a restart. */
+  /**
+   * Adopts the open connections on the bridges that come under policy, and on all of them after a conntrack flush.
+   * `areTracked` is true after a restart.
+   */
   async adopt(site: Site, policies: readonly Policy[], areTracked: boolean): Promise<void> {
-    const last = this.#last;
-    if (last?.site === site && last.policies === policies) return;
+    const [last, isFlushed] = [this.#last, this.#takeFlush()];
+    if (!isFlushed && last?.site === site && last.policies === policies) return;
     const networks = site.networks.filter(({ name }) => policies.some(({ tasks }) => couldSelectOn(tasks, name)));
     const bridges = new Set(networks.flatMap((network) => network.bridges));
     this.#last = { site, policies, bridges };
-    const added = [...bridges].filter((bridge) => last?.bridges.has(bridge) !== true);
-    if (areTracked || added.length === 0) return;
+    const added = [...bridges].filter((bridge) => isFlushed || !(areTracked || last?.bridges.has(bridge)));
+    if (added.length === 0) return;
     await this.#adoptOn(added, site);
     // Connections can be opened between the first adoption and the start of tracking.
     this.#cancelAdoption?.();
@@ -92,6 +99,21 @@ export class ConnectionTracker {
   async stop(): Promise<void> {
     this.#cancelAdoption?.();
     await Promise.all([this.#deletions.stop(), this.#restorations.stop()]);
+    this.#marker.close();
+  }
+
+  /** Returns true once for each flush. A failure, such as a full conntrack table, must not delay enforcement. */
+  #takeFlush(): boolean {
+    const [{ retries }, operation] = [this.#context, "check for a conntrack flush"];
+    try {
+      const isFlushed = !this.#marker.renew();
+      if (isFlushed) this.#marker.place();
+      retries.note(operation, undefined);
+      return isFlushed;
+    } catch (error) {
+      retries.note(operation, messageOf(error), "a policy change may not end open UDP flows");
+      return false;
+    }
   }
 
   async #restoreDirections(): Promise<void> {
@@ -107,7 +129,7 @@ export class ConnectionTracker {
     const { kernel, clock, log } = this.#context;
     try {
       const ranges = networks.flatMap((network) => network.ranges);
-      await runSliced(adoptOpenConnections(kernel, bridges, ranges), clock);
+      await adoptOpenConnections(kernel, bridges, ranges, clock);
     } catch (error) {
       log.warn("cannot track the connections that are older than the network policies", { problem: messageOf(error) });
     }

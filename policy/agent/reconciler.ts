@@ -137,7 +137,8 @@ export class PolicyReconciler {
   /** Leaves the table in the kernel. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
-    await Promise.all([this.#loop.stop(), this.#connections.stop()]);
+    await this.#loop.stop();
+    await this.#connections.stop();
     this.#setFollowing(false);
     this.#lease.release();
     await this.#table.release();
@@ -145,9 +146,9 @@ export class PolicyReconciler {
 
   #poll(): void {
     try {
-      this.#connections.poll();
+      const isFlushed = this.#connections.poll();
       const hasIpvsChanged = detectIpvs(this.#options.context.kernel) !== this.#topology?.site.hasIpvs;
-      if (this.#isWaiting || hasIpvsChanged || this.#table.hasDrift()) this.request();
+      if (this.#isWaiting || isFlushed || hasIpvsChanged || this.#table.hasDrift()) this.request();
     } catch {
       // The pass reports the error.
       this.request();

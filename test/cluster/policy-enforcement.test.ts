@@ -174,6 +174,24 @@ describeLab("network policy with real agents", function () {
     await enforcePolicies(lab, [FROM_A]);
   });
 
+  it("revokes UDP flows whose server was the first to send after a flush of conntrack", async () => {
+    await enforcePolicies(lab, [FROM_A]);
+    const open = await converse("udp", "x/b", "z/b");
+    const { node } = container("x/a");
+    // The replies must precede the agent's reaction to the flush.
+    await lab.signal(node, "SIGSTOP");
+    try {
+      await lab.onHost(node, "conntrack", "-F");
+      await expectCarried(open, true);
+    } finally {
+      await lab.signal(node, "SIGCONT");
+    }
+    await enforcePolicies(lab, [CLOSED]);
+    const results = await Promise.all(open.map((each) => each.carries("client", false)));
+    expect(results).to.deep.equal([false, false, false, false]);
+    await enforcePolicies(lab, [FROM_A]);
+  });
+
   it("gives no container the address of an ended one while the agent is absent", async () => {
     const { node } = container("x/a");
     const ended = await attachContainer(lab, node);

@@ -5,8 +5,7 @@ import { planServices } from "../../l4lb/plan.ts";
 import { FAMILIES, formatIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
-import { runSliced } from "../../lib/time-slice.ts";
-import { adoptOpenConnections } from "../../policy/open-connections.ts";
+import { adoptOpenConnections, restoreDirections } from "../../policy/open-connections.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { pinIdentities } from "../../policy/table/pin-identities.ts";
@@ -296,6 +295,7 @@ describe("the policy table", () => {
   });
 
   describe("for open connections", () => {
+    const overlays = ["0.0.0.0/0", "::/0"].map(parsePrefix);
     let port = 2000;
     beforeEach(setUp);
     afterEach(() => network?.close());
@@ -373,7 +373,7 @@ describe("the policy table", () => {
 
     it("judges connections that are older than the first policy in the right direction", async () => {
       const [kept, revoked] = [await converseAll(webs, db), await converseAll(blogs, db)];
-      const adopted = await runSliced(adoptOpenConnections(getNode(network, 1).kernel, ["m-open"], []), systemClock);
+      const adopted = await adoptOpenConnections(getNode(network, 1).kernel, ["m-open"], [], systemClock);
       expect(adopted).to.equal((kept.length + revoked.length) / 2);
       await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
       await Promise.all([expectAlive(kept), expectEnded(revoked)]);
@@ -386,8 +386,46 @@ describe("the policy table", () => {
       for (const family of FAMILIES) kernel.conntrack.delete(family, () => true);
       for (const { name, conversation } of kept)
         expect(await conversation.carries("server", true), name).to.equal(true);
-      const overlays = ["0.0.0.0/0", "::/0"].map(parsePrefix);
-      await runSliced(adoptOpenConnections(kernel, ["m-open"], overlays), systemClock);
+      await adoptOpenConnections(kernel, ["m-open"], overlays, systemClock);
+      await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
+      await expectAlive(kept);
+    });
+
+    it("does not adopt a refused UDP sender with a low port as a server", async () => {
+      await enforceDocuments(network, [FROM_WEB], all);
+      const connect = { hostname: db.addresses[0] ?? "", port: 40_000 };
+      const sockets = await Promise.all(
+        blogs.map(({ kernel }) => kernel.enter(() => Bun.udpSocket({ hostname: "0.0.0.0", port: 5000, connect }))),
+      );
+      try {
+        const { kernel } = getNode(network, 1);
+        await adoptOpenConnections(kernel, ["m-open"], overlays, systemClock);
+        expect(kernel.conntrack.list(4).filter((flow) => flow.destinationPort === 5000)).to.deep.equal([]);
+      } finally {
+        for (const socket of sockets) socket.close();
+      }
+    });
+
+    it("corrects an entry that a server's packet creates during the correction", async () => {
+      await enforceDocuments(network, [FROM_WEB], all);
+      const kept = (await converseAll(webs.slice(0, 1), db)).filter(({ protocol }) => protocol === "tcp");
+      const { kernel } = getNode(network, 1);
+      // Every entry is missing when it is read, and reversed when the first replacement is about to be written.
+      const flush = () => FAMILIES.map((family) => kernel.conntrack.delete(family, () => true));
+      const sends: Promise<boolean>[] = [];
+      let entered = 0;
+      const racing = Object.create(kernel, {
+        addresses: { value: () => kernel.addresses() },
+        enter: {
+          value(action: () => unknown) {
+            if (++entered === 1) flush();
+            if (entered === 2) sends.push(...kept.map(({ conversation }) => conversation.carries("server", true)));
+            return kernel.enter(action);
+          },
+        },
+      });
+      Array.from(restoreDirections(racing, ["m-open"], overlays));
+      expect(await Promise.all(sends)).to.deep.equal(kept.map(() => true));
       await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
       await expectAlive(kept);
     });
