@@ -3,14 +3,12 @@ import { hasErrno } from "../lib/error.ts";
 import type { MessageWriter } from "./attribute.ts";
 import { notifyForwardingChange } from "./changes.ts";
 import { startRequest } from "./conntrack-entry.ts";
-import { type Tuple, writeTuple } from "./conntrack-linux.ts";
+import { IPCTNL_MSG_CT_DELETE, IPCTNL_MSG_CT_NEW, type Tuple, writeTuple } from "./conntrack-linux.ts";
 import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, type Request } from "./netlink.ts";
 import { NESTED, u32 } from "./nft/expression.ts";
 import type { Destination } from "./socket-diag.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
-const IPCTNL_MSG_CT_NEW = 1 << 8;
-const IPCTNL_MSG_CT_DELETE = IPCTNL_MSG_CT_NEW | 2;
 const CTA = { reply: 2, status: 3, protocolInfo: 4, timeout: 7 } as const;
 const TCP_INFO = { tcp: 1, state: 1, originalFlags: 4, replyFlags: 5 } as const;
 const TCP_ESTABLISHED = 3;

@@ -7,8 +7,9 @@ import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request }
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
 const SUBSYSTEM = 1 << 8;
-const IPCTNL_MSG_CT_GET = SUBSYSTEM | 1;
-const IPCTNL_MSG_CT_DELETE = SUBSYSTEM | 2;
+export const IPCTNL_MSG_CT_NEW = SUBSYSTEM;
+export const IPCTNL_MSG_CT_GET = SUBSYSTEM | 1;
+export const IPCTNL_MSG_CT_DELETE = SUBSYSTEM | 2;
 const CTA_TUPLE_ORIG = 1;
 const CTA_TUPLE_REPLY = 2;
 const CTA_STATUS = 3;
@@ -180,6 +181,10 @@ function decodeUnansweredSource(attributes: Attributes): Ip | undefined {
 }
 
 export type Tuple = Omit<Flow, "replySource" | "replySourcePort" | "isUnanswered">;
+
+export function tupleKey({ protocol, source, destination, sourcePort, destinationPort }: Tuple): string {
+  return [protocol, source.family, source.value, sourcePort, destination.value, destinationPort].join();
+}
 
 export function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
   if (bytes === undefined) return undefined;

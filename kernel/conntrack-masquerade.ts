@@ -5,6 +5,7 @@ import {
   buildDeleteRequest,
   buildDumpRequest,
   decodeTuple,
+  IPCTNL_MSG_CT_NEW,
   messageAttributes,
   type Tuple,
   writeTuple,
@@ -13,7 +14,6 @@ import type { Kernel } from "./kernel.ts";
 import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
-const IPCTNL_MSG_CT_NEW = 1 << 8;
 const CTA = { original: 1, reply: 2, status: 3, info: 4, helper: 5, snat: 6, timeout: 7, mark: 8, dnat: 13 } as const;
 const CTA_ZONE = 18;
 const CTA_LABELS = 22;

@@ -1,15 +1,14 @@
 import { adoptConnections, type OpenConnection, tuplesOf } from "../kernel/conntrack-adopt.ts";
 import { type ConntrackEntry, openConntrackEntries, TCP_FLAG } from "../kernel/conntrack-entry.ts";
-import type { Tuple } from "../kernel/conntrack-linux.ts";
+import { tupleKey } from "../kernel/conntrack-linux.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import type { OpenNetns } from "../kernel/link.ts";
 import { inNetns } from "../kernel/netns.ts";
 import { openAllNetns } from "../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../kernel/socket-diag.ts";
-import { contains, FAMILIES, type Ip, type Prefix } from "../lib/address.ts";
+import { contains, type Ip, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { runSliced } from "../lib/time-slice.ts";
-import { PROTOCOL_NUMBER } from "./table/keys.ts";
 
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
@@ -37,40 +36,7 @@ export async function adoptOpenConnections(
   );
   const adopted = bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
   const directed = connections.filter((each) => each.protocol === "tcp" || hasEvidentClient(each, overlays));
-  const corrected = await runSliced(correctEntries(kernel, directed, overlays), clock);
-  await forgetDoubtfulFlows(kernel, subnets, connections);
-  return adopted + corrected;
-}
-
-/**
- * Deletes the UDP entries that look as if a reply had created them, unless a socket confirms them. An unconnected
- * socket does not reveal its peers, and the ports alone are no proof: reversing a correct entry would block its flow
- * permanently, whereas the client's next packet restores a deleted one.
- */
-async function forgetDoubtfulFlows(
-  kernel: Kernel,
-  subnets: readonly Prefix[],
-  connections: readonly OpenConnection[],
-): Promise<void> {
-  const confirmed = new Set(connections.map(connectionKey));
-  const entries = openConntrackEntries((action) => kernel.enter(action));
-  const isDoubtful = (flow: Tuple) =>
-    flow.protocol === PROTOCOL_NUMBER.udp &&
-    areTypicalPorts(flow.destinationPort, flow.sourcePort) &&
-    subnets.some((subnet) => isContainer(subnet, flow.source) || isContainer(subnet, flow.destination)) &&
-    !confirmed.has(tupleKey(flow)) &&
-    isUntranslated(entries.get(flow));
-  try {
-    for (const family of FAMILIES) await kernel.conntrack.deleteAsync(family, isDoubtful);
-  } finally {
-    entries.close();
-  }
-}
-
-function isUntranslated(entry: ConntrackEntry | undefined): boolean {
-  if (entry === undefined) return false;
-  const { original, reply } = entry;
-  return original.source.value === reply.destination.value && original.destination.value === reply.source.value;
+  return adopted + (await runSliced(correctEntries(kernel, directed, overlays), clock));
 }
 
 /**
@@ -93,11 +59,11 @@ export function* restoreDirections(
  * A UDP entry does not show whether conntrack has seen the flow's start, and a server can connect its socket too. The
  * sockets therefore overrule an entry only if the ports agree with them. Flows that may need NAT are left unchanged.
  */
-function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly Prefix[]): boolean {
+export function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly Prefix[]): boolean {
   return areTypicalPorts(client.port, server.port) && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
 }
 
-function areTypicalPorts(clientPort: number, serverPort: number): boolean {
+export function areTypicalPorts(clientPort: number, serverPort: number): boolean {
   return clientPort >= FIRST_EPHEMERAL_PORT && serverPort < FIRST_EPHEMERAL_PORT;
 }
 
@@ -105,7 +71,7 @@ function isOnOverlay({ ip }: Destination, overlays: readonly Prefix[]): boolean 
   return overlays.some((range) => contains(range, ip));
 }
 
-function* correctEntries(
+export function* correctEntries(
   kernel: Kernel,
   connections: readonly OpenConnection[],
   overlays: readonly Prefix[],
@@ -154,16 +120,12 @@ function isPickedUp({ tcp }: ConntrackEntry): boolean {
   return ((tcp?.flags[0] ?? 0) & (TCP_FLAG.liberal | TCP_FLAG.windowScale)) === TCP_FLAG.liberal;
 }
 
-function connectionKey(connection: OpenConnection): string {
+export function connectionKey(connection: OpenConnection): string {
   return tupleKey(tuplesOf(connection).original);
 }
 
-function tupleKey({ protocol, source, sourcePort, destination, destinationPort }: Tuple): string {
-  return `${protocol} ${source.value} ${sourcePort} ${destination.value} ${destinationPort}`;
-}
-
 /** Returns the bridges' own addresses with the lengths of their subnets. */
-function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
+export function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
   const names = new Set(bridges);
   return kernel.addresses().flatMap(({ dev, address }) => (names.has(dev) ? address : []));
 }
@@ -172,7 +134,7 @@ function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
  * Lists the connections that have a socket in a container in one of `subnets`. A UDP socket connects without its peer's
  * consent, so a flow counts only if its client has one. A refused sender could otherwise pass as a server that replies.
  */
-function* listConnections(subnets: readonly Prefix[]): Generator<void, OpenConnection[]> {
+export function* listConnections(subnets: readonly Prefix[]): Generator<void, OpenConnection[]> {
   if (subnets.length === 0) return [];
   const connections = new Map<string, OpenConnection>();
   const senders = new Set<string>();
@@ -214,6 +176,6 @@ function collectConnections(
   }
 }
 
-function isContainer(gateway: Prefix, ip: Ip): boolean {
+export function isContainer(gateway: Prefix, ip: Ip): boolean {
   return contains(gateway, ip) && ip.value !== gateway.ip.value;
 }

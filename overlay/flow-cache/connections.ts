@@ -1,4 +1,5 @@
 import type { ConntrackEntry } from "../../kernel/conntrack-entry.ts";
+import { tupleKey } from "../../kernel/conntrack-linux.ts";
 import { invertTuple } from "../../kernel/conntrack-masquerade.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -14,7 +15,7 @@ import {
 import type { Links } from "./links.ts";
 import type { Paths } from "./paths.ts";
 import type { FlowCacheTotals, RejectionReason, ReleaseReason } from "./report.ts";
-import { findObstacle, type Tracked, type Tracking, tupleKey } from "./tracking.ts";
+import { findObstacle, type Tracked, type Tracking } from "./tracking.ts";
 
 /** A connection is released after this time without a cached packet. */
 export const IDLE_MS = 10_000;

@@ -5,6 +5,7 @@ import {
   TCP_FLAG,
   type TcpState,
 } from "../../kernel/conntrack-entry.ts";
+import { tupleKey } from "../../kernel/conntrack-linux.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
@@ -49,10 +50,6 @@ export function findObstacle({ original, reply, status, hasHelper, tcp }: Conntr
   if (!isSameServer && (status & CONNTRACK_STATUS.destinationNat) === 0) return "special";
   if ((status & CONNTRACK_STATUS.seenReply) === 0) return "unreplied";
   return tcp === undefined || tcp.state === "established" ? undefined : "closing";
-}
-
-export function tupleKey({ protocol, source, destination, sourcePort, destinationPort }: Tuple): string {
-  return [protocol, source.family, source.value, sourcePort, destination.value, destinationPort].join();
 }
 
 /** Keeps the conntrack entries of cached and released connections correct. */

@@ -1,9 +1,9 @@
 import type { FeatureContext } from "../../agent/feature.ts";
+import type { Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { runSliced } from "../../lib/time-slice.ts";
-import { FlushMarker } from "../flush-marker.ts";
 import type { Policy } from "../model.ts";
 import { adoptOpenConnections, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
@@ -12,6 +12,7 @@ import { POLICY_TABLE } from "../table/objects.ts";
 import { PICKED_UP } from "../table/sets.ts";
 import type { Site } from "../table/site.ts";
 import type { WorkloadDelta } from "../workload-holders.ts";
+import type { FlushWatch } from "./flush/watch.ts";
 
 /** Each deletion reads all tracked connections, and in a large cluster tasks end constantly. */
 const DELETION_GAP_MS = 5000;
@@ -26,20 +27,23 @@ export class ConnectionTracker {
   readonly #context: FeatureContext;
   readonly #self: string;
   readonly #staleFlows: StaleFlows;
-  readonly #marker: FlushMarker;
+  readonly #flushes: FlushWatch | undefined;
   readonly #deletions: Loop;
   readonly #restorations: Loop;
   #pickups = 0;
   #last: { readonly site: Site; readonly policies: readonly Policy[]; readonly bridges: Set<string> } | undefined;
+  /** The bridges whose second adoption has not succeeded yet. */
+  #pending: { readonly bridges: ReadonlySet<string>; isDue: boolean } | undefined;
+  #flushCount = 0;
   #cancelAdoption: Cancel | undefined;
 
-  constructor(context: FeatureContext, self: string) {
+  constructor(context: FeatureContext, self: string, flushes: FlushWatch | undefined) {
     const { kernel, clock, random, retries } = context;
     const operation = "delete the flows of ended tasks";
     this.#context = context;
     this.#self = self;
     this.#staleFlows = new StaleFlows(kernel.conntrack);
-    this.#marker = new FlushMarker(kernel);
+    this.#flushes = flushes;
     this.#deletions = startLoop({
       run: () => this.#staleFlows.delete().then(() => retries.note(operation, undefined)),
       clock,
@@ -51,7 +55,7 @@ export class ConnectionTracker {
     });
     const restoration = "restore the direction of open connections";
     this.#restorations = startLoop({
-      run: () => this.#restoreDirections().then(() => retries.note(restoration, undefined)),
+      run: () => this.#restore().then(() => retries.note(restoration, undefined)),
       clock,
       random,
       minGapMs: RESTORATION_GAP_MS,
@@ -66,9 +70,10 @@ export class ConnectionTracker {
     if (this.#last === undefined) return false;
     const [element] = this.#context.kernel.nftables.rawElements("inet", POLICY_TABLE, PICKED_UP.name) ?? [];
     const pickups = element?.packets ?? 0;
-    if (pickups !== this.#pickups && pickups > 0) this.#restorations.request();
+    const isFlushed = (this.#flushes?.count ?? 0) !== this.#flushCount;
+    if (pickups !== this.#pickups && pickups > 0 && !isFlushed) this.#restorations.request();
     this.#pickups = pickups;
-    return !this.#marker.renew();
+    return isFlushed;
   }
 
   /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
@@ -83,55 +88,61 @@ export class ConnectionTracker {
    * `areTracked` is true after a restart.
    */
   async adopt(site: Site, policies: readonly Policy[], areTracked: boolean): Promise<void> {
-    const [last, isFlushed] = [this.#last, this.#takeFlush()];
+    const [last, isFlushed] = [this.#last, await this.#takeFlush()];
     if (!isFlushed && last?.site === site && last.policies === policies) return;
     const networks = site.networks.filter(({ name }) => policies.some(({ tasks }) => couldSelectOn(tasks, name)));
     const bridges = new Set(networks.flatMap((network) => network.bridges));
     this.#last = { site, policies, bridges };
     const added = [...bridges].filter((bridge) => isFlushed || !(areTracked || last?.bridges.has(bridge)));
     if (added.length === 0) return;
-    await this.#adoptOn(added, site);
-    // Connections can be opened between the first adoption and the start of tracking.
+    const { clock, log } = this.#context;
+    const pending = { bridges: new Set([...(this.#pending?.bridges ?? []), ...added]), isDue: false };
+    this.#pending = pending;
     this.#cancelAdoption?.();
-    this.#cancelAdoption = this.#context.clock.schedule(SECOND_ADOPTION_MS, () => void this.#adoptOn(added, site));
+    // A failure must not delay enforcement. The second adoption is reported and retried.
+    await this.#adoptOn(added, site).catch((error: unknown) =>
+      log.warn("cannot track the connections that are older than the network policies", { problem: messageOf(error) }),
+    );
+    // Connections can be opened between the first adoption and the start of tracking.
+    this.#cancelAdoption = clock.schedule(SECOND_ADOPTION_MS, () => {
+      pending.isDue = true;
+      this.#restorations.requestUrgently();
+    });
   }
 
   async stop(): Promise<void> {
     this.#cancelAdoption?.();
     await Promise.all([this.#deletions.stop(), this.#restorations.stop()]);
-    this.#marker.close();
   }
 
   /** Returns true once for each flush. A failure, such as a full conntrack table, must not delay enforcement. */
-  #takeFlush(): boolean {
-    const [{ retries }, operation] = [this.#context, "check for a conntrack flush"];
-    try {
-      const isFlushed = !this.#marker.renew();
-      if (isFlushed) this.#marker.place();
-      retries.note(operation, undefined);
-      return isFlushed;
-    } catch (error) {
-      retries.note(operation, messageOf(error), "a policy change may not end open UDP flows");
-      return false;
-    }
+  async #takeFlush(): Promise<boolean> {
+    const [{ retries }, seen] = [this.#context, this.#flushCount];
+    const problem = await this.#flushes?.settle().then(() => undefined, messageOf);
+    retries.note("check for a conntrack flush", problem, "a policy change may not end open UDP flows");
+    this.#flushCount = this.#flushes?.count ?? 0;
+    return this.#flushCount !== seen;
   }
 
-  async #restoreDirections(): Promise<void> {
-    const { kernel, clock, log } = this.#context;
-    if (this.#last === undefined || this.#pickups === 0) return;
-    const ranges = this.#last.site.networks.flatMap((network) => network.ranges);
-    const count = await runSliced(restoreDirections(kernel, [...this.#last.bridges], ranges), clock);
+  async #restore(): Promise<void> {
+    if (this.#last === undefined) return;
+    const [{ kernel, clock, log }, { site, bridges }, pending] = [this.#context, this.#last, this.#pending];
+    const adopted = pending?.isDue ? pending.bridges : new Set<string>();
+    if (adopted.size > 0) {
+      await this.#adoptOn([...adopted], site);
+      if (this.#pending === pending) this.#pending = undefined;
+    }
+    if (this.#pickups === 0) return;
+    const count = await runSliced(restoreDirections(kernel, [...bridges.difference(adopted)], listRanges(site)), clock);
     if (count > 0) log.info("tracked connections restored", { count });
   }
 
-  /** A failure must not delay enforcement. Without adoption, a connection can stall until its client sends. */
-  async #adoptOn(bridges: readonly string[], { networks }: Site): Promise<void> {
-    const { kernel, clock, log } = this.#context;
-    try {
-      const ranges = networks.flatMap((network) => network.ranges);
-      await adoptOpenConnections(kernel, bridges, ranges, clock);
-    } catch (error) {
-      log.warn("cannot track the connections that are older than the network policies", { problem: messageOf(error) });
-    }
+  async #adoptOn(bridges: readonly string[], site: Site): Promise<void> {
+    const { kernel, clock } = this.#context;
+    await adoptOpenConnections(kernel, bridges, listRanges(site), clock);
   }
+}
+
+function listRanges({ networks }: Site): Prefix[] {
+  return networks.flatMap((network) => network.ranges);
 }

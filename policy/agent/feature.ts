@@ -1,6 +1,7 @@
 import { hasTable, listTable } from "../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import type { Feature, FeatureFindings } from "../../agent/feature.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import type { Feature, FeatureFindings, RunningFeature } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import type { MesosContainerObservations } from "../../l4lb/agent/isolation/executor-rules.ts";
 import { NetError } from "../../lib/error.ts";
@@ -9,6 +10,7 @@ import { POLICY_STATE, type PolicyState } from "../api/policies.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { AUDIT_METRICS } from "./audit/metrics.ts";
 import { auditRoutes } from "./audit/routes.ts";
+import type { FlushWatch } from "./flush/watch.ts";
 import { POLICY_METRICS } from "./metrics.ts";
 import { policyRoutes } from "./routes.ts";
 import { POLICY_RULES, type PolicyObservations } from "./rules/policy.ts";
@@ -24,11 +26,36 @@ const findings: FeatureFindings<PolicyObservations & PolicyLabelObservations & M
   },
 };
 
+/** The commands, routes and reports of network policy, and the watch for conntrack flushes. */
+export const policyFeature: Feature<RunningFeature & { readonly flushes: FlushWatch | undefined }> = {
+  name: "policy",
+  since: "0.3.0",
+  needs: [clusterFeature],
+  async start(context) {
+    const { get, find, demand, isStatic, config } = context;
+    const { source } = get(clusterFeature);
+    const canEnforce = !isStatic && !isDcosMode(config);
+    const flushes = canEnforce ? new (await import("./flush/watch.ts")).FlushWatch(context, source) : undefined;
+    const policy: PolicyState = {
+      observe: () => find(policyEngineFeature)?.observe(),
+      observeAudit: () => find(policyEngineFeature)?.audit.observe(),
+      load: () => (isStatic ? Promise.reject(staticClusterError()) : demand(policyEngineFeature)),
+    };
+    // The lifecycle reports and retries a failed start.
+    context.own(source.definition.subscribe(policyKind, () => void policy.load().catch(() => {})));
+    return { state: POLICY_STATE.provide(() => policy), flushes, stop: () => flushes?.stop() };
+  },
+  routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
+  metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
+  findings,
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
+};
+
 /** Evaluates and enforces policies. A cluster without policies needs it only for a command. */
 export const policyEngineFeature: Feature<RunningPolicies> = {
   name: "policy-engine",
   since: "0.3.0",
-  needs: [clusterFeature, guardFeature],
+  needs: [clusterFeature, guardFeature, policyFeature],
   isEnabled: () => false,
   isOptional: true,
   // Stored policies must be known before the overlay and the CNI plugins start.
@@ -37,33 +64,14 @@ export const policyEngineFeature: Feature<RunningPolicies> = {
     const { definition } = context.get(clusterFeature).source;
     return definition.records().some(({ kind }) => kind === policyKind.name) || hasTable(context, POLICY_TABLE);
   },
-  start: async (context) =>
-    new (await import("./start.ts")).RunningPolicies(context, context.get(clusterFeature).source),
+  async start(context) {
+    const { RunningPolicies } = await import("./start.ts");
+    return new RunningPolicies(context, context.get(clusterFeature).source, context.get(policyFeature).flushes);
+  },
   tables: [POLICY_TABLE],
   resources: async (host) => listTable(host, POLICY_TABLE, { since: "0.3.0", isProtection: true }),
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   handOver: async (context) => (await import("./rollback.ts")).listHandOverEffects(context),
-};
-
-/** The commands, routes and reports of network policy. */
-export const policyFeature: Feature = {
-  name: "policy",
-  since: "0.3.0",
-  needs: [clusterFeature],
-  async start({ get, find, demand, isStatic }) {
-    const policy: PolicyState = {
-      observe: () => find(policyEngineFeature)?.observe(),
-      observeAudit: () => find(policyEngineFeature)?.audit.observe(),
-      load: () => (isStatic ? Promise.reject(staticClusterError()) : demand(policyEngineFeature)),
-    };
-    // The lifecycle reports and retries a failed start.
-    const stop = get(clusterFeature).source.definition.subscribe(policyKind, () => void policy.load().catch(() => {}));
-    return { state: POLICY_STATE.provide(() => policy), stop };
-  },
-  routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
-  metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
-  findings,
-  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };
 
 function staticClusterError(): NetError {

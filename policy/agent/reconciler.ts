@@ -23,6 +23,7 @@ import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
 import { FirstTableGate } from "./first-table.ts";
+import type { FlushWatch } from "./flush/watch.ts";
 import { listGuardRequests, policyPidPath } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
 import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
@@ -44,6 +45,7 @@ export interface ReconcilerOptions {
   readonly context: FeatureContext;
   readonly policies: PolicySource;
   readonly workloads: SharedWorkloads;
+  readonly flushes: FlushWatch | undefined;
   readonly report: (enforcement: Enforcement) => void;
   /** Called while the first table waits for other nodes, after this node has announced its host ports. */
   readonly onAnnounced: () => void;
@@ -97,7 +99,7 @@ export class PolicyReconciler {
       clock,
       isProtectionEnabled: () => config.protect_tables === "on",
     });
-    this.#connections = new ConnectionTracker(context, this.#source.self.id);
+    this.#connections = new ConnectionTracker(context, this.#source.self.id, options.flushes);
     this.#firstTable = new FirstTableGate(this.#source.self.id, clock);
     this.#lease = workloads.acquire();
     this.#loop = startLoop({

@@ -25,6 +25,7 @@ import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { checkConnection } from "./check.ts";
 import { listEnforcement } from "./enforcement.ts";
+import type { FlushWatch } from "./flush/watch.ts";
 import { PolicyStore } from "./policy-store.ts";
 import { PolicyReconciler } from "./reconciler.ts";
 import type { PolicyObservation } from "./rules/policy.ts";
@@ -41,6 +42,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   readonly audit: PolicyAudit;
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
+  readonly #flushes: FlushWatch | undefined;
   readonly #store: PolicyStore;
   readonly #changeContext: ChangeContext;
   readonly #listeners = new Set<() => void>();
@@ -54,10 +56,11 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   /** The monotonic time at which each node fell behind. */
   #behindSince = new Map<string, number>();
 
-  constructor(context: FeatureContext, source: ClusterSource) {
+  constructor(context: FeatureContext, source: ClusterSource, flushes: FlushWatch | undefined) {
     const { config, clock, log } = context;
     this.#context = context;
     this.#source = source;
+    this.#flushes = flushes;
     this.#store = new PolicyStore(source.definition, () => clock.now());
     this.workloads = new SharedWorkloads(context, source);
     this.audit = new PolicyAudit(context, source, this);
@@ -203,6 +206,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
       context: this.#context,
       policies: this,
       workloads: this.workloads,
+      flushes: this.#flushes,
       report,
       onAnnounced,
       onRemoved,

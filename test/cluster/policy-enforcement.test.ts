@@ -1,4 +1,5 @@
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
+import { uptime } from "node:os";
 import { expect } from "chai";
 import { contains, parseIp } from "../../lib/address.ts";
 import { policyPidPath } from "../../policy/agent/guards.ts";
@@ -81,6 +82,15 @@ describeLab("network policy with real agents", function () {
     return Promise.all(clients.flatMap((id) => addresses.map((address) => open(id, address))));
   }
 
+  /** Opens UDP flows from unconnected low ports to high ports, which look like replies. */
+  function subscribe(client: string, to: string): Promise<Conversation[]> {
+    const { kernel, addresses } = container(to);
+    return Array.fromAsync(addresses, (address) => {
+      const server = { kernel, address, port: 60_000 + port };
+      return getTraffic(lab).converse("udp", container(client), server, server, port++);
+    });
+  }
+
   async function expectCarried(conversations: readonly Conversation[], isExpected: boolean): Promise<void> {
     for (const sender of ["server", "client"] as const) {
       const results = await Promise.all(conversations.map((each) => each.carries(sender, isExpected)));
@@ -160,6 +170,28 @@ describeLab("network policy with real agents", function () {
 
   restAtFullLevel();
 
+  it("keeps a receive-only UDP client with a low port through the first policy and a start without a marker", async () => {
+    await enforcePolicies(lab, []);
+    const [client, open] = [container("x/a"), await subscribe("x/a", "z/b")];
+    const receive = () => Promise.all(open.map((each) => each.carries("server", true)));
+    await enforcePolicies(lab, [CLOSED]);
+    expect(await receive()).to.deep.equal([true, true]);
+
+    // The other node cannot confirm a flow within one node.
+    open.push(...(await subscribe("x/a", "x/b")));
+    const record = `${lab.path(client.node, "run")}/conntrack-marker`;
+    const causes = { upgrade: () => rmSync(record), expiry: () => writeFileSync(record, `${uptime() - 3601}\n`) };
+    for (const [name, cause] of Object.entries(causes)) {
+      await lab.signal(client.node, "SIGTERM");
+      await lab.onHost(client.node, "conntrack", "-D", "-p", "udp", "-s", "127.0.0.1", "-d", "127.0.0.2");
+      cause();
+      await lab.start(client.node);
+      await enforcePolicies(lab, [{ ...CLOSED, name }]);
+      expect(await receive(), name).to.deep.equal([true, true, true, true]);
+    }
+    await enforcePolicies(lab, [FROM_A]);
+  });
+
   it("keeps allowed connections through a flush of conntrack, and can still revoke them", async () => {
     await enforcePolicies(lab, [FROM_A, { name: "clients", tasks: { name: "b" }, ingress: [] }]);
     const open = await converse("tcp", "x/b", "z/b");
@@ -174,23 +206,49 @@ describeLab("network policy with real agents", function () {
     await enforcePolicies(lab, [FROM_A]);
   });
 
-  it("revokes UDP flows whose server was the first to send after a flush of conntrack", async () => {
-    await enforcePolicies(lab, [FROM_A]);
-    const open = await converse("udp", "x/b", "z/b");
-    const { node } = container("x/a");
-    // The replies must precede the agent's reaction to the flush.
-    await lab.signal(node, "SIGSTOP");
-    try {
-      await lab.onHost(node, "conntrack", "-F");
-      await expectCarried(open, true);
-    } finally {
-      await lab.signal(node, "SIGCONT");
-    }
-    await enforcePolicies(lab, [CLOSED]);
-    const results = await Promise.all(open.map((each) => each.carries("client", false)));
-    expect(results).to.deep.equal([false, false, false, false]);
-    await enforcePolicies(lab, [FROM_A]);
-  });
+  for (const [when, policies, signal] of [
+    ["under a policy", [FROM_A], "SIGSTOP"],
+    ["while the agent is down", [FROM_A], "SIGKILL"],
+    ["before a restart and the first policy", [], "SIGTERM"],
+  ] as const) {
+    it(`revokes UDP flows whose server was the first to send after a flush of conntrack ${when}`, async () => {
+      await enforcePolicies(lab, [...policies]);
+      const open = await converse("udp", "x/b", "z/b");
+      const { node } = container("x/a");
+      // The replies must precede the agent's reaction to the flush.
+      await lab.signal(node, signal);
+      try {
+        await lab.onHost(node, "conntrack", "-F");
+        await expectCarried(open, true);
+      } finally {
+        await (signal === "SIGSTOP" ? lab.signal(node, "SIGCONT") : lab.start(node));
+      }
+      await enforcePolicies(lab, [CLOSED]);
+      const results = await Promise.all(open.map((each) => each.carries("client", false)));
+      expect(results).to.deep.equal([false, false, false, false]);
+      await enforcePolicies(lab, [FROM_A]);
+    });
+  }
+
+  for (const isClientFlushed of [false, true]) {
+    it(`revokes UDP streams to another node after a flush on ${isClientFlushed ? "both nodes" : "the server's node"}`, async () => {
+      const clients = { name: "clients", tasks: { name: "b" }, ingress: [] };
+      await enforcePolicies(lab, [FROM_A, clients]);
+      const open = await converse("udp", "z/b");
+      if (!isClientFlushed) open.push(...(await subscribe("z/b", "x/a")));
+      const send = (isExpected: boolean) => Promise.all(open.map((each) => each.carries("server", isExpected)));
+      const stream = setInterval(() => void send(false), 20);
+      try {
+        for (const node of isClientFlushed ? NODES : [container("x/a").node]) await lab.onHost(node, "conntrack", "-F");
+        await retry(async () => expect(await send(false)).not.to.include(false));
+        await enforcePolicies(lab, [CLOSED, clients]);
+        await retry(async () => expect(await send(false)).not.to.include(true));
+      } finally {
+        clearInterval(stream);
+        await enforcePolicies(lab, [FROM_A]);
+      }
+    });
+  }
 
   it("gives no container the address of an ended one while the agent is absent", async () => {
     const { node } = container("x/a");

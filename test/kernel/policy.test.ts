@@ -410,22 +410,25 @@ describe("the policy table", () => {
       await enforceDocuments(network, [FROM_WEB], all);
       const kept = (await converseAll(webs.slice(0, 1), db)).filter(({ protocol }) => protocol === "tcp");
       const { kernel } = getNode(network, 1);
-      // Every entry is missing when it is read, and reversed when the first replacement is about to be written.
-      const flush = () => FAMILIES.map((family) => kernel.conntrack.delete(family, () => true));
-      const sends: Promise<boolean>[] = [];
-      let entered = 0;
-      const racing = Object.create(kernel, {
-        addresses: { value: () => kernel.addresses() },
-        enter: {
-          value(action: () => unknown) {
-            if (++entered === 1) flush();
-            if (entered === 2) sends.push(...kept.map(({ conversation }) => conversation.carries("server", true)));
-            return kernel.enter(action);
-          },
-        },
-      });
-      Array.from(restoreDirections(racing, ["m-open"], overlays));
-      expect(await Promise.all(sends)).to.deep.equal(kept.map(() => true));
+      // Each round lets the servers send just before another one of the correction's kernel operations.
+      for (let round = 1, entered = 1; round <= entered; round++) {
+        for (const family of FAMILIES) kernel.conntrack.delete(family, () => true);
+        const sends: Promise<boolean>[] = [];
+        entered = 0;
+        const enter = (action: () => unknown) => {
+          if (++entered === round) sends.push(...kept.map(({ conversation }) => conversation.carries("server", true)));
+          return kernel.enter(action);
+        };
+        const racing = Object.create(kernel, {
+          addresses: { value: () => kernel.addresses() },
+          enter: { value: enter },
+        });
+        Array.from(restoreDirections(racing, ["m-open"], overlays));
+        expect(await Promise.all(sends)).not.to.include(false);
+        const flows = FAMILIES.flatMap((family) => kernel.conntrack.list(family)).filter((flow) => flow.protocol === 6);
+        const toServer = flows.map(({ destination }) => db.addresses.includes(formatIp(destination)));
+        expect(toServer, `round ${round}`).to.deep.equal(kept.map(() => true));
+      }
       await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
       await expectAlive(kept);
     });

@@ -111,6 +111,8 @@ export class PolicyTraffic {
     from: Host,
     to: { readonly kernel: Kernel; readonly address: string; readonly port: number },
     via: { readonly address: string; readonly port: number } = to,
+    /** Makes a UDP client send from this port without connecting its socket. */
+    clientPort?: number,
   ): Promise<Conversation> {
     const inbox = new Set<string>();
     const closed = new Set<string>();
@@ -142,12 +144,13 @@ export class PolicyTraffic {
       const client = await from.kernel.enter(() =>
         Bun.udpSocket({
           hostname: wildcardFor(via.address),
-          connect: { hostname: via.address, port: via.port },
+          ...(clientPort === undefined ? { connect: { hostname: via.address, port: via.port } } : { port: clientPort }),
           socket,
         }),
       );
       this.#closers.push(() => client.close());
-      senders.client = (text) => void client.send(text);
+      const destination = clientPort === undefined ? [] : [via.port, via.address];
+      senders.client = (text) => void Reflect.apply(client.send, client, [text, ...destination]);
     }
     const carries = async (sender: "client" | "server", isExpected: boolean) => {
       const text = `m${this.#messages++}`;

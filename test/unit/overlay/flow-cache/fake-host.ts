@@ -1,4 +1,5 @@
 import { CONNTRACK_STATUS, type ConntrackEntries, type ConntrackEntry } from "../../../../kernel/conntrack-entry.ts";
+import { tupleKey } from "../../../../kernel/conntrack-linux.ts";
 import { invertTuple } from "../../../../kernel/conntrack-masquerade.ts";
 import { namedErrnoError } from "../../../../kernel/errno.ts";
 import { parseIp } from "../../../../lib/address.ts";
@@ -15,7 +16,7 @@ import type {
   Tuple,
 } from "../../../../overlay/flow-cache/kernel/datapath.ts";
 import { createTotals, createTraffic, type FlowCacheTraffic } from "../../../../overlay/flow-cache/report.ts";
-import { Tracking, tupleKey } from "../../../../overlay/flow-cache/tracking.ts";
+import { Tracking } from "../../../../overlay/flow-cache/tracking.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
 export const [TUNNEL, BRIDGE, VETH, UPLINK] = [10, 11, 12, 13];
