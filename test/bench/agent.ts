@@ -12,6 +12,7 @@ import { type Benchmark, type Measurement, type Sample, summarize } from "./meas
 const RUN: Request = { seconds: 30 };
 /** Warm-up time for the JIT to compile the agent's idle code paths. */
 const WARM_UP: Request = { seconds: 60 };
+const SCALE_ROUNDS = 3;
 const RELEASE = `release ${SECOND_RELEASE}`;
 
 type Figure = Exclude<keyof Reply, "delays">;
@@ -66,18 +67,25 @@ export const SCALE: Benchmark = {
   runs: 100,
   whyNot,
   async run(changes) {
-    const [replies = []] = await measure(10_000, [{ runs: "vips" }], [{ ...RUN, changes }]);
+    const runAgent = async () =>
+      (await measure(10_000, [{ runs: "vips" }], new Array(SCALE_ROUNDS).fill({ ...RUN, changes }))).flat();
+    // Two agents of this size would stall each other.
+    const [replies, control] = [await runAgent(), await runAgent()];
     const row = (name: string, unit: string, figure: Figure) => ({
       name,
       unit,
-      dcosNet: summarize(replies.map((reply) => reply[figure])),
+      dcosNet: sampleOf(replies, figure),
     });
     const delays = replies.flatMap((reply) => reply.delays);
     return [
       row("Initial sync", "s", "joinSeconds"),
       { name: "Task update to kernel, median", dcosNet: summarize(delays) },
-      { name: `Task update to kernel, worst of ${changes}`, dcosNet: summarize([Math.max(...delays)]) },
+      {
+        name: `Task update to kernel, worst of ${changes}`,
+        dcosNet: summarize(replies.map((reply) => Math.max(...reply.delays))),
+      },
       { ...row("Longest stall", "ms", "stall"), budget: { max: 100 } },
+      comparing("Control: ", control, "the same build", replies)("longest stall vs. the same build", "ms", "stall"),
       row("RSS", "MB", "resident"),
       row("Peak RSS", "MB", "peak"),
       row("Idle CPU", "%", "processor"),
