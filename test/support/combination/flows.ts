@@ -9,6 +9,9 @@ import type { Place } from "./topology.ts";
 const PROGRESS = 3;
 const POLL_MS = 100;
 
+/** Unique across seeds, because they share hosts, whose closed sockets retransmit into the next seed's capture. */
+let nextId = 1;
+
 interface Flow {
   readonly id: number;
   readonly path: Path;
@@ -27,7 +30,6 @@ interface Flow {
 export class Flows {
   readonly #places: Places;
   readonly #flows = new Set<Flow>();
-  #nextId = 1;
   #isEncryptionRequired = false;
 
   constructor(places: Places) {
@@ -121,7 +123,7 @@ export class Flows {
 
   #open(path: Path, isAllowed: boolean): Flow {
     const flow: Flow = {
-      id: this.#nextId++,
+      id: nextId++,
       path,
       ...(!isAllowed && { forbiddenAfter: { message: 0, connection: 0 } }),
       ...(this.#isEncryptionRequired && isEncryptable(path) && { hiddenAfter: 0 }),
