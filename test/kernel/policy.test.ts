@@ -424,7 +424,7 @@ describe("the policy table", () => {
           enter: { value: enter },
         });
         Array.from(restoreDirections(racing, ["m-open"], overlays));
-        expect(await Promise.all(sends)).not.to.include(false);
+        expect(await Promise.all(sends)).to.deep.equal(kept.map(() => true));
         const flows = FAMILIES.flatMap((family) => kernel.conntrack.list(family)).filter((flow) => flow.protocol === 6);
         const toServer = flows.map(({ destination }) => db.addresses.includes(formatIp(destination)));
         expect(toServer, `round ${round}`).to.deep.equal(kept.map(() => true));
