@@ -7,6 +7,7 @@ import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { every } from "../lib/every.ts";
 import type { FileLock } from "../lib/files.ts";
+import { memoLast } from "../lib/memo.ts";
 import { REST_MS, WATCHFUL_REST_MS } from "../lib/rest.ts";
 import type { Services } from "../lib/services.ts";
 import { VERSION } from "../lib/version.ts";
@@ -116,6 +117,7 @@ export class ClusterMode implements ClusterSource {
   readonly #replicator: Replicator;
   readonly #ownFacts: OwnFacts;
   readonly #ownSubnets = new OwnSubnets();
+  readonly #countMembers = memoLast(countMembers);
   readonly #cancels: Cancel[] = [];
   readonly #unsubscribe: () => void;
   readonly masters: Masters;
@@ -265,13 +267,11 @@ export class ClusterMode implements ClusterSource {
 
   summary(): ClusterSummary {
     const { view, gossip } = this.facts;
-    const members = [...this.facts.members()];
-    const alive = members.filter(({ status }) => status === "alive").length;
-    const left = members.filter(({ status }) => status === "left").length;
+    const { alive, unreachable, left } = this.#countMembers(this.facts.members());
     const { a, b } = gossip.summary.root();
     return {
       alive,
-      unreachable: members.length - alive,
+      unreachable,
       ...(left > 0 && { left }),
       isSettled: this.isSettled,
       isSynced: isSynced(this),
@@ -504,6 +504,12 @@ export class ClusterMode implements ClusterSource {
     if (this.#host.problem !== undefined) return this.#host.problem;
     return explainAssignment(this.facts.view.snapshot().assignments.get(this.self.id), this.isSettled);
   }
+}
+
+function countMembers(members: Iterable<KnownMember>): Record<"alive" | "unreachable" | "left", number> {
+  const statuses = Array.from(members, ({ status }) => status);
+  const count = (wanted: KnownMember["status"]): number => statuses.filter((status) => status === wanted).length;
+  return { alive: count("alive"), unreachable: statuses.length - count("alive"), left: count("left") };
 }
 
 function formatAddresses({ address, address6 }: OwnAddresses): string[] {

@@ -17,6 +17,8 @@ const SAVE_DELAY_FACTOR = 100;
  * Caps the delay between saves, so that readers of the snapshot are only a few seconds behind even if the disk is slow.
  */
 const MAX_PAUSE_MS = 5000;
+/** Raises that cap above 25,000 facts, where constant task changes would otherwise keep the agent encoding. */
+const MAX_PAUSE_PER_FACT_MS = 0.2;
 /** A large load postpones the save, which would otherwise encode every fact again and again. */
 const MAX_LOAD_DELAY_MS = 15_000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
@@ -57,6 +59,7 @@ export class SnapshotWriter {
   #cancelSave: Cancel | undefined;
   /** Duration of the last save, excluding pauses. */
   #workedMs = 0;
+  #savedFacts = 0;
   readonly #stopping = new AbortController();
 
   constructor(options: SnapshotWriterOptions) {
@@ -81,7 +84,8 @@ export class SnapshotWriter {
   scheduleSave(): void {
     const { clock, tail } = this.#options;
     tail?.extend();
-    const pauseMs = Math.min(MAX_PAUSE_MS, SAVE_DELAY_FACTOR * this.#workedMs);
+    const maxPauseMs = Math.max(MAX_PAUSE_MS, MAX_PAUSE_PER_FACT_MS * this.#savedFacts);
+    const pauseMs = Math.min(maxPauseMs, SAVE_DELAY_FACTOR * this.#workedMs);
     if (this.#cancelSave === undefined) this.#saveAfter(pauseMs, clock.monotonic() + MAX_LOAD_DELAY_MS);
   }
 
@@ -124,6 +128,7 @@ export class SnapshotWriter {
       startedAt = clock.monotonic();
     }
     tail?.restart(saved);
+    this.#savedFacts = saved.logs.reduce((sum, { entries }) => sum + entries.length, 0);
     this.#workedMs = workedMs + clock.monotonic() - startedAt;
   }
 }

@@ -17,7 +17,7 @@ const HASH_BYTES = 32;
 const HEAD_BYTES = MAGIC.length + 1 + HASH_BYTES;
 const MAX_FILE = 512 * 1024 * 1024;
 const MAX_COUNT = 1_000_000;
-const CHUNK_BYTES = 256 * 1024;
+const CHUNK_BYTES = 128 * 1024;
 const FORMAT = 2;
 
 type ReadContent = (input: Reader) => NodeState;
@@ -57,9 +57,9 @@ export function saveSnapshot(files: Files, path: string, state: NodeState): Prom
 }
 
 /**
- * Writes the snapshot atomically in steps of 1 to 2 ms, so that other work can run in between. The content is encoded
- * twice, because the hash precedes the content in the file and the content may be too large to buffer. Await each
- * yielded promise before continuing. To abort, call `return`, which removes the temporary file.
+ * Writes the snapshot atomically in steps of 1 to 2 ms, so that other work can run in between. The header is written
+ * last, because it has the hash and the content may be too large to buffer. Await each yielded promise before
+ * continuing. To abort, call `return`, which removes the temporary file.
  */
 export function* saveSnapshotInSteps(
   files: Files,
@@ -67,18 +67,16 @@ export function* saveSnapshotInSteps(
   state: NodeState,
 ): Generator<Promise<void> | undefined, void> {
   const hash = createHash("sha256");
-  for (const chunk of encodeChunks(state)) {
-    hash.update(chunk);
-    yield;
-  }
   const part = `${path}.part`;
   try {
     files.remove(part);
-    files.create(part, encodeHeader(hash.digest()));
+    files.create(part, new Uint8Array(HEAD_BYTES));
     for (const chunk of encodeChunks(state)) {
+      hash.update(chunk);
       files.append(part, chunk);
       yield;
     }
+    files.overwriteStart(part, encodeHeader(hash.digest()));
     // Flush first, or a power failure could persist the rename without the data.
     yield files.flush(part);
     files.rename(part, path);

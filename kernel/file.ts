@@ -307,6 +307,7 @@ export const linuxFiles: Files = {
   rename,
   flush,
   append: (path, content, mode = 0o600) => writeNew(path, O_APPEND, content, mode),
+  overwriteStart: (path, content) => writeNew(path, 0, content, 0o600),
   remove: removeWith(0),
   removeDirectory: removeWith(AT_REMOVEDIR),
   list,

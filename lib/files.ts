@@ -37,6 +37,8 @@ export interface Files {
   flush(path: string): Promise<void>;
   /** Appends to a file, creating it if necessary. Uses a single write so that concurrent lines do not interleave. */
   append(path: string, content: string | Uint8Array, mode?: number): void;
+  /** Overwrites the first bytes of a file and keeps the others, creating the file if necessary. */
+  overwriteStart(path: string, content: Uint8Array): void;
   /** Removes a file. Returns false if it does not exist. */
   remove(path: string): boolean;
   /** Removes an empty directory. Returns false if it does not exist. */

@@ -1,5 +1,5 @@
 import type { HostState } from "../../facts/reachable.ts";
-import { formatIp, type Ip } from "../../lib/address.ts";
+import type { Ip } from "../../lib/address.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { ConfirmedProbes, type PathSource } from "./confirmed-probes.ts";
 import type { Peer } from "./prober.ts";
@@ -49,7 +49,7 @@ export class HostProbes {
 
   /** `saved` has the states from the previous run of the agent, which apply until the probes have a result. */
   constructor(host: ProbeHost, saved: Iterable<readonly [string, HostState]>, onError: (error: unknown) => void) {
-    const portOf = (ip: Ip): number => this.#index.ports.get(formatIp(ip)) ?? 0;
+    const portOf = (ip: Ip): number => this.#index.ports.get(ip.value) ?? 0;
     this.tunnel = new ConfirmedProbes(host, portOf);
     this.#underlay = new ConfirmedProbes(host, portOf);
     this.#states = new Map(saved);
@@ -151,7 +151,7 @@ function indexPeers(peers: HostsInput["peers"]) {
     withoutTunnel: underlayPeers.filter(({ node }) => peers.get(node)?.tunnel === undefined),
     dead: probed.flatMap(([node, { status }]) => (status === "dead" ? node : [])),
     ports: new Map(
-      [...tunnelPeers, ...underlayPeers].map(({ node, endpoint }) => [formatIp(endpoint), peers.get(node)?.gossipPort]),
+      [...tunnelPeers, ...underlayPeers].map(({ node, endpoint }) => [endpoint.value, peers.get(node)?.gossipPort]),
     ),
   };
 }

@@ -114,6 +114,10 @@ export class FakeDisk {
       append: step("append", (path: string, content: string | Uint8Array) => {
         write(path, Buffer.concat([this.#read(path, Number.POSITIVE_INFINITY) ?? new Uint8Array(0), bytesOf(content)]));
       }),
+      overwriteStart: step("overwriteStart", (path: string, content: Uint8Array) => {
+        const rest = this.#read(path, Number.POSITIVE_INFINITY)?.subarray(content.length) ?? new Uint8Array(0);
+        write(path, Buffer.concat([content, rest]));
+      }),
       remove: step("remove", remove),
       removeDirectory: step("removeDirectory", (path: string) => {
         const directory = this.#find(path);

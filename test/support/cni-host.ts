@@ -47,6 +47,7 @@ export function appendOnlyFiles(): { readonly files: Files; readonly appended: M
     rename: refuse("rename"),
     flush: refuse("flush"),
     append: (path, content) => void appended.set(path, (appended.get(path) ?? "") + String(content)),
+    overwriteStart: refuse("write"),
     remove: refuse("remove"),
     removeDirectory: refuse("remove"),
     list: refuse("list"),

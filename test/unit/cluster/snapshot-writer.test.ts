@@ -121,6 +121,21 @@ describe("the snapshot writer", () => {
     expect(saved()).to.equal(saves);
   });
 
+  it("waits 0.2 ms per fact between the saves of a large cluster", async () => {
+    const { entries, ...rest } = logOf("a", 100);
+    const small = entries.map((entry) => ({ ...entry, value: Uint8Array.of(1) }));
+    logs = Array.from({ length: 1000 }, (_, index) => ({ ...rest, owner: `n${index}`, entries: small }));
+    saveMs = 1000;
+    reconciler.scheduleSave();
+    await clock.advance(2000);
+    const before = saves;
+    reconciler.scheduleSave();
+    await clock.advance(19_000);
+    expect(saves).to.equal(before);
+    await clock.advance(3000);
+    expect(saves).to.equal(before + 1);
+  });
+
   it("writes a final snapshot on stop", async () => {
     const before = saves;
     await reconciler.stop();

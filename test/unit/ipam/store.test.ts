@@ -294,6 +294,7 @@ function countingFiles(count: () => void): Files {
     rename: counted(linuxFiles.rename),
     flush: counted(linuxFiles.flush),
     append: counted(linuxFiles.append),
+    overwriteStart: counted(linuxFiles.overwriteStart),
     remove: counted(linuxFiles.remove),
     removeDirectory: counted(linuxFiles.removeDirectory),
     list: counted(linuxFiles.list),
