@@ -46,6 +46,8 @@ const FAMILY_HEADER = 4;
 const NLA_F_NESTED = 0x8000;
 const AF = { 4: 2, 6: 10 } as const;
 
+type DumpFilter = FlowDestination | Pick<Flow, "protocol">;
+
 /** Returns a conntrack client for the namespace that `enter` switches to. The socket is opened on first use. */
 export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { close(): void } {
   let opened: Netlink | undefined;
@@ -55,6 +57,13 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
   };
   return {
     list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(messageAttributes(answer))),
+    async listAsync(family, protocol, match) {
+      using dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
+      return await dedicatedSocket.dumpAsync(buildDumpRequest(family, { protocol }), (answer) => {
+        const flow = decodeFlow(messageAttributes(answer));
+        return flow?.protocol === protocol && match(flow) ? flow : undefined;
+      });
+    },
     async countTranslated(only) {
       const { countInWorker } = await import("./conntrack-count.ts");
       return countInWorker(
@@ -119,8 +128,8 @@ export function isOpenAndTranslated(attributes: Attributes): boolean {
   return tcp === undefined || readAttributes(tcp).get(CTA_PROTOINFO_TCP_STATE)?.[0] === TCP_CONNTRACK_ESTABLISHED;
 }
 
-/** Builds a dump request, optionally filtered by destination. */
-export function buildDumpRequest(family: 4 | 6, only?: FlowDestination): Request {
+/** Builds a dump request, optionally filtered by protocol or destination. */
+export function buildDumpRequest(family: 4 | 6, only?: DumpFilter): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   if (only !== undefined) writeFilter(writer, family, only);
   return { message: writer.finish(), tried: () => `list tracked IPv${family} connections` };
@@ -139,22 +148,23 @@ function createDeleteMapper(family: 4 | 6, match: (flow: Flow) => boolean): (ans
   };
 }
 
-/** Adds a destination filter to a dump request. Kernels before 5.8 ignore the filter and return all flows. */
-function writeFilter(writer: MessageWriter, family: 4 | 6, only: FlowDestination): void {
+/** Adds a filter to a dump request. Kernels before 5.8 ignore the filter and return all flows. */
+function writeFilter(writer: MessageWriter, family: 4 | 6, only: DumpFilter): void {
+  const to = "destination" in only ? only : undefined;
   writer.nest(CTA_TUPLE_ORIG | NLA_F_NESTED, (tuple) => {
     tuple.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
-      ip.attribute(family === 4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, ipBytes(only.destination));
+      if (to) ip.attribute(family === 4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, ipBytes(to.destination));
     });
     tuple.nest(CTA_TUPLE_PROTO | NLA_F_NESTED, (proto) => {
       proto.attributeU8(CTA_PROTO_NUM, only.protocol);
-      proto.attributeU16Network(CTA_PROTO_DST_PORT, only.destinationPort);
+      if (to) proto.attributeU16Network(CTA_PROTO_DST_PORT, to.destinationPort);
     });
   });
   writer.nest(CTA_FILTER | NLA_F_NESTED, (filter) => {
     // The kernel inverts the IPv6 address comparison (ctnetlink_filter_match_tuple, seen in Linux 6.18) and would
     // return only the flows that do not match, so filter by address for IPv4 only.
-    const address = family === 4 ? FILTER_IP_DST : 0;
-    filter.attributeU32(CTA_FILTER_ORIG_FLAGS, address | FILTER_PROTO_NUM | FILTER_PROTO_DST_PORT);
+    const destination = (family === 4 ? FILTER_IP_DST : 0) | FILTER_PROTO_DST_PORT;
+    filter.attributeU32(CTA_FILTER_ORIG_FLAGS, FILTER_PROTO_NUM | (to ? destination : 0));
     filter.attributeU32(CTA_FILTER_REPLY_FLAGS, 0);
   });
 }

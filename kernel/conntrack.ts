@@ -26,6 +26,8 @@ export interface OpenFlows extends Omit<Flow, "source" | "sourcePort"> {
 /** Connection tracking of one namespace (nfnetlink_conntrack.h). */
 export interface Conntrack {
   list(family: 4 | 6): Flow[];
+  /** Lists the matching flows of one IP protocol without blocking. */
+  listAsync(family: 4 | 6, protocol: number, match: (flow: Flow) => boolean): Promise<Flow[]>;
   /**
    * Counts the established TCP connections and the UDP flows that have destination NAT. The dump and its decoding run
    * on another thread. With `only`, counts all flows to that destination instead, including those without NAT.

@@ -30,11 +30,7 @@ export function describeTopology(
   const direct = own && config.direct_routing === "on" ? selectRanges(cluster.overlays, own).ranges : [];
   const site: Site = {
     node: self,
-    networks: cluster.overlays.map((overlay) => ({
-      name: overlay.name,
-      bridges: [bridgeName("m", overlay.name), bridgeName("d", overlay.name)],
-      ranges: listRanges([overlay]),
-    })),
+    networks: describeNetworks(cluster),
     tunnels: listTunnelDevices(cluster.vni),
     hasIpvs,
     dns: splitWords(config.dns_addresses).map(parseIp),
@@ -45,6 +41,14 @@ export function describeTopology(
     (node) => [node.name, reuse(previous?.nodes.get(node.name), describeNode(cluster, node))] as const,
   );
   return { site: reuse(previous?.site, site), nodes: new Map(nodes) };
+}
+
+export function describeNetworks({ overlays }: Cluster): Site["networks"] {
+  return overlays.map((overlay) => ({
+    name: overlay.name,
+    bridges: [bridgeName("m", overlay.name), bridgeName("d", overlay.name)],
+    ranges: listRanges([overlay]),
+  }));
 }
 
 function reuse<T>(previous: T | undefined, next: T): T {

@@ -23,6 +23,8 @@ import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const NODES = [1, 2];
 const FROM_A = { name: "from-a", tasks: { framework: "x", name: "a" }, ingress: [{ from: [{ name: "b" }] }] };
+/** Exceeds the two deletions that follow a flush. A slow agent makes the test easier, and cannot fail it. */
+const QUIET_MS = 8000;
 const CLOSED = { ...FROM_A, ingress: [] };
 
 describeLab("network policy with real agents", function () {
@@ -249,6 +251,54 @@ describeLab("network policy with real agents", function () {
       }
     });
   }
+
+  describe("after a flush on the node of a UDP server", () => {
+    const clients = { name: "clients", tasks: { name: "b" }, ingress: [] };
+    let [server, client, open] = [0, 0, [] as Conversation[]];
+    const send = (isExpected: boolean) => Promise.all(open.map((each) => each.carries("server", isExpected)));
+    const listPending = () => lab.findings(server).filter(({ cause }) => cause.includes("direction of UDP flows"));
+    const countFlushes = () => lab.log(server).split("conntrack flush detected").length;
+
+    async function flush(): Promise<void> {
+      const before = countFlushes();
+      await lab.onHost(server, "conntrack", "-F");
+      await until(() => countFlushes() > before, "the agent to notice the flush");
+    }
+
+    beforeEach(async () => {
+      [server, client] = [container("x/a").node, container("z/b").node];
+      await enforcePolicies(lab, [FROM_A, clients]);
+      open = await converse("udp", "z/b");
+    });
+
+    after(() => enforcePolicies(lab, [FROM_A]));
+
+    for (const isRestarted of [false, true]) {
+      it(`reports a client's agent that is down, and revokes the stream when it returns${isRestarted ? ", across a restart" : ""}`, async () => {
+        const stream = setInterval(() => void send(false), 20);
+        try {
+          await lab.signal(client, "SIGKILL");
+          await flush();
+          await retry(async () => expect(listPending().map(({ severity }) => severity)).to.deep.equal(["failing"]));
+          if (isRestarted) await lab.restart(server);
+          await lab.start(client);
+          await retry(async () => expect(listPending()).to.deep.equal([]));
+          expect(await send(true)).to.deep.equal([true, true]);
+          await enforcePolicies(lab, [CLOSED, clients]);
+          await retry(async () => expect(await send(false)).to.deep.equal([false, false]));
+        } finally {
+          clearInterval(stream);
+        }
+      });
+    }
+
+    it("revokes a flow whose server stays quiet until the deletions are over", async () => {
+      await flush();
+      await Bun.sleep(QUIET_MS);
+      await enforcePolicies(lab, [CLOSED, clients]);
+      await retry(async () => expect(await send(false)).to.deep.equal([false, false]));
+    });
+  });
 
   it("gives no container the address of an ended one while the agent is absent", async () => {
     const { node } = container("x/a");

@@ -126,6 +126,8 @@ export class FakeKernel implements Kernel {
       );
     this.conntrack = {
       list: (family) => stack.flows.filter((flow) => flow.source.family === family),
+      listAsync: async (family, protocol, match) =>
+        this.conntrack.list(family).filter((flow) => flow.protocol === protocol && match(flow)),
       // The fake kernel carries no traffic, so no connection is open.
       countTranslated: async () => [],
       delete: deleteFlows,

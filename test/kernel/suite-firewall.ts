@@ -201,6 +201,8 @@ export function firewallCases(current: () => Fixture): void {
       replySourcePort: 5353,
     });
     const to5353 = ({ destinationPort }: { readonly destinationPort: number }) => destinationPort === 5353;
+    expect(await kernel.conntrack.listAsync(4, UDP, to5353)).to.deep.equal([flow]);
+    expect(await kernel.conntrack.listAsync(4, 6, () => true), "TCP flows").to.deep.equal([]);
     expect(kernel.conntrack.delete(6, () => true)).to.equal(0);
     const only = (destinationPort: number) => ({ protocol: UDP, destination: local, destinationPort });
     expect(kernel.conntrack.delete(4, to5353, only(5354)), "of flows to another port").to.equal(0);

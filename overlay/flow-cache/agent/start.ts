@@ -1,5 +1,6 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { indexAddressOwners } from "../../../cluster/networks/address-owners.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { vtepName } from "../../../cluster/networks/cluster.ts";
 import { isTracing, onForwardingChange } from "../../../kernel/changes.ts";
@@ -23,7 +24,6 @@ import { createTotals } from "../report.ts";
 import { Tracking, type TrackingOptions } from "../tracking.ts";
 import { WatchFile } from "../watch-file.ts";
 import { markerPath, watchFilePath } from "./marker.ts";
-import { indexPeers } from "./peers.ts";
 import { FLOW_CACHE } from "./state.ts";
 
 const TCP = 6;
@@ -35,10 +35,10 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
   let overlay: AppliedOverlay | undefined;
   const { kernel, files, clock, log } = context;
   const { addBytes } = TRAFFIC_SINK.get(context.state);
-  const peersOf = memoLast(indexPeers);
+  const ownersOf = memoLast(indexAddressOwners);
   const findPeer = (address: Ip) => {
     const cluster = overlay?.cluster;
-    return cluster && peersOf(cluster)(address);
+    return cluster && ownersOf(cluster)(address)?.address;
   };
   const edges = new WeakMap<Connection, Edge>();
   const cache = new FlowCache({

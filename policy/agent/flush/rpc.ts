@@ -13,7 +13,11 @@ export type Packet = [string, number, string, number];
 
 export const READ_DIRECTIONS = defineMethod({
   name: "policy.udp-directions",
-  request: v.object({ packets: v.pipe(v.array(v.tuple([address, port, address, port])), v.maxLength(MAX_PACKETS)) }),
+  request: v.object({
+    packets: v.pipe(v.array(v.tuple([address, port, address, port])), v.maxLength(MAX_PACKETS)),
+    /** The time since the caller noticed its flush. Entries are intact if they were repaired before that flush. */
+    flushAgeMs: v.pipe(v.number(), v.minValue(0)),
+  }),
   response: v.object({ isIntact: v.boolean(), directions: v.array(v.picklist(["original", "reply", "untracked"])) }),
   timeoutMs: QUERY_LIMIT_MS,
 });

@@ -1,13 +1,17 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
+import { policyKind } from "../../../cluster/definition/kinds/policy.ts";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import { messageOf } from "../../../lib/error.ts";
+import { messageOf, tryOr } from "../../../lib/error.ts";
 import { every, WAKE_UP_MS } from "../../../lib/every.ts";
+import { type Loop, startLoop } from "../../../lib/loop.ts";
 import { FlushMarker } from "./marker.ts";
+import type { FlushRepair } from "./repair.ts";
 import { READ_DIRECTIONS } from "./rpc.ts";
 
-const REPAIRS = 2;
 /** By this time, the flow cache and the other flushed nodes have noticed the flush. */
-const REPAIR_GAP_MS = 3000;
+const PASS_GAP_MS = 3000;
+const IDLE_MS = 3_600_000;
 const OPERATION = "restore the direction of UDP flows";
 
 /**
@@ -18,24 +22,40 @@ export class FlushWatch {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #marker: FlushMarker;
+  readonly #loop: Loop;
   #count = 0;
-  #repairsLeft = 0;
-  #dueAt = 0;
-  #running: Promise<void> | undefined;
+  /** The monotonic time at which the latest flush was noticed. */
+  #flushedAt: number;
+  #repair: FlushRepair | undefined;
+  /** True from a flush until its first pass starts. */
+  #isNew = false;
+  /** The end of the next pass, if a caller may be waiting for it. */
+  #nextPass: PromiseWithResolvers<void> | undefined;
+  #firstPass: Promise<void> | undefined;
 
   constructor(context: FeatureContext, source: ClusterSource) {
-    const { kernel, files, config, clock } = context;
+    const { kernel, files, config, clock, random } = context;
     this.#context = context;
     this.#source = source;
     this.#marker = new FlushMarker(kernel, files, config.run_dir);
+    this.#flushedAt = clock.monotonic() - (this.#marker.unrepairedMs ?? Number.POSITIVE_INFINITY);
+    this.#loop = startLoop({
+      run: () => this.#runPass(),
+      clock,
+      random,
+      minGapMs: PASS_GAP_MS,
+      maxGapMs: IDLE_MS,
+      backoff: { first: PASS_GAP_MS, max: PASS_GAP_MS },
+      onFailure: (error) => this.#report(messageOf(error)),
+    });
     // Only a node with policies needs conntrack's netlink interface, and its reconciler reports the failure.
-    const poll = (): void => void this.settle().catch(() => {});
+    const poll = (): void => tryOr(() => this.#detect(), undefined);
     context.own(
       every(clock, [config.kernel_poll_ms, 2 * WAKE_UP_MS], poll),
-      source.rpc.handle(READ_DIRECTIONS, async ({ packets }) => {
+      source.rpc.handle(READ_DIRECTIONS, async ({ packets, flushAgeMs }, caller) => {
         const directions = await (await import("./repair.ts")).answer(context, packets);
         this.#detect();
-        return { directions, isIntact: this.#repairsLeft === 0 };
+        return { directions, isIntact: this.#isIntact(caller, flushAgeMs) };
       }),
     );
     poll();
@@ -46,41 +66,67 @@ export class FlushWatch {
     return this.#count;
   }
 
-  /** Checks for a flush, and waits for any repair that is due. Rejects only if the check fails. */
+  /** Checks for a flush, and waits for the first pass of its repair. Rejects only if the check fails. */
   async settle(): Promise<void> {
-    if (this.#running !== undefined) await this.#running;
     this.#detect();
-    if (this.#repairsLeft > 0 && this.#context.clock.monotonic() >= this.#dueAt)
-      this.#running ??= this.#repair().finally(() => {
-        this.#running = undefined;
-      });
-    await this.#running;
+    await this.#firstPass;
   }
 
   async stop(): Promise<void> {
-    await this.#running;
+    await this.#loop.stop();
+    this.#nextPass?.resolve();
     this.#marker.close();
   }
 
   #detect(): void {
-    if (!this.#marker.takeFlush()) return;
-    this.#context.log.info("conntrack flush detected");
-    this.#count++;
-    this.#repairsLeft = REPAIRS;
-    this.#dueAt = 0;
+    if (this.#marker.takeFlush()) {
+      this.#context.log.info("conntrack flush detected");
+      this.#count++;
+      this.#flushedAt = this.#context.clock.monotonic();
+      this.#isNew = true;
+    }
+    if (!this.#isNew) return;
+    this.#nextPass ??= Promise.withResolvers();
+    this.#firstPass = this.#nextPass.promise;
+    this.#loop.requestUrgently();
   }
 
-  async #repair(): Promise<void> {
-    const [{ clock, retries }, cluster, count] = [this.#context, this.#source.current()?.cluster, this.#count];
-    if (cluster === undefined) return;
+  /** If two nodes trusted each other's entries, both could reverse a flow. The node with the earlier flush decides. */
+  #isIntact(caller: string, callersFlushAgeMs: number): boolean {
+    const isEarlier = this.#context.clock.monotonic() - this.#flushedAt > callersFlushAgeMs + PASS_GAP_MS;
+    if (!isEarlier || this.#marker.unrepairedMs === undefined) return isEarlier;
+    return this.#repair?.isPendingFor(caller) === false;
+  }
+
+  async #runPass(): Promise<void> {
+    if (this.#marker.unrepairedMs === undefined) return;
+    this.#loop.request();
+    const [cluster, pass] = [this.#source.current()?.cluster, this.#nextPass];
+    this.#nextPass = undefined;
     try {
-      await (await import("./repair.ts")).repair(this.#context, this.#source, cluster);
-      retries.note(OPERATION, undefined);
-      if (count !== this.#count) return;
-      this.#repairsLeft--;
-    } catch (error) {
-      retries.note(OPERATION, messageOf(error), "a policy change may not end them");
+      if (cluster !== undefined) await this.#advanceRepair(cluster);
+    } finally {
+      pass?.resolve();
     }
-    this.#dueAt = clock.monotonic() + REPAIR_GAP_MS;
+  }
+
+  async #advanceRepair(cluster: Cluster): Promise<void> {
+    const [isNew, flushedAt] = [this.#isNew, this.#flushedAt];
+    this.#isNew = false;
+    if (isNew || this.#repair === undefined) {
+      const { FlushRepair } = await import("./repair.ts");
+      this.#repair = new FlushRepair(this.#context, this.#source, flushedAt, !isNew);
+    }
+    await this.#repair.runPass(cluster);
+    this.#report(this.#repair.describeProblem());
+    if (!this.#repair.isDone || this.#isNew) return;
+    this.#repair = undefined;
+    this.#marker.noteRepaired();
+  }
+
+  #report(problem: string | undefined): void {
+    const hasPolicies = this.#source.definition.list(policyKind).size > 0;
+    const impact = hasPolicies ? "a policy change may not end these flows" : undefined;
+    this.#context.retries.note(OPERATION, problem, impact);
   }
 }

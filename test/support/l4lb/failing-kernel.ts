@@ -87,6 +87,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
 function failingConntrack(conntrack: Conntrack, decide: Decide): Conntrack {
   return {
     list: (family) => withFailure(decide, () => conntrack.list(family)),
+    listAsync: async (...flows) => withFailure(decide, () => conntrack.listAsync(...flows)),
     countTranslated: async (only) => withFailure(decide, () => conntrack.countTranslated(only)),
     delete: (...flows) => withFailure(decide, () => conntrack.delete(...flows)),
     deleteUnanswered: (...flows) => withFailure(decide, () => conntrack.deleteUnanswered(...flows)),

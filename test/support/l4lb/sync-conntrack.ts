@@ -9,6 +9,7 @@ export function withSyncConntrack(kernel: Kernel): Kernel {
   const { conntrack } = kernel;
   const atOnce: Conntrack = {
     list: (family) => conntrack.list(family),
+    listAsync: (...flows) => conntrack.listAsync(...flows),
     countTranslated: (only) => conntrack.countTranslated(only),
     delete: (...flows) => conntrack.delete(...flows),
     deleteUnanswered: (...flows) => conntrack.deleteUnanswered(...flows),
