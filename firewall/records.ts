@@ -76,6 +76,12 @@ export class FirewallRecords {
     }
   }
 
+  /** Removes the records of a namespace that is about to be deleted. */
+  removeAll(): void {
+    for (const name of this.#files.list(RECORD_DIRECTORY))
+      if (name.startsWith(`${this.#netnsId},`)) this.#files.remove(`${RECORD_DIRECTORY}/${name}`);
+  }
+
   /** Stores a new revision of a shared chain in every record that uses the chain. */
   reviseChain(table: FirewallTable, revised: FirewallChain): void {
     for (const owner of this.owners(table)) {

@@ -1,7 +1,8 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { isAlive, listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
-import { ignoreErrno, NetError } from "../lib/error.ts";
+import { FirewallRecords } from "../firewall/records.ts";
+import { ignoreErrno, NetError, tryOr } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
 import { type LabContext, listLabNames, withLabLock } from "./lab.ts";
 import { type LabLayout, labLayout, nodeLayout } from "./layout.ts";
@@ -32,11 +33,22 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
     if (namespaces.length === 0) rejectHiddenLab(context, layout, name);
     const processes = await terminateLabProcesses(namespaces, name);
     await removeCgroups(context.files, layout);
-    for (const path of namespaces) context.kernel.deleteNetns(path);
+    for (const path of namespaces) {
+      removeFirewallRecords(context, path);
+      context.kernel.deleteNetns(path);
+    }
     rmSync(layout.dir, { recursive: true, force: true });
     removeIfEmpty(context, context.root);
     return { processes, namespaces: namespaces.length };
   });
+}
+
+/** The plugins keep these records in the machine's own run directory, where a later namespace could inherit them. */
+function removeFirewallRecords({ kernel, files }: LabContext, path: string): void {
+  using netns = tryOr(() => kernel.openNetns(path), undefined);
+  if (netns === undefined) return;
+  using inside = kernel.within(netns);
+  new FirewallRecords(inside, files).removeAll();
 }
 
 /** A lab's namespaces are visible only in the mount namespace in which it was started. */

@@ -86,8 +86,9 @@ export async function inNamespace<T>(
   if (netns === undefined) {
     throw new NetError("not-found", {
       tried: `enter the network namespace ${path}`,
-      said: "the namespace does not exist",
-      remedy: "remove the lab with `dcos-net lab down`, then start it again",
+      said: "the namespace does not exist, or the lab runs in another mount namespace",
+      remedy:
+        "run the command where you started the lab; if it fails there too, run `dcos-net lab down` and start again",
     });
   }
   using inside = kernel.within(netns);

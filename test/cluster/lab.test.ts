@@ -2,6 +2,8 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSy
 import { join } from "node:path";
 import { expect } from "chai";
 import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "../../agent/host/process.ts";
+import { RECORD_DIRECTORY } from "../../firewall/records.ts";
+import { linuxFiles } from "../../kernel/file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import type { PeerView } from "../../overlay/cli/overlay-view.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
@@ -423,6 +425,8 @@ describeLab("labs", function () {
   });
 
   it("leave nothing behind on teardown, regardless of running processes", async () => {
+    const listRecords = () => linuxFiles.list(RECORD_DIRECTORY);
+    const earlierRecords = listRecords();
     await labs.ok("lab", "up", "--lab", "gone", "--nodes", "2");
     // Keeps forking during the grace period of `lab down`.
     const ignoresSigterm = ["sh", "-c", "trap '' TERM; while :; do sleep 600 & sleep 0.5; done"];
@@ -433,6 +437,7 @@ describeLab("labs", function () {
     expect(namespaces.size).to.equal(3);
     const processes = [...pids.flatMap((pid = 0) => identifyProcess(pid) ?? []), ...listProcessesIn(namespaces)];
     expect(mountsWith(labs.root)).to.have.lengthOf(4);
+    expect(listRecords().length).to.be.above(earlierRecords.length);
     // Open descriptors keep the kernel from reusing these inode numbers for another test's namespaces.
     const pinned = mountsWith(labs.root).map((path) => openSync(path, "r"));
     try {
@@ -443,6 +448,7 @@ describeLab("labs", function () {
     }
     expect(mountsWith(labs.root)).to.deep.equal([]);
     expect(existsSync(join(labs.root, "gone"))).to.equal(false);
+    expect(listRecords()).to.have.members(earlierRecords);
     expect(processes.filter(isAlive)).to.deep.equal([]);
     expect((await labs.run("lab", "down", "--lab", "gone")).status).to.equal(1);
   });
