@@ -1,9 +1,10 @@
+import type { Flow } from "../kernel/conntrack.ts";
 import type { OpenConnection } from "../kernel/conntrack-adopt.ts";
-import { openConntrackEntries } from "../kernel/conntrack-entry.ts";
+import { type ConntrackEntry, openConntrackEntries } from "../kernel/conntrack-entry.ts";
 import { type Tuple, tupleKey } from "../kernel/conntrack-linux.ts";
 import { invertTuple } from "../kernel/conntrack-masquerade.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { FAMILIES, type Ip } from "../lib/address.ts";
+import { FAMILIES, type Ip, type Prefix, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { forEachSliced, runSliced } from "../lib/time-slice.ts";
 import {
@@ -12,126 +13,115 @@ import {
   correctEntries,
   hasEvidentClient,
   isContainer,
+  isOnOverlay,
   listConnections,
   listSubnets,
 } from "./open-connections.ts";
 import { PROTOCOL_NUMBER } from "./table/keys.ts";
 import type { Site } from "./table/site.ts";
 
-export type Direction = "original" | "reply" | "untracked";
-
-/** How the node at a flow's other end tracks the flow. */
-export interface PeerView {
-  readonly direction: Direction;
-  /** False if that node is recovering from a flush too. */
-  readonly isIntact: boolean;
-}
-
-export interface RepairOptions {
-  readonly kernel: Kernel;
-  readonly clock: Clock;
-  readonly networks: Site["networks"];
-  /** Omits the flows whose other end is unknown or does not answer. */
-  readonly queryPeers: (flows: readonly Tuple[]) => Promise<ReadonlyMap<Tuple, PeerView>>;
-}
+const ALL_ADDRESSES = ["0.0.0.0/0", "::/0"].map(parsePrefix);
 
 /**
- * Repairs the UDP entries that replies have recreated in reverse after a flush. The local sockets decide first, and
- * then the other node's entry. The ports alone are no proof, so they only cause a deletion: reversing a correct entry
- * would block its flow permanently, whereas the client's next packet restores a deleted one.
+ * Repairs the UDP entries that a flush has erased, or that replies have recreated in reverse since. The local sockets
+ * decide first, and then the other node's entry. The ports alone are no proof, so they only cause a deletion: reversing
+ * a correct entry would block its flow permanently, whereas the client's next packet restores a deleted one.
+ * An instance serves one pass.
  */
-export async function repairFlushedFlows(options: RepairOptions): Promise<void> {
-  const { kernel, clock, queryPeers } = options;
-  const { subnets, overlays, isLocal } = locate(options);
-  const sockets = (await runSliced(listConnections(subnets), clock)).filter(({ protocol }) => protocol === "udp");
-  const evident = sockets.filter((each) => hasEvidentClient(each, overlays));
-  await runSliced(correctEntries(kernel, evident, overlays), clock);
+export class FlushedFlows {
+  readonly #kernel: Kernel;
+  readonly #clock: Clock;
+  readonly #subnets: readonly Prefix[];
+  readonly #overlays: readonly Prefix[];
+  /** The keys of the flows that the sockets have decided. */
+  #decided = new Set<string>();
+  /** The keys of the flows that a socket or another node shows to be correct. */
+  readonly #confirmed = new Set<string>();
 
-  const [decided, connected] = [new Set(evident.map(connectionKey)), new Set(sockets.map(connectionKey))];
-  const flows = await listUntranslated(options, ({ source, destination }) => isLocal(source) || isLocal(destination));
-  const views = await queryPeers(flows.filter((flow) => !decided.has(tupleKey(flow))));
-  const [reversed, doubtful] = [[] as Tuple[], new Set<string>()];
-  for (const flow of flows) {
-    const view = views.get(flow);
-    const isConfirmed = connected.has(tupleKey(flow)) || (view?.isIntact && view.direction === "original");
-    // A client's node may have lost the translation of a virtual IP, which only the client's next packet restores.
-    if (isLocal(flow.source) && isReversed(flow, view)) reversed.push(flow);
-    else if (looksReversed(flow) && !isConfirmed) doubtful.add(tupleKey(flow));
+  constructor(kernel: Kernel, clock: Clock, networks: Site["networks"]) {
+    this.#kernel = kernel;
+    this.#clock = clock;
+    const bridges = networks.flatMap((each) => each.bridges);
+    this.#subnets = listSubnets(kernel, bridges);
+    this.#overlays = networks.flatMap((each) => each.ranges);
   }
-  await runSliced(correctEntries(kernel, reversed.map(fromReply), overlays), clock);
-  if (doubtful.size === 0) return;
-  for (const family of FAMILIES) await kernel.conntrack.deleteAsync(family, (flow) => doubtful.has(tupleKey(flow)));
-}
 
-/**
- * Corrects those of the selected UDP entries that the client's node shows to be reversed. It deletes nothing, so it is
- * safe for flows that have started since the flush.
- */
-export async function verifyFlows(options: RepairOptions, isSelected: (flow: Tuple) => boolean): Promise<void> {
-  const { kernel, clock, queryPeers } = options;
-  const { subnets, overlays, isLocal } = locate(options);
-  const flows = subnets.length === 0 ? [] : await listUntranslated(options, (f) => isLocal(f.source) && isSelected(f));
-  const views = await queryPeers(flows);
-  const reversed = flows.filter((flow) => isReversed(flow, views.get(flow)));
-  await runSliced(correctEntries(kernel, reversed.map(fromReply), overlays), clock);
-}
-
-/** Returns the direction that conntrack gives to each packet, as it appears between the nodes. */
-export function* readDirections(kernel: Kernel, packets: readonly Tuple[]): Generator<void, Direction[]> {
-  const directions: Direction[] = [];
-  const entries = openConntrackEntries((action) => kernel.enter(action));
-  try {
-    for (const packet of packets) {
-      const answer = invertTuple(packet);
-      const entry = entries.get(packet) ?? entries.get(answer);
-      if (entry === undefined) directions.push("untracked");
-      else directions.push(isSame(entry.reply, packet) || isSame(entry.original, answer) ? "reply" : "original");
-      yield;
-    }
-  } finally {
-    entries.close();
+  get hasBridges(): boolean {
+    return this.#subnets.length > 0;
   }
-  return directions;
+
+  isLocal(ip: Ip): boolean {
+    return this.#subnets.some((subnet) => isContainer(subnet, ip));
+  }
+
+  async restoreFromSockets(): Promise<void> {
+    const connections = await runSliced(listConnections(this.#subnets), this.#clock);
+    const sockets = connections.filter(({ protocol }) => protocol === "udp");
+    const evident = sockets.filter((each) => hasEvidentClient(each, this.#overlays));
+    await runSliced(correctEntries(this.#kernel, evident, this.#overlays), this.#clock);
+    this.#decided = new Set(evident.map(connectionKey));
+    for (const socket of sockets) this.#confirmed.add(connectionKey(socket));
+  }
+
+  /** Lists the containers' entries that have no NAT and that the sockets have not decided. */
+  async listUndecided(): Promise<Tuple[]> {
+    const isCandidate = (flow: Flow): boolean =>
+      (this.isLocal(flow.source) || this.isLocal(flow.destination)) && !this.#decided.has(tupleKey(flow));
+    const entries = await listUdpEntries(this.#kernel, isCandidate);
+    return entries.flatMap(({ original, reply }) =>
+      tupleKey(reply) === tupleKey(invertTuple(original)) ? original : [],
+    );
+  }
+
+  /** Returns true if another node's entry decides a flow. If that node is not intact, the ports must agree with it. */
+  accept(flow: Tuple, isIntact: boolean): boolean {
+    if (isIntact) this.#confirmed.add(tupleKey(flow));
+    return (isIntact || looksReversed(invertTuple(flow))) && !this.#decided.has(tupleKey(invertTuple(flow)));
+  }
+
+  /** A packet that arrives with a container's address needs no NAT, even if its client is outside the overlays. */
+  async restoreIncoming(flows: readonly Tuple[]): Promise<void> {
+    await runSliced(correctEntries(this.#kernel, flows.map(toConnection), ALL_ADDRESSES), this.#clock);
+  }
+
+  /** Skips the servers at published ports, whose flows may need NAT. */
+  async restoreOutgoing(flows: readonly Tuple[]): Promise<void> {
+    const direct = flows.map(toConnection).filter(({ server }) => isOnOverlay(server, this.#overlays));
+    await runSliced(correctEntries(this.#kernel, direct, this.#overlays), this.#clock);
+  }
+
+  async deleteDoubtful(flows: readonly Tuple[]): Promise<void> {
+    const doubtful = new Set(flows.filter(looksReversed).map(tupleKey)).difference(this.#confirmed);
+    if (doubtful.size === 0) return;
+    const { conntrack } = this.#kernel;
+    for (const family of FAMILIES) await conntrack.deleteAsync(family, (flow) => doubtful.has(tupleKey(flow)));
+  }
 }
 
-function locate({ kernel, networks }: RepairOptions) {
-  const [bridges, overlays] = [networks.flatMap((each) => each.bridges), networks.flatMap((each) => each.ranges)];
-  const subnets = listSubnets(kernel, bridges);
-  return { subnets, overlays, isLocal: (ip: Ip): boolean => subnets.some((subnet) => isContainer(subnet, ip)) };
-}
-
-function isReversed(flow: Tuple, view: PeerView | undefined): boolean {
-  return view?.direction === "reply" && (view.isIntact || looksReversed(flow));
-}
-
-function looksReversed({ sourcePort, destinationPort }: Tuple): boolean {
+export function looksReversed({ sourcePort, destinationPort }: Tuple): boolean {
   return areTypicalPorts(destinationPort, sourcePort);
 }
 
-async function listUntranslated({ kernel }: RepairOptions, match: (flow: Tuple) => boolean): Promise<Tuple[]> {
-  const flows: Tuple[] = [];
+export async function listUdpEntries(kernel: Kernel, match: (flow: Flow) => boolean): Promise<ConntrackEntry[]> {
+  const found: ConntrackEntry[] = [];
   const entries = openConntrackEntries((action) => kernel.enter(action));
   try {
     for (const family of FAMILIES) {
       await forEachSliced(await kernel.conntrack.listAsync(family, PROTOCOL_NUMBER.udp, match), (flow) => {
         const entry = entries.get(flow);
-        if (entry !== undefined && isSame(entry.reply, invertTuple(flow))) flows.push(flow);
+        if (entry !== undefined) found.push(entry);
       });
     }
   } finally {
     entries.close();
   }
-  return flows;
+  return found;
 }
 
-function isSame(a: Tuple, b: Tuple): boolean {
-  return tupleKey(a) === tupleKey(b);
-}
-
-function fromReply({ source, sourcePort, destination, destinationPort }: Tuple): OpenConnection {
+function toConnection({ source, sourcePort, destination, destinationPort }: Tuple): OpenConnection {
   return {
     protocol: "udp",
-    client: { ip: destination, port: destinationPort },
-    server: { ip: source, port: sourcePort },
+    client: { ip: source, port: sourcePort },
+    server: { ip: destination, port: destinationPort },
   };
 }

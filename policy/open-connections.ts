@@ -67,7 +67,7 @@ export function areTypicalPorts(clientPort: number, serverPort: number): boolean
   return clientPort >= FIRST_EPHEMERAL_PORT && serverPort < FIRST_EPHEMERAL_PORT;
 }
 
-function isOnOverlay({ ip }: Destination, overlays: readonly Prefix[]): boolean {
+export function isOnOverlay({ ip }: Destination, overlays: readonly Prefix[]): boolean {
   return overlays.some((range) => contains(range, ip));
 }
 

@@ -35,7 +35,9 @@ export const policyFeature: Feature<RunningFeature & { readonly flushes: FlushWa
     const { get, find, demand, isStatic, config } = context;
     const { source } = get(clusterFeature);
     const canEnforce = !isStatic && !isDcosMode(config);
-    const flushes = canEnforce ? new (await import("./flush/watch.ts")).FlushWatch(context, source) : undefined;
+    const hasPolicies = (): boolean => (find(policyEngineFeature)?.current().policies.length ?? 0) > 0;
+    const watch = canEnforce ? await import("./flush/watch.ts") : undefined;
+    const flushes = watch && new watch.FlushWatch(context, source, hasPolicies);
     const policy: PolicyState = {
       observe: () => find(policyEngineFeature)?.observe(),
       observeAudit: () => find(policyEngineFeature)?.audit.observe(),

@@ -23,7 +23,7 @@ import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const NODES = [1, 2];
 const FROM_A = { name: "from-a", tasks: { framework: "x", name: "a" }, ingress: [{ from: [{ name: "b" }] }] };
-/** Exceeds the two deletions that follow a flush. A slow agent makes the test easier, and cannot fail it. */
+/** Exceeds the two deletions that follow a flush. */
 const QUIET_MS = 8000;
 const CLOSED = { ...FROM_A, ingress: [] };
 
@@ -252,16 +252,16 @@ describeLab("network policy with real agents", function () {
     });
   }
 
-  describe("after a flush on the node of a UDP server", () => {
+  describe("after a flush on one node of a UDP flow", () => {
     const clients = { name: "clients", tasks: { name: "b" }, ingress: [] };
     let [server, client, open] = [0, 0, [] as Conversation[]];
     const send = (isExpected: boolean) => Promise.all(open.map((each) => each.carries("server", isExpected)));
     const listPending = () => lab.findings(server).filter(({ cause }) => cause.includes("direction of UDP flows"));
-    const countFlushes = () => lab.log(server).split("conntrack flush detected").length;
 
-    async function flush(): Promise<void> {
+    async function flush(node: number): Promise<void> {
+      const countFlushes = () => lab.log(node).split("conntrack flush detected").length;
       const before = countFlushes();
-      await lab.onHost(server, "conntrack", "-F");
+      await lab.onHost(node, "conntrack", "-F");
       await until(() => countFlushes() > before, "the agent to notice the flush");
     }
 
@@ -278,10 +278,13 @@ describeLab("network policy with real agents", function () {
         const stream = setInterval(() => void send(false), 20);
         try {
           await lab.signal(client, "SIGKILL");
-          await flush();
-          await retry(async () => expect(listPending().map(({ severity }) => severity)).to.deep.equal(["failing"]));
-          if (isRestarted) await lab.restart(server);
-          await lab.start(client);
+          try {
+            await flush(server);
+            await retry(async () => expect(listPending().map(({ severity }) => severity)).to.deep.equal(["failing"]));
+            if (isRestarted) await lab.restart(server);
+          } finally {
+            await lab.start(client);
+          }
           await retry(async () => expect(listPending()).to.deep.equal([]));
           expect(await send(true)).to.deep.equal([true, true]);
           await enforcePolicies(lab, [CLOSED, clients]);
@@ -292,11 +295,42 @@ describeLab("network policy with real agents", function () {
       });
     }
 
-    it("revokes a flow whose server stays quiet until the deletions are over", async () => {
-      await flush();
-      await Bun.sleep(QUIET_MS);
+    it("revokes a flow whose server has been quiet since the flush", async () => {
+      await flush(server);
       await enforcePolicies(lab, [CLOSED, clients]);
-      await retry(async () => expect(await send(false)).to.deep.equal([false, false]));
+      await Bun.sleep(QUIET_MS);
+      expect(await send(false)).to.deep.equal([false, false]);
+    });
+
+    it("keeps the streams of a server that may not open connections", async () => {
+      await enforcePolicies(lab, [{ ...FROM_A, egress: [] }, clients]);
+      open.push(...(await subscribe("z/b", "x/a")));
+      await flush(server);
+      await retry(async () => expect(await send(false)).to.deep.equal([true, true, true, true]));
+    });
+
+    it("keeps the streams to an unconnected client that accepts no connections, if its own node is flushed", async () => {
+      open.push(...(await subscribe("z/b", "x/a")));
+      // The server's node decides only if its own flush is clearly the earlier one.
+      await Bun.sleep(QUIET_MS);
+      await flush(client);
+      await retry(async () => expect(await send(false)).to.deep.equal([true, true, true, true]));
+      await Bun.sleep(QUIET_MS);
+      expect(await send(true), "after the deletions").to.deep.equal([true, true, true, true]);
+    });
+
+    it("does not report a client's agent that is down if there are no policies", async () => {
+      await enforcePolicies(lab, []);
+      await lab.signal(client, "SIGKILL");
+      try {
+        await flush(server);
+        for (const end = performance.now() + QUIET_MS; performance.now() < end; await Bun.sleep(100)) {
+          expect(await send(true)).to.deep.equal([true, true]);
+          expect(listPending()).to.deep.equal([]);
+        }
+      } finally {
+        await lab.start(client);
+      }
     });
   });
 

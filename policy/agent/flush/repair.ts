@@ -1,41 +1,42 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { indexAddressOwners } from "../../../cluster/networks/address-owners.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
+import { UDP_FLOWS_FEATURE } from "../../../cluster/node-features.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import { type Tuple, tupleKey } from "../../../kernel/conntrack-linux.ts";
-import { formatIp, parseIp } from "../../../lib/address.ts";
-import { memoLast } from "../../../lib/memo.ts";
-import { forEachSliced, runSliced } from "../../../lib/time-slice.ts";
-import { type Direction, type PeerView, readDirections, repairFlushedFlows, verifyFlows } from "../../flushed-flows.ts";
-import { PROTOCOL_NUMBER } from "../../table/keys.ts";
+import type { Tuple } from "../../../kernel/conntrack-linux.ts";
+import { formatIp, type Ip } from "../../../lib/address.ts";
+import { formatList } from "../../../lib/log.ts";
+import { forEachSliced } from "../../../lib/time-slice.ts";
+import { FlushedFlows, looksReversed } from "../../flushed-flows.ts";
 import { queryNodes } from "../query-nodes.ts";
 import { describeNetworks } from "../table-input.ts";
-import { MAX_PACKETS, type Packet, QUERY_LIMIT_MS, READ_DIRECTIONS } from "./rpc.ts";
+import { decodeFlow, type FlowList, LIST_FLOWS, QUERY_LIMIT_MS } from "./rpc.ts";
+import { createPeerFinder, type PeerFinder } from "./shared-flows.ts";
 
 /** The second deletion follows after the flow cache and the other flushed nodes have noticed the flush. */
 const DELETING_PASSES = 2;
 /**
- * A quiet server can recreate its entry in reverse for as long as the client's node keeps the flow. This is the longest
- * default of net.netfilter.nf_conntrack_udp_timeout_stream.
+ * After this time, another node keeps a flow only if its packets pass, so that this node has an entry too. It is the
+ * longest default of net.netfilter.nf_conntrack_udp_timeout_stream.
  */
-const WATCH_MS = 180_000;
-const UNSUPPORTED = { state: "unsupported", cause: "the node runs an older release or the DC/OS mode" };
+const FLOW_LIFETIME_MS = 180_000;
+const MAX_NAMES_SHOWN = 3;
+const STARTING = { state: "no-response", cause: "the agent is starting" };
+const UNREACHABLE = { state: "no-response", cause: "the node is unreachable" };
 
-/** The repair of one flush. It lasts until no more entries can be reversed, and all nodes have answered. */
+/** The repair of one flush. It queries every node, because a flow whose packets a policy drops leaves no entry here. */
 export class FlushRepair {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   /** The monotonic time at which the agent noticed the flush. */
   readonly #flushedAt: number;
-  readonly #indexOwners = memoLast(indexAddressOwners);
   #deletionsLeft: number;
-  #isWatching = true;
-  /** The keys of the open flows that need no further query. */
-  #verified = new Set<string>();
-  /** The keys of the open flows whose query has failed. */
-  #unverified = new Set<string>();
-  /** The cause of the failure, by node ID. */
-  #silentNodes = new Map<string, string>();
+  /** The nodes that need no further query. */
+  readonly #answered = new Set<string>();
+  /** The nodes that have answered while they were repairing their own entries. Their second answer is the last. */
+  readonly #recovering = new Set<string>();
+  /** The nodes that did not answer although a container sends to them, with the cause. */
+  #silent = new Map<string, string>();
+  #hasUnanswered = true;
 
   /** A repair that `isResumed` after a restart deletes nothing, because correct flows have started since the flush. */
   constructor(context: FeatureContext, source: ClusterSource, flushedAt: number, isResumed: boolean) {
@@ -46,99 +47,98 @@ export class FlushRepair {
   }
 
   get isDone(): boolean {
-    return !this.#isWatching && this.#unverified.size === 0;
+    return this.#deletionsLeft === 0 && !this.#hasUnanswered;
   }
 
   /** Returns true if the entries that this node shares with `node` may still be reversed. */
   isPendingFor(node: string): boolean {
-    return this.#deletionsLeft > 0 || this.#silentNodes.has(node);
+    return this.#deletionsLeft > 0 || (this.#hasUnanswered && !this.#answered.has(node));
   }
 
   describeProblem(): string | undefined {
-    const [first, ...others] = this.#silentNodes;
-    if (first === undefined) return undefined;
-    const [id, cause] = first;
-    const name = this.#source.facts.view.snapshot().nodes.get(id)?.fact.body.name ?? id;
-    const nodes = others.length === 0 ? name : `${name} and ${others.length} more`;
-    return `conntrack was flushed, and the agent on ${nodes} does not answer (${cause})`;
+    const [cause] = this.#silent.values();
+    if (cause === undefined) return undefined;
+    const { nodes } = this.#source.facts.view.snapshot();
+    const names = Array.from(this.#silent.keys(), (id) => nodes.get(id)?.fact.body.name ?? id);
+    const list = formatList(names, MAX_NAMES_SHOWN);
+    return `conntrack was flushed, and the agent on ${list} does not answer (${cause}); make sure that it runs`;
   }
 
   async runPass(cluster: Cluster): Promise<void> {
     const { kernel, clock } = this.#context;
-    const isLast = clock.monotonic() - this.#flushedAt >= WATCH_MS;
-    const verified = new Set<string>();
-    const queryPeers = (flows: readonly Tuple[]) => this.#queryPeers(cluster, flows, verified);
-    const options = { kernel, clock, networks: describeNetworks(cluster), queryPeers };
-    if (this.#deletionsLeft > 0) {
-      await repairFlushedFlows(options);
-      // A deleted entry can return in reverse, so the results do not carry over.
-      this.#deletionsLeft--;
-      return;
-    }
-    await verifyFlows(options, (flow) => {
-      const key = tupleKey(flow);
-      if (!this.#verified.has(key)) return this.#isWatching || this.#unverified.has(key);
-      verified.add(key);
-      return false;
+    const [flows, deletes] = [new FlushedFlows(kernel, clock, describeNetworks(cluster)), this.#deletionsLeft > 0];
+    const findPeer = createPeerFinder(cluster, this.#source.self.id);
+    if (deletes) await flows.restoreFromSockets();
+    const undecided = flows.hasBridges ? await flows.listUndecided() : [];
+    const [receivers, doubted] = [new Set<string | undefined>(), new Set<string | undefined>()];
+    await forEachSliced(undecided, (flow) => {
+      receivers.add(findPeer(flow.destination));
+      if (deletes && looksReversed(flow)) doubted.add(findPeer(flow.source) ?? findPeer(flow.destination));
     });
-    this.#verified = verified;
-    this.#isWatching &&= !isLast;
+    // Only a current answer can spare an entry the deletion.
+    for (const id of doubted) if (id !== undefined) this.#answered.delete(id);
+    const queriesAll = flows.hasBridges && clock.monotonic() - this.#flushedAt < FLOW_LIFETIME_MS;
+    const open = this.#listPeers(cluster).filter((id) => !this.#answered.has(id));
+    const isUrgent = (id: string): boolean => receivers.has(id) || doubted.has(id);
+    const ids = [...open.filter(isUrgent), ...open.filter((id) => queriesAll && !isUrgent(id))];
+
+    const { answers, failures } = await this.#query(ids);
+    await this.#restore(flows, answers, findPeer);
+    if (deletes) await flows.deleteDoubtful(undecided);
+
+    // A pass that throws is repeated with the same nodes.
+    for (const [id, { isIntact }] of answers)
+      (isIntact || this.#recovering.has(id) ? this.#answered : this.#recovering).add(id);
+    if (deletes) this.#deletionsLeft--;
+    this.#hasUnanswered = ids.some((id) => !this.#answered.has(id));
+    this.#silent = new Map(failures.flatMap(({ id, cause }) => (receivers.has(id) ? [[id, cause]] : [])));
   }
 
-  /** Adds the flows that need no further query to `verified`. */
-  async #queryPeers(cluster: Cluster, flows: readonly Tuple[], verified: Set<string>): Promise<Map<Tuple, PeerView>> {
-    const { clock, log } = this.#context;
-    const peers = await this.#groupByPeer(cluster, flows);
-    const views = new Map<Tuple, PeerView>();
-    const options = { clock, limitMs: QUERY_LIMIT_MS, unsupported: UNSUPPORTED };
-    const nodes = [...peers.keys()].map((id) => ({ id, name: id }));
-    const gaps = await queryNodes(nodes, options, async ({ id }) => {
-      const shared = peers.get(id)?.slice(0, MAX_PACKETS) ?? [];
-      const request = { packets: shared.map(toPacket), flushAgeMs: clock.monotonic() - this.#flushedAt };
-      const { isIntact, directions } = await this.#source.rpc.call(id, READ_DIRECTIONS, request);
-      for (const [index, flow] of shared.entries())
-        views.set(flow, { direction: directions[index] ?? "untracked", isIntact });
+  #listPeers(cluster: Cluster): string[] {
+    const { nodes } = this.#source.facts.view.snapshot();
+    const canAnswer = (id: string): boolean => nodes.get(id)?.fact.body.features?.includes(UDP_FLOWS_FEATURE) === true;
+    return cluster.nodes.flatMap(({ name }) => (name !== this.#source.self.id && canAnswer(name) ? name : []));
+  }
+
+  async #query(ids: readonly string[]) {
+    const { clock } = this.#context;
+    const alive = new Set(Array.from(this.#source.members(), ({ id, status }) => status === "alive" && id));
+    const nodes = ids.map((id) => ({ id, name: id, gap: alive.has(id) ? undefined : UNREACHABLE }));
+    const answers = new Map<string, FlowList>();
+    const options = { clock, limitMs: QUERY_LIMIT_MS, unsupported: STARTING };
+    const failures = await queryNodes(nodes, options, async ({ id }) => {
+      answers.set(id, await this.#source.rpc.call(id, LIST_FLOWS, { flushAgeMs: clock.monotonic() - this.#flushedAt }));
       return undefined;
     });
-    for (const { id, cause } of gaps.filter(({ state }) => state === UNSUPPORTED.state)) {
-      if (this.#deletionsLeft === DELETING_PASSES)
-        log.warn("cannot ask for the direction of UDP flows", { node: id, problem: cause });
-      peers.delete(id);
+    return { answers, failures };
+  }
+
+  /** Uses only the flows between a local container and the node that has reported them. */
+  async #restore(flows: FlushedFlows, answers: ReadonlyMap<string, FlowList>, findPeer: PeerFinder): Promise<void> {
+    const [incoming, outgoing]: [Tuple[], Tuple[]] = [[], []];
+    const leads = (from: Ip, to: Ip, id: string): boolean =>
+      findPeer(from) === id && flows.isLocal(to) && findPeer(to) === undefined;
+    for (const [id, { isIntact, flows: encoded }] of answers) {
+      await forEachSliced(encoded, (each) => {
+        const flow = decodeFlow(each);
+        const isIncoming = leads(flow.source, flow.destination, id);
+        if ((isIncoming || leads(flow.destination, flow.source, id)) && flows.accept(flow, isIntact))
+          (isIncoming ? incoming : outgoing).push(flow);
+      });
     }
-    this.#silentNodes = new Map(gaps.filter(({ id }) => peers.has(id)).map(({ id, cause }) => [id, cause]));
-    const unanswered = new Set([...peers.values()].flat().filter((flow) => !views.has(flow)));
-    const unverified = new Set<string>();
-    await forEachSliced(flows, (flow) => (unanswered.has(flow) ? unverified : verified).add(tupleKey(flow)));
-    this.#unverified = unverified;
-    return views;
+    await flows.restoreIncoming(incoming);
+    if (outgoing.length === 0) return;
+    // The client may have used a virtual IP, and only its next packet restores that translation.
+    const backends = await this.#listBackends();
+    await flows.restoreOutgoing(outgoing.filter(({ destination }) => !backends.has(formatIp(destination))));
   }
 
-  async #groupByPeer(cluster: Cluster, flows: readonly Tuple[]): Promise<Map<string, Tuple[]>> {
-    const peers = new Map<string, Tuple[]>();
-    await forEachSliced(flows, (flow) => {
-      const owners = [flow.source, flow.destination].map(this.#indexOwners(cluster));
-      const id = owners.find((node) => node !== undefined && node.name !== this.#source.self.id)?.name;
-      if (id === undefined) return;
-      if (!peers.has(id)) peers.set(id, []);
-      peers.get(id)?.push(flow);
+  async #listBackends(): Promise<Set<string>> {
+    const backends = new Set<string>();
+    await forEachSliced(this.#source.facts.view.snapshot().tasks.values(), ({ body: { ports, addresses } }) => {
+      if (!ports.some(({ protocol, vips }) => protocol === "udp" && vips.length > 0)) return;
+      for (const { address } of addresses) backends.add(address);
     });
-    return peers;
+    return backends;
   }
-}
-
-export function answer({ kernel, clock }: FeatureContext, packets: readonly Packet[]): Promise<Direction[]> {
-  const tuples = packets.map(([from, sourcePort, to, destinationPort]): Tuple => {
-    return {
-      protocol: PROTOCOL_NUMBER.udp,
-      source: parseIp(from),
-      sourcePort,
-      destination: parseIp(to),
-      destinationPort,
-    };
-  });
-  return runSliced(readDirections(kernel, tuples), clock);
-}
-
-function toPacket({ source, sourcePort, destination, destinationPort }: Tuple): Packet {
-  return [formatIp(source), sourcePort, formatIp(destination), destinationPort];
 }

@@ -1,13 +1,13 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { policyKind } from "../../../cluster/definition/kinds/policy.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import { messageOf, tryOr } from "../../../lib/error.ts";
+import type { Tuple } from "../../../kernel/conntrack-linux.ts";
+import { messageOf, NetError, tryOr } from "../../../lib/error.ts";
 import { every, WAKE_UP_MS } from "../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
 import { FlushMarker } from "./marker.ts";
 import type { FlushRepair } from "./repair.ts";
-import { READ_DIRECTIONS } from "./rpc.ts";
+import { encodeFlow, LIST_FLOWS, MAX_FLOWS } from "./rpc.ts";
 
 /** By this time, the flow cache and the other flushed nodes have noticed the flush. */
 const PASS_GAP_MS = 3000;
@@ -21,6 +21,7 @@ const OPERATION = "restore the direction of UDP flows";
 export class FlushWatch {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
+  readonly #hasPolicies: () => boolean;
   readonly #marker: FlushMarker;
   readonly #loop: Loop;
   #count = 0;
@@ -32,11 +33,14 @@ export class FlushWatch {
   /** The end of the next pass, if a caller may be waiting for it. */
   #nextPass: PromiseWithResolvers<void> | undefined;
   #firstPass: Promise<void> | undefined;
+  /** Shared by concurrent callers, because a firewall update can flush all nodes at once. */
+  #listing: Promise<ReadonlyMap<string, readonly Tuple[]>> | undefined;
 
-  constructor(context: FeatureContext, source: ClusterSource) {
+  constructor(context: FeatureContext, source: ClusterSource, hasPolicies: () => boolean) {
     const { kernel, files, config, clock, random } = context;
     this.#context = context;
     this.#source = source;
+    this.#hasPolicies = hasPolicies;
     this.#marker = new FlushMarker(kernel, files, config.run_dir);
     this.#flushedAt = clock.monotonic() - (this.#marker.unrepairedMs ?? Number.POSITIVE_INFINITY);
     this.#loop = startLoop({
@@ -52,11 +56,7 @@ export class FlushWatch {
     const poll = (): void => tryOr(() => this.#detect(), undefined);
     context.own(
       every(clock, [config.kernel_poll_ms, 2 * WAKE_UP_MS], poll),
-      source.rpc.handle(READ_DIRECTIONS, async ({ packets, flushAgeMs }, caller) => {
-        const directions = await (await import("./repair.ts")).answer(context, packets);
-        this.#detect();
-        return { directions, isIntact: this.#isIntact(caller, flushAgeMs) };
-      }),
+      source.rpc.handle(LIST_FLOWS, ({ flushAgeMs }, caller) => this.#listFlows(caller, flushAgeMs)),
     );
     poll();
   }
@@ -91,6 +91,22 @@ export class FlushWatch {
     this.#loop.requestUrgently();
   }
 
+  async #listFlows(caller: string, callersFlushAgeMs: number) {
+    this.#listing ??= this.#readSharedFlows().finally(() => {
+      this.#listing = undefined;
+    });
+    const flows = (await this.#listing).get(caller)?.slice(0, MAX_FLOWS).map(encodeFlow) ?? [];
+    this.#detect();
+    return { flows, isIntact: this.#isIntact(caller, callersFlushAgeMs) };
+  }
+
+  async #readSharedFlows(): Promise<ReadonlyMap<string, readonly Tuple[]>> {
+    const cluster = this.#source.current()?.cluster;
+    if (cluster === undefined)
+      throw new NetError("unavailable", { tried: "list UDP flows", said: "the node does not know the cluster yet" });
+    return (await import("./shared-flows.ts")).listSharedFlows(this.#context, cluster, this.#source.self.id);
+  }
+
   /** If two nodes trusted each other's entries, both could reverse a flow. The node with the earlier flush decides. */
   #isIntact(caller: string, callersFlushAgeMs: number): boolean {
     const isEarlier = this.#context.clock.monotonic() - this.#flushedAt > callersFlushAgeMs + PASS_GAP_MS;
@@ -118,15 +134,15 @@ export class FlushWatch {
       this.#repair = new FlushRepair(this.#context, this.#source, flushedAt, !isNew);
     }
     await this.#repair.runPass(cluster);
-    this.#report(this.#repair.describeProblem());
+    // Without policies, a reversed entry has no effect, and `status` already reports the absent agent.
+    this.#report(this.#hasPolicies() ? this.#repair.describeProblem() : undefined);
     if (!this.#repair.isDone || this.#isNew) return;
     this.#repair = undefined;
     this.#marker.noteRepaired();
   }
 
   #report(problem: string | undefined): void {
-    const hasPolicies = this.#source.definition.list(policyKind).size > 0;
-    const impact = hasPolicies ? "a policy change may not end these flows" : undefined;
+    const impact = this.#hasPolicies() ? "UDP flows that a policy revokes can continue" : undefined;
     this.#context.retries.note(OPERATION, problem, impact);
   }
 }
