@@ -3,6 +3,7 @@ import type { VipFact } from "../facts/fact.ts";
 import type { FactView } from "../facts/view.ts";
 import { equalIp, FAMILIES, type Ip, parseIp } from "../lib/address.ts";
 import type { SharedClaim } from "../lib/bindings.ts";
+import { createCheckInterval } from "../lib/check-interval.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { Deferred } from "../lib/deferred.ts";
 import { messageOf } from "../lib/error.ts";
@@ -110,6 +111,7 @@ export class Vips implements VipReport {
   #hasDeferredCreation = false;
   readonly #failure = new ProblemRegistry();
   #repairs: readonly VipRepair[] = [];
+  readonly #checkInterval = createCheckInterval(DRIFT_CHECK_MS, IDLE_GAP_FACTOR);
   #cancelNextPass: Cancel | undefined;
   /** Forces a full pass even if the data plane reports no drift. */
   #isPassRequested = true;
@@ -481,7 +483,7 @@ export class Vips implements VipReport {
     const { clock, chosen } = this.#options;
     // IPVS and eBPF announce no changes.
     if (clock.rest?.isResting && chosen.dataplane.kind === "nftables") return;
-    const gap = Math.max(DRIFT_CHECK_MS, IDLE_GAP_FACTOR * idleCheckMs);
+    const gap = this.#checkInterval(idleCheckMs);
     this.#cancelNextPass?.();
     this.#cancelNextPass = scheduleWithin(clock, gap, () => this.#loop.request());
   }

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
+import { createCheckInterval } from "../../lib/check-interval.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
@@ -51,6 +52,7 @@ export class RunningCertificates {
   readonly #loop: Loop;
   /** Functions that cancel the watches, keyed by directory. */
   readonly #watched = new Map<string, () => void>();
+  readonly #pollInterval = createCheckInterval(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR);
   #cancelPoll: Cancel;
   #signature: string | undefined;
   #checkedAt = 0;
@@ -135,9 +137,7 @@ export class RunningCertificates {
     if (signature !== this.#signature || isDue) this.#loop.request();
     else this.#logProblems();
     const elapsedMs = this.#options.clock.monotonic() - startedAt;
-    this.#cancelPoll = this.#options.clock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
-      this.#poll(),
-    );
+    this.#cancelPoll = this.#options.clock.schedule(this.#pollInterval(elapsedMs), () => this.#poll());
   }
 
   #scan() {

@@ -1,4 +1,5 @@
 import type { Task } from "../../facts/task.ts";
+import { createCheckInterval } from "../../lib/check-interval.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readString } from "../../lib/lenient-json.ts";
@@ -51,6 +52,7 @@ export class Marathon {
   #hasRead = false;
   /** True if a running task is waiting for a health or readiness result. */
   #isWaiting = false;
+  readonly #pollInterval = createCheckInterval(READINESS_POLL_MS, POLL_FACTOR);
   #pollTimer: Cancel | undefined;
   #pods: unknown;
   #nextPodReadAt = 0;
@@ -183,7 +185,7 @@ export class Marathon {
     this.#isWaiting = needsPoll || verdicts.some(({ health }) => health === "starting");
     this.#pollTimer?.();
     if (!needsPoll) return;
-    const delayMs = Math.max(READINESS_POLL_MS, POLL_FACTOR * readMs);
+    const delayMs = this.#pollInterval(readMs);
     this.#pollTimer = this.#options.clock.schedule(delayMs, () => this.#loop.request());
   }
 

@@ -141,6 +141,19 @@ describe("Vips", () => {
     expect(node.dataplane.reads - reads).to.be.within(4, 6);
   });
 
+  it("repairs drift within five seconds after the process was paused during a check", async () => {
+    const node = new VipNode([put(task("n2", 2))]);
+    await node.clock.advance(5000);
+    node.dataplane.onRead = () => {
+      node.dataplane.onRead = () => {};
+      node.clock.spend(7000);
+    };
+    await node.clock.advance(10_000);
+    node.dataplane.services.clear();
+    await node.clock.advance(5000);
+    expect(node.dataplane.content()).to.have.length(1);
+  });
+
   it("skips full passes unless drift is reported or a pass is requested", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     node.dataplane.quiet = true;
