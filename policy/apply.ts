@@ -41,6 +41,11 @@ export class PolicyTable {
     this.#table = new ManagedTable(options.nftables, POLICY_TABLE, { protects, isLarge: true });
   }
 
+  /** Protects the table of a crashed agent until the first {@link apply}, which reports any error. */
+  reclaim(): void {
+    tryOr(() => this.#table.reclaim(), undefined);
+  }
+
   /** Calls must not overlap. If a call fails, the kernel keeps its previous table and the next call rebuilds it. */
   async apply(site: Site, input: CompilerInput): Promise<AppliedChange> {
     const { clock, nftables } = this.#options;

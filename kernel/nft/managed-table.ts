@@ -165,6 +165,11 @@ export class ManagedTable {
     this.#writer.release([...commands, ...fill()]);
   }
 
+  /** Resumes the protection that a dead process has left behind, and keeps the contents. Ignores a plain table. */
+  reclaim(): void {
+    if (this.#nftables.chains(this.#family, this.#name) !== undefined) this.#writer.claim();
+  }
+
   /** Ends the protection that a dead process has left behind. */
   unprotect(): void {
     unprotectTable(this.#nftables, this.#family, this.#name);

@@ -99,6 +99,7 @@ export class PolicyReconciler {
       clock,
       isProtectionEnabled: () => config.protect_tables === "on",
     });
+    this.#table.reclaim();
     this.#connections = new ConnectionTracker(context, this.#source.self.id, options.flushes);
     this.#firstTable = new FirstTableGate(this.#source.self.id, clock);
     this.#lease = workloads.acquire();

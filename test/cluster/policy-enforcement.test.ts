@@ -7,8 +7,10 @@ import type { EnforcementBody } from "../../policy/api/policies.ts";
 import type { Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { hasProtectedTables } from "../support/kernel-release.ts";
 import { describeLab } from "../support/lab.ts";
 import { IS_FULL, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
+import { skipBecause } from "../support/needs-root.ts";
 import { loadPolicyCases } from "../support/policy/policy-cases.ts";
 import {
   attachContainer,
@@ -171,6 +173,22 @@ describeLab("network policy with real agents", function () {
   });
 
   restAtFullLevel();
+
+  it("protects the table of a crashed agent while the next agent waits for the other nodes", async function () {
+    if (!hasProtectedTables()) skipBecause(this, "the kernel cannot protect tables");
+    const [node, other] = [container("x/a").node, container("z/b").node];
+    await lab.signal(node, "SIGKILL");
+    await lab.signal(other, "SIGSTOP");
+    try {
+      lab.forgetView(node);
+      await lab.start(node);
+      expect(nft(node, `flush table inet ${POLICY_TABLE}`).stderr.toString()).to.include("Operation not permitted");
+    } finally {
+      await lab.signal(other, "SIGCONT");
+    }
+    await waitForRevision(lab);
+    await expectFromA();
+  });
 
   it("keeps a receive-only UDP client with a low port through the first policy and a start without a marker", async () => {
     await enforcePolicies(lab, []);
