@@ -29,10 +29,7 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
   if (entries.length === 0) return;
   const kernel = host.kernel();
   addFirewall(kernel, host.files, entries);
-  flushUdpFlows(
-    kernel,
-    entries.flatMap(({ elements }) => elements),
-  );
+  flushUdpFlows(kernel, { added: entries.flatMap(({ elements }) => elements) });
   if (!entries.some(({ table }) => table === HOST_PORTS[4])) return;
   const device = gatewayLinkName(request.config);
   // Without isGateway, the host has an interface in the VLAN only if the operator created one.
@@ -45,7 +42,9 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
  */
 export function removeAttachmentFirewall(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
   const kernel = host.kernel();
-  flushUdpFlows(kernel, removeFirewall(kernel, host.files, SHARED_TABLES, { network, containerId, ifname }));
+  flushUdpFlows(kernel, {
+    removed: removeFirewall(kernel, host.files, SHARED_TABLES, { network, containerId, ifname }),
+  });
 }
 
 /** Throws an error that identifies the first missing entry. */
@@ -57,7 +56,7 @@ export function checkAttachmentFirewall(host: Host, request: FirewallRequest): v
 export function gcAttachmentFirewall(host: Host, { network, attachments }: Call): void {
   if (attachments === undefined) return;
   const kernel = host.kernel();
-  flushUdpFlows(kernel, gcFirewall(kernel, host.files, SHARED_TABLES, network, attachments));
+  flushUdpFlows(kernel, { removed: gcFirewall(kernel, host.files, SHARED_TABLES, network, attachments) });
 }
 
 function buildFirewallEntries({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {

@@ -44,10 +44,7 @@ export function buildFirewallSpec(
 export function addEndpointFirewall(kernel: Kernel, files: Files, spec: EndpointFirewallSpec, tables = TABLES): void {
   const entries = buildFirewallEntries(spec).filter(({ table }) => tables.includes(table));
   addFirewall(kernel, files, entries);
-  flushUdpFlows(
-    kernel,
-    entries.flatMap(({ elements }) => elements),
-  );
+  flushUdpFlows(kernel, { added: entries.flatMap(({ elements }) => elements) });
   if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, spec.network.bridge);
 }
 
@@ -64,12 +61,12 @@ export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec, 
 
 /** Removes the endpoint's masquerading, host ports and address binding. */
 export function removeEndpointFirewall(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  flushUdpFlows(kernel, removeFirewall(kernel, files, TABLES, firewallOwner(overlay, endpoint)));
+  flushUdpFlows(kernel, { removed: removeFirewall(kernel, files, TABLES, firewallOwner(overlay, endpoint)) });
 }
 
 /** Removes the host ports only. */
 export function closePorts(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  flushUdpFlows(kernel, removeFirewall(kernel, files, PORT_TABLES, firewallOwner(overlay, endpoint)));
+  flushUdpFlows(kernel, { removed: removeFirewall(kernel, files, PORT_TABLES, firewallOwner(overlay, endpoint)) });
 }
 
 /** Uses a separate network name so that CNI GC on the overlay does not remove Docker's entries. */

@@ -13,10 +13,7 @@ import { HOST_PORTS } from "./portmap-rules.ts";
  */
 export function openHostPorts(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
   addFirewall(kernel, files, entries);
-  flushUdpFlows(
-    kernel,
-    entries.flatMap(({ elements }) => elements),
-  );
+  flushUdpFlows(kernel, { added: entries.flatMap(({ elements }) => elements) });
   for (const { table, chains, addresses } of entries) {
     const [address] = addresses;
     const device =
@@ -29,7 +26,7 @@ export function openHostPorts(kernel: Kernel, files: Files, entries: readonly Fi
 
 /** Removes an attachment's host ports. Entries record their owner, so no configuration or namespace is needed. */
 export function closeHostPorts(kernel: Kernel, files: Files, owner: Owner): void {
-  flushUdpFlows(kernel, removeFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], owner));
+  flushUdpFlows(kernel, { removed: removeFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], owner) });
 }
 
 /** Removes the host ports on `network` whose owner is not in `valid`. */
@@ -39,7 +36,7 @@ export function gcHostPorts(
   network: string,
   valid: readonly Omit<Owner, "network">[],
 ): void {
-  flushUdpFlows(kernel, gcFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], network, valid));
+  flushUdpFlows(kernel, { removed: gcFirewall(kernel, files, [HOST_PORTS[4], HOST_PORTS[6]], network, valid) });
 }
 
 /**

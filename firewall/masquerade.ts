@@ -1,4 +1,14 @@
-import { type Family, formatIp, formatPrefix, networkPrefix, type Prefix, parsePrefix } from "../lib/address.ts";
+import {
+  type Family,
+  formatIp,
+  formatPrefix,
+  hostPrefix,
+  networkPrefix,
+  type Prefix,
+  parsePrefix,
+  tryParseIp,
+  tryParsePrefix,
+} from "../lib/address.ts";
 import type { FirewallChain, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner, shorten } from "./owner.ts";
 import { prefixName, removeCoveredPrefixes } from "./prefix.ts";
@@ -65,6 +75,15 @@ export function buildMasqueradeEntries({ owner, addresses, excludes }: Masquerad
       addresses: texts,
       conflicts: [],
     };
+  });
+}
+
+/** Returns the destinations that a network's chain does not masquerade. nft lists a single address without a length. */
+export function listExemptions({ rules }: FirewallChain): Prefix[] {
+  return rules.flatMap((rule) => {
+    const text = /^ip6? daddr (\S+) return$/.exec(rule)?.[1] ?? "";
+    const ip = tryParseIp(text);
+    return ip === undefined ? (tryParsePrefix(text) ?? []) : hostPrefix(ip);
   });
 }
 

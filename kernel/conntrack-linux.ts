@@ -1,8 +1,8 @@
-import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import { notifyForwardingChange } from "./changes.ts";
-import type { Conntrack, Flow, FlowDestination } from "./conntrack.ts";
+import type { Conntrack, Flow, FlowDestination, FlowEnds } from "./conntrack.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
@@ -83,11 +83,11 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
       );
       return deleteRequests.length === 0 ? 0 : finishDeletion(dedicatedSocket.transact(deleteRequests));
     },
-    deleteUnanswered(family, matchSource) {
+    deleteUnanswered(family, match) {
       const deleteRequests = socket().dump(buildDumpRequest(family), (answer) => {
         const attributes = messageAttributes(answer);
-        const source = decodeUnansweredSource(attributes);
-        return source !== undefined && matchSource(source) ? buildDeleteRequest(family, attributes) : undefined;
+        const ends = decodeUnansweredEnds(attributes);
+        return ends !== undefined && match(ends) ? buildDeleteRequest(family, attributes) : undefined;
       });
       return deleteRequests.length === 0 ? 0 : finishDeletion(socket().transact(deleteRequests));
     },
@@ -180,14 +180,15 @@ export function decodeFlow(attributes: Attributes): Flow | undefined {
   return isUnanswered ? { ...flow, isUnanswered } : flow;
 }
 
-/** Returns the source address of a flow that has neither a reply nor NAT. */
-function decodeUnansweredSource(attributes: Attributes): Ip | undefined {
+/** Returns the addresses of a flow that has neither a reply nor NAT. */
+function decodeUnansweredEnds(attributes: Attributes): FlowEnds | undefined {
   const status = attributes.get(CTA_STATUS);
   if (status === undefined || (readU16Network(status, 2) & ANSWERED_OR_TRANSLATED) !== 0) return undefined;
   const tuple = readAttributes(attributes.get(CTA_TUPLE_ORIG) ?? new Uint8Array());
   const ip = readAttributes(tuple.get(CTA_TUPLE_IP) ?? new Uint8Array());
   const source = ip.get(CTA_IP_V4_SRC) ?? ip.get(CTA_IP_V6_SRC);
-  return source && ipFromBytes(source);
+  const destination = ip.get(CTA_IP_V4_DST) ?? ip.get(CTA_IP_V6_DST);
+  return source && destination && { source: ipFromBytes(source), destination: ipFromBytes(destination) };
 }
 
 export type Tuple = Omit<Flow, "replySource" | "replySourcePort" | "isUnanswered">;

@@ -15,6 +15,8 @@ export interface Flow {
   readonly isUnanswered?: true;
 }
 
+export type FlowEnds = Pick<Flow, "source" | "destination">;
+
 /** The original destination of a flow. */
 export type FlowDestination = Pick<Flow, "protocol" | "destination" | "destinationPort">;
 
@@ -44,8 +46,8 @@ export interface Conntrack {
    */
   deleteAsync(family: 4 | 6, match: (flow: Flow) => boolean, only?: FlowDestination): Promise<number>;
   /**
-   * Deletes the flows from matching sources that have no NAT and have never received a reply, and returns the count.
-   * Includes protocols without ports, such as ICMP.
+   * Deletes the flows between matching addresses that have no NAT and have never received a reply, and returns the
+   * count. Includes protocols without ports, such as ICMP.
    */
-  deleteUnanswered(family: 4 | 6, matchSource: (source: Ip) => boolean): number;
+  deleteUnanswered(family: 4 | 6, match: (ends: FlowEnds) => boolean): number;
 }

@@ -133,7 +133,7 @@ export class FakeKernel implements Kernel {
       delete: deleteFlows,
       deleteAsync: async (...flows) => deleteFlows(...flows),
       // The fake kernel carries no traffic, so no flow has a reply.
-      deleteUnanswered: (family, matchSource) => deleteFlows(family, ({ source }) => matchSource(source)),
+      deleteUnanswered: (family, match) => deleteFlows(family, match),
     };
     this.ipvs = {
       attempt: (operations) =>

@@ -270,12 +270,12 @@ describe("firewall on the real kernel", () => {
       const second = ports(JOB, [mapping("udp", 5353, 80)]);
       add(second);
       expect(await client.request(), "the old flow still holds").to.equal("web sees 192.0.2.2");
-      flushUdpFlows(net.host, removed);
+      flushUdpFlows(net.host, { removed });
       expect(await client.request()).to.equal("job sees 192.0.2.2");
-      flushUdpFlows(net.host, remove(JOB));
+      flushUdpFlows(net.host, { removed: remove(JOB) });
       expect(await client.request(PROBE_MS)).to.equal("no answer");
       add(first);
-      flushUdpFlows(net.host, elementsOf(first));
+      flushUdpFlows(net.host, { added: elementsOf(first) });
       expect(await client.request(), "also a flow that began while nobody listened").to.equal("web sees 192.0.2.2");
     } finally {
       client.close();
@@ -290,7 +290,7 @@ describe("firewall on the real kernel", () => {
     expect(await requestUdp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
     const flows = () => net.host.conntrack.list(4).filter(({ destinationPort }) => destinationPort === 99).length;
     expect(flows()).to.equal(1);
-    flushUdpFlows(net.host, elementsOf(ports(WEB, [mapping("udp", 99, 80)])));
+    flushUdpFlows(net.host, { added: elementsOf(ports(WEB, [mapping("udp", 99, 80)])) });
     expect(flows()).to.equal(1);
   });
 

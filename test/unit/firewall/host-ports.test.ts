@@ -1,5 +1,7 @@
 import { expect } from "chai";
-import { flushUdpFlows } from "../../../firewall/flows.ts";
+import { flushFlowsAfterRestore, flushUdpFlows } from "../../../firewall/flows.ts";
+import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
+import type { RestorePlan } from "../../../firewall/restore-plan.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
@@ -22,7 +24,13 @@ const flow = (
 });
 
 /** Returns the flows that survive a flush for the mappings on a host with address 192.0.2.1. */
-function left(flows: readonly ReturnType<typeof flow>[], set: string, key: readonly string[], data: readonly string[]) {
+function left(
+  flows: readonly ReturnType<typeof flow>[],
+  set: string,
+  key: readonly string[],
+  data: readonly string[],
+  change = "added",
+) {
   const kernel = openFake();
   kernel.apply([
     { do: "link.add", link: { kind: "bridge", name: "out", up: true } },
@@ -30,19 +38,38 @@ function left(flows: readonly ReturnType<typeof flow>[], set: string, key: reado
     { do: "address.add", address: { dev: "out", address: parsePrefix("2001:db8::1/64"), noDad: true } },
   ]);
   for (const each of flows) kernel.addFlow(each);
-  flushUdpFlows(kernel, [{ set, key, data }]);
+  flushUdpFlows(kernel, { [change]: [{ set, key, data }] });
   return [...kernel.conntrack.list(4), ...kernel.conntrack.list(6)];
 }
 
 describe("flushing UDP flows", () => {
-  it("deletes flows to the host port, with or without DNAT, and flows to the container", () => {
-    const gone = [
-      flow(UDP, "192.0.2.1", 53),
-      flow(UDP, "192.0.2.1", 53, "10.1.0.9", 5353),
-      flow(UDP, "127.0.0.1", 53),
-      flow(UDP, "10.1.0.5", 5353),
-    ];
-    expect(left(gone, "ports", ["udp", "53"], ["10.1.0.5", "5353"])).to.deep.equal([]);
+  const [misled, translated, direct] = [
+    [flow(UDP, "192.0.2.1", 53), flow(UDP, "192.0.2.1", 53, "10.1.0.9", 5353), flow(UDP, "127.0.0.1", 53)],
+    flow(UDP, "192.0.2.1", 53, "10.1.0.5", 5353),
+    [flow(UDP, "10.1.0.5", 5353), flow(UDP, "11.0.0.1", 80, "10.1.0.5", 5353)],
+  ];
+
+  it("deletes only the flows to a new host port that do not lead to its container", () => {
+    const kept = [translated, ...direct];
+    expect(left([...misled, ...kept], "ports", ["udp", "53"], ["10.1.0.5", "5353"])).to.deep.equal(kept);
+  });
+
+  it("deletes the flows of a removed host port, even at a former address, but no other flows to the container", () => {
+    const flows = [...misled, translated, flow(UDP, "192.0.2.7", 53, "10.1.0.5", 5353), ...direct];
+    expect(left(flows, "ports", ["udp", "53"], ["10.1.0.5", "5353"], "removed")).to.deep.equal(direct);
+  });
+
+  it("keeps the unanswered flows that need no masquerading when the rules are restored", () => {
+    const owner = { network: "dcos", containerId: "web", ifname: "eth0" };
+    const [addresses, excludes] = [["9.0.0.2/25"], ["9.0.0.0/8", "10.9.9.9/32"]].map((each) => each.map(parsePrefix));
+    const [entry] = buildMasqueradeEntries({ owner, addresses: addresses ?? [], excludes: excludes ?? [] });
+    const { table, chains, elements } = entry ?? expect.fail("no entry");
+    const kept = ["9.0.1.2", "10.9.9.9"].map((to) => ({ ...flow(UDP, to, 7000), source: parseIp("9.0.0.2") }));
+    const kernel = openFake();
+    for (const each of [...kept, { ...flow(UDP, "192.0.2.50", 7000), source: parseIp("9.0.0.2") }])
+      kernel.addFlow(each);
+    flushFlowsAfterRestore(kernel, table, { chains, restored: elements, removed: [] } as unknown as RestorePlan);
+    expect(kernel.conntrack.list(4)).to.deep.equal(kept);
   });
 
   it("keeps TCP, other ports, and the same port of other machines", () => {
