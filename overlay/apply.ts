@@ -132,9 +132,14 @@ export class OverlayReconciler {
     this.#table = new ManagedTable(options.kernel.nftables, ISOLATION_TABLE, { protects, ignoredSets: SERVICE_SETS });
   }
 
+  /** Protects the isolation table of the previous agent until the first pass. */
+  reclaimTable(): void {
+    this.#table.reclaim();
+  }
+
   /** Turns a protected isolation table into a plain one. Call this before the process exits. */
   releaseTable(): void {
-    this.#table.release(this.#fillServiceSets);
+    this.#table.release();
   }
 
   /**

@@ -1,13 +1,12 @@
 import type { Request } from "../kernel/netlink.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
-import type { Nftables, NftOutline } from "../kernel/nft/nftables.ts";
+import type { Nftables } from "../kernel/nft/nftables.ts";
 import type { ProtectedTable } from "../kernel/nft/protected-table.ts";
 import type { Clock } from "../lib/clock.ts";
-import { tryOr } from "../lib/error.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import type { Workload } from "./model.ts";
 import { type CompilerInput, TableCompiler } from "./table/compiler.ts";
-import { encodeChange, encodeClearing, encodeCounts } from "./table/encode.ts";
+import { encodeChange, encodeClearing } from "./table/encode.ts";
 import { POLICY_TABLE, type TableChange } from "./table/objects.ts";
 import type { Site } from "./table/site.ts";
 
@@ -33,17 +32,16 @@ export class PolicyTable {
   #compiler: TableCompiler | undefined;
   /** True if the last change reached the kernel. */
   #isApplied = false;
-  #isReleased = false;
 
   constructor(options: PolicyTableOptions) {
     this.#options = options;
-    const protects = () => !this.#isReleased && options.isProtectionEnabled();
+    const protects = options.isProtectionEnabled;
     this.#table = new ManagedTable(options.nftables, POLICY_TABLE, { protects, isLarge: true });
   }
 
-  /** Protects the table of a crashed agent until the first {@link apply}, which reports any error. */
+  /** Protects the table of the previous agent until the first {@link apply}. */
   reclaim(): void {
-    tryOr(() => this.#table.reclaim(), undefined);
+    this.#table.reclaim();
   }
 
   /** Calls must not overlap. If a call fails, the kernel keeps its previous table and the next call rebuilds it. */
@@ -81,15 +79,10 @@ export class PolicyTable {
   }
 
   /** Leaves an ordinary table in the kernel, because nft 1.0.6 cannot load its own listing of a protected one. */
-  async release(): Promise<void> {
-    this.#isReleased = true;
-    try {
-      if (!this.#isApplied || this.#compiler === undefined || !this.#table.isProtected()) return;
-      const change = this.#compiler.takeChange(true);
-      this.#rebuild(change, await runSliced(encodeChange(change), this.#options.clock));
-    } finally {
-      this.close();
-    }
+  release(): void {
+    this.#isApplied = false;
+    this.close();
+    this.#table.release();
   }
 
   /** Leaves the table as it is. */
@@ -99,31 +92,20 @@ export class PolicyTable {
 
   #rebuild(change: TableChange, requests: readonly Request[]): void {
     this.#table.rewrite((writer) => {
-      const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
-      if (outline === undefined || outline.dormant) writer.replaceRaw(requests);
-      else if (!writer.claim()) writer.replaceRaw([...requests, ...this.#copyCounts(change)]);
-      else if (!refill(writer, outline, change, requests)) writer.replaceRaw(requests);
+      if (!this.#refill(writer, change, requests)) writer.replaceRaw(requests);
     });
   }
 
-  /** Counts that cannot be read must not delay the rules. */
-  #copyCounts({ addedSets }: TableChange): Request[] {
-    const read = (name: string) => tryOr(() => this.#options.nftables.rawElements("inet", POLICY_TABLE, name), []);
-    return addedSets.flatMap((set) => (set.kind === "dynamic" ? encodeCounts(set, read(set.name) ?? []) : []));
-  }
-}
-
-/** A refill is faster than a new table, and keeps the denial sets. Foreign objects can prevent it. */
-function refill(
-  writer: ProtectedTable,
-  outline: NftOutline,
-  change: TableChange,
-  requests: readonly Request[],
-): boolean {
-  try {
-    writer.refill([...encodeClearing(outline, change), ...requests]);
-    return true;
-  } catch {
-    return false;
+  /** A refill is faster than a new table, and keeps the denial sets. Foreign objects can prevent it. */
+  #refill(writer: ProtectedTable, change: TableChange, requests: readonly Request[]): boolean {
+    const { nftables } = this.#options;
+    try {
+      writer.claim();
+      const outline = nftables.outline("inet", POLICY_TABLE);
+      if (outline !== undefined) nftables.transaction([...encodeClearing(outline, change), ...requests]);
+      return outline !== undefined;
+    } catch {
+      return false;
+    }
   }
 }

@@ -139,6 +139,10 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
       ignoreMissing(() => readChainRules(getSocket(), familyNumber(family), table, chain)) ?? [],
     outline: (family, table) => ignoreMissing(() => readOutline(getSocket(), familyNumber(family), table)),
     digest: (family, table) => ignoreMissing(() => readDigest(getSocket(), familyNumber(family), table)),
+    copyContents(family, table) {
+      const { readTableCopy } = require("./table-copy.ts") as typeof import("./table-copy.ts");
+      return ignoreMissing(() => readTableCopy(getSocket(), family, table)) ?? [];
+    },
     close,
   };
 }

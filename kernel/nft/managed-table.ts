@@ -3,7 +3,7 @@ import { memoLast } from "../../lib/memo.ts";
 import { ChainLedger, type LedgerStore } from "./chain-ledger.ts";
 import { ContentWatcher } from "./content-watcher.ts";
 import type { Nftables, NftOutline } from "./nftables.ts";
-import { createProtectedTable, listTableAndCopy, type ProtectedTable, unprotectTable } from "./protected-table.ts";
+import { createProtectedTable, listTableAndCopy, type ProtectedTable } from "./protected-table.ts";
 import { TableWatcher } from "./table-watcher.ts";
 
 export interface ManagedTableOptions {
@@ -155,24 +155,26 @@ export class ManagedTable {
   }
 
   /**
-   * Ends the protection of declared contents. Call this before the process exits: the protection ends anyway, and
-   * neither earlier releases nor nft 1.0.6 can handle the table's flags.
+   * Ends this process's protection. Call this before the process exits: the protection ends anyway, and neither earlier
+   * releases nor nft 1.0.6 can handle the table's flags.
    */
-  release(fill: () => readonly string[] = () => []): void {
-    const commands = this.#declared;
-    if (commands === undefined || !this.#writer.isProtected()) return;
-    this.invalidate();
-    this.#writer.release([...commands, ...fill()]);
+  release(): void {
+    if (this.#writer.isProtected()) this.unprotect();
   }
 
-  /** Resumes the protection that a dead process has left behind, and keeps the contents. Ignores a plain table. */
+  /**
+   * Protects the table of a previous process until its wanted contents are known. Never throws: the first write
+   * replaces a table that cannot be copied, and reports any lasting error.
+   */
   reclaim(): void {
-    if (this.#nftables.chains(this.#family, this.#name) !== undefined) this.#writer.claim();
+    if (this.#protects() && !this.#writer.isProtected() && this.exists()) tryOr(() => this.#writer.claim(), undefined);
   }
 
-  /** Ends the protection that a dead process has left behind. */
+  /** Also ends the protection that a dead process has left behind. */
   unprotect(): void {
-    unprotectTable(this.#nftables, this.#family, this.#name);
+    this.invalidate();
+    this.#watcher.close();
+    this.#writer.release();
   }
 
   /** Leaves the table in the kernel. Needed only for a large table. */

@@ -57,6 +57,11 @@ export interface Nftables {
   outline(family: string, table: string): NftOutline | undefined;
   /** Summarizes a table without its set elements, or returns undefined if the table is missing. */
   digest(family: string, table: string): NftDigest | undefined;
+  /**
+   * Returns the requests that create a table's chains, sets, elements and rules again, with their counters. Named
+   * objects, such as quotas, are left out. A missing table has no contents.
+   */
+  copyContents(family: string, table: string): Request[];
   /** Lists a chain's rules in order. Returns an empty array if the table or chain is missing. */
   rules(family: string, table: string, chain: string): NftRule[];
 }

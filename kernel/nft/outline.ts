@@ -66,8 +66,13 @@ export function decodeTableName(message: Message): string {
   return textAt(messageAttributes(message), TABLE);
 }
 
-/** Returns functions that read a table and its objects. They must decode a reply before its buffer is reused. */
-function createReader(socket: Netlink, family: number, table: string) {
+/** Reads a table and its objects. The decoders must not keep a reply, because its buffer is reused. */
+interface TableReader {
+  get<T>(decode: (attributes: Attributes) => T): T;
+  dump<T>(type: number, decode: (attributes: Attributes) => T): T[];
+}
+
+export function createReader(socket: Netlink, family: number, table: string): TableReader {
   const message = (type: number) =>
     new MessageWriter(type, NLM_F_REQUEST).u8(family).u8(0).u16(0).attributeText(TABLE, table).finish();
   const tried = () => `list table ${table}`;

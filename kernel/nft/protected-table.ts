@@ -16,17 +16,12 @@ export interface ProtectedTable {
   replace(commands: readonly string[]): void;
   /** Like {@link replace}, for encoded requests. A packet that both the old and the new rules accept is never lost. */
   replaceRaw(requests: readonly Request[]): void;
-  /**
-   * Takes over the existing table, which a previous process may have protected. Returns false if its protection differs
-   * from the wanted one, because the kernel can neither set nor clear the `persist` flag of an existing table.
-   */
-  claim(): boolean;
-  /** Writes all contents of a claimed table in one transaction. */
-  refill(requests: readonly Request[]): void;
-  /** Returns true if the last replacement made this process the owner. */
+  /** Takes over an existing table, and gives it the wanted protection. Keeps its contents, and loses no packet. */
+  claim(): void;
+  /** Returns true if this process is the owner. */
   isProtected(): boolean;
-  /** Replaces the table with a plain table, which any program or release can replace. */
-  release(commands: readonly string[]): void;
+  /** Like {@link claim}, but leaves a plain table, which any program or release can replace. */
+  release(): void;
   remove(): void;
 }
 
@@ -66,16 +61,45 @@ export function createProtectedTable(
     retire(table);
     nftables.run([`delete table ${family} ${table}`]);
   };
-  const release = (commands: readonly string[]): void => {
-    nftables.run([...buildRemoval(nftables, family, name), `add table ${family} ${name}`, ...listContents(commands)]);
-    isOwner = false;
+  const replaceRaw = (requests: readonly Request[], flags: number): void => {
+    const redirect = (table: string): Request[] => requests.map((request) => redirectRequest(request, table));
+    if (exists(nftables, family, name)) {
+      recreate(copy, 0, redirect(copy));
+      retire(name);
+    }
+    recreate(name, flags, redirect(name));
+    isOwner = flags === PROTECTED;
+    discard(copy);
+  };
+  /** Returns false if the table's protection differs, because the kernel can neither set nor clear `persist`. */
+  const takeOver = (flags: number): boolean => {
+    try {
+      nftables.transaction([encodeTable(family, name, flags)]);
+    } catch (error) {
+      if (hasErrno(error, "EOPNOTSUPP")) return false;
+      throw error;
+    }
+    isOwner = flags === PROTECTED;
+    return true;
+  };
+  const convert = (flags: number): void => {
+    const present = listTableAndCopy(nftables, family, name);
+    const hasRules = (table: string) => nftables.outline(family, table)?.chains.some(({ rules }) => rules.length > 0);
+    // An interrupted replacement can leave either of the two tables without rules.
+    const source = present.length > 1 ? (present.find(hasRules) ?? name) : present[0];
+    if (source === name && takeOver(flags)) discard(copy);
+    else if (source !== undefined) replaceRaw(nftables.copyContents(family, source), flags);
   };
   return {
     replace(commands) {
-      if (!canProtect()) return release(commands);
+      const contents = listContents(commands);
+      if (!canProtect()) {
+        nftables.run([...buildRemoval(nftables, family, name), `add table ${family} ${name}`, ...contents]);
+        isOwner = false;
+        return;
+      }
       // The flags cannot be added to an existing table, and libnftables cannot set them. A temporary copy therefore
       // enforces the new rules while the table is recreated and filled in two transactions.
-      const contents = listContents(commands);
       const reference = new RegExp(`^(\\S+ \\S+ ${family}) ${name} `);
       nftables.run([
         ...(exists(nftables, family, copy) ? [`delete table ${family} ${copy}`] : []),
@@ -86,45 +110,15 @@ export function createProtectedTable(
       isOwner = true;
       nftables.run([...contents, `add table ${family} ${copy}`, `delete table ${family} ${copy}`]);
     },
-    replaceRaw(requests) {
-      if (exists(nftables, family, name)) {
-        const copied = requests.map((request) => redirectRequest(request, copy));
-        recreate(copy, 0, copied);
-        retire(name);
-      }
-      recreate(name, wantedFlags(), requests);
-      isOwner = canProtect();
-      discard(copy);
-    },
-    claim() {
-      try {
-        nftables.transaction([encodeTable(family, name, wantedFlags())]);
-      } catch (error) {
-        if (hasErrno(error, "EOPNOTSUPP")) return false;
-        throw error;
-      }
-      isOwner = canProtect();
-      return true;
-    },
-    refill(requests) {
-      nftables.transaction(requests);
-      discard(copy);
-    },
+    replaceRaw: (requests) => replaceRaw(requests, wantedFlags()),
+    claim: () => convert(wantedFlags()),
     isProtected: () => isOwner,
-    release,
+    release: () => convert(0),
     remove() {
       for (const table of [name, copy]) discard(table);
       isOwner = false;
     },
   };
-}
-
-/** Atomically turns a table that a dead process protected into a plain table with the same contents. */
-export function unprotectTable(nftables: Nftables, family: string, name: string): void {
-  // After an interrupted replacement, only the copy is complete.
-  const listing = nftables.table(family, copyName(name)) ?? nftables.table(family, name);
-  const plain = listing?.replace(/^table .*\n(?:\tflags\b.*\n)?/, `table ${family} ${name} {\n`);
-  if (plain !== undefined && plain !== listing) nftables.run([...buildRemoval(nftables, family, name), plain]);
 }
 
 /** Lists the table if it exists, and the temporary copy that an interrupted replacement has left behind. */

@@ -144,7 +144,7 @@ export class PolicyReconciler {
     await this.#connections.stop();
     this.#setFollowing(false);
     this.#lease.release();
-    await this.#table.release();
+    this.#table.release();
   }
 
   #poll(): void {

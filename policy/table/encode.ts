@@ -5,7 +5,7 @@ import { familyNumber } from "../../kernel/nft/dump.ts";
 import { buildElementRequests } from "../../kernel/nft/elements.ts";
 import { LIST_ELEMENT, NESTED, textAttribute, u32, u64, type Write } from "../../kernel/nft/expression.ts";
 import { concatenationNumber, parseFieldTypes, valueLength } from "../../kernel/nft/fields.ts";
-import type { NftOutline, NftRawElement } from "../../kernel/nft/nftables.ts";
+import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { verdict } from "../../kernel/nft/rule.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "./denial-sets.ts";
@@ -64,17 +64,6 @@ export function encodeClearing({ chains, sets }: NftOutline, next: TableChange):
   ];
 }
 
-/** Fills a new denial set with the elements of its predecessor, which another program may have redefined. */
-export function encodeCounts({ name, type }: TableSet, elements: readonly NftRawElement[]): Request[] {
-  const keyDigits = 2 * valueLength(parseFieldTypes(type) ?? []);
-  const fitting = elements.filter(({ key }) => key.length === keyDigits).slice(0, DENIAL_SET_SIZE);
-  return encodeAdditions(name, fitting, (element, { packets = 0, expiresMs = 0 }) => {
-    // The kernel takes 0 for the full timeout.
-    u64(5, Math.min(Math.max(expiresMs, 1), DENIAL_TIMEOUT_MS))(element);
-    element.nest(7 | NESTED, (counter) => counter.attributeText(1, "counter").nest(2 | NESTED, u64(2, packets)));
-  });
-}
-
 function encode(commands: readonly string[]): Request[] {
   const requests = encodeCommands(commands, () => undefined);
   if (requests === undefined) throw new Error(`cannot encode the commands for table ${TABLE}`);
@@ -117,33 +106,23 @@ function encodeElements({ set: { name, kind }, removed, added }: ElementChanges)
   const tried = (change: { do: string }) => `${change.do} elements of set ${name} in table ${TABLE}`;
   const requests = buildElementRequests(familyNumber("inet"), POLICY_TABLE, changes, tried);
   if (kind !== "map") return requests;
-  const verdicts = added.map(([key, target]) => ({ key, target }));
-  const additions = encodeAdditions(name, verdicts, (element, { target }) =>
-    element.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target)),
-  );
-  return [...requests, ...additions];
+  for (let start = 0; start < added.length; start += ELEMENTS_PER_MESSAGE)
+    requests.push(encodeVerdicts(name, added.slice(start, start + ELEMENTS_PER_MESSAGE)));
+  return requests;
 }
 
-/** Adds elements whose attributes {@link buildElementRequests} cannot encode. */
-function encodeAdditions<T extends { readonly key: string }>(
-  set: string,
-  elements: readonly T[],
-  writeAttributes: (writer: MessageWriter, element: T) => void,
-): Request[] {
-  const requests: Request[] = [];
-  for (let start = 0; start < elements.length; start += ELEMENTS_PER_MESSAGE) {
-    const writeList: Write = (list) => {
-      for (const element of elements.slice(start, start + ELEMENTS_PER_MESSAGE)) {
-        list.nest(LIST_ELEMENT, (writer) => {
-          writer.nest(1 | NESTED, (value) => value.attribute(1, fromHex(element.key)));
-          writeAttributes(writer, element);
-        });
-      }
-    };
-    const attributes: Write[] = [textAttribute(2, set), (writer) => writer.nest(3 | NESTED, writeList)];
-    requests.push(request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to ${set}`, attributes));
-  }
-  return requests;
+/** {@link buildElementRequests} cannot encode verdicts. */
+function encodeVerdicts(map: string, elements: ElementChanges["added"]): Request {
+  const writeList: Write = (list) => {
+    for (const [key, target] of elements) {
+      list.nest(LIST_ELEMENT, (element) => {
+        element.nest(1 | NESTED, (value) => value.attribute(1, fromHex(key)));
+        element.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target));
+      });
+    }
+  };
+  const attributes: Write[] = [textAttribute(2, map), (writer) => writer.nest(3 | NESTED, writeList)];
+  return request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to ${map}`, attributes);
 }
 
 function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {

@@ -110,6 +110,7 @@ export class FakeKernel implements Kernel {
       rawElements: (family, table, set) => stack.nftables.rawElements(family, table, set),
       rawElementsAsync: async (family, table, set) => stack.nftables.rawElements(family, table, set),
       waitForPackets() {},
+      copyContents: () => [],
       findNewStateRule: () => undefined,
       anchorNat: () => undefined,
       watch: (family, table) => stack.nftables.watch(family, table),

@@ -289,7 +289,7 @@ describe("the policy table", () => {
       await enforceDocuments(network, [CLOSE_DB], [...all, late]);
       await waitForContainers(network, [late]);
       await check(attemptsTo("a client that is not counted", late, db, 80, "refused"));
-      await getPolicyTable(network, 1).release();
+      getPolicyTable(network, 1).release();
       expect(readDenials(network, 1).length).to.be.at.least(DENIAL_SET_SIZE - 10);
     });
   });
@@ -514,7 +514,7 @@ describe("the policy table", () => {
       await check(refused);
       await retry(() => expect(listCounts()).to.have.length(counts.length).and.not.include(counts[0]));
 
-      await getPolicyTable(network, 1).release();
+      getPolicyTable(network, 1).release();
       const ruleset = new Ruleset(getNode(network, 1).kernel);
       ruleset.load(ruleset.save());
       await check(refused);
@@ -526,7 +526,7 @@ describe("the policy table", () => {
       const [allowed, refused] = [await startFlood(webs[1], db, 81), await startFlood(blogs[1], db, 82)];
       try {
         for (let round = 0; round < byLevel(2, 100); round++) {
-          await getPolicyTable(network, 1).release();
+          getPolicyTable(network, 1).release();
           restartPolicyTable(network, 1);
           await enforceDocuments(network, [FROM_WEB], all, [1]);
         }

@@ -75,11 +75,10 @@ describe("a protected table", () => {
   it("is recreated to change its protection, while a copy enforces the rules", () => {
     restart();
     const table = open(false);
-    expect(table.claim()).to.equal(false);
     const steps: (number | undefined)[][] = [];
     const countRules = (name: string) => host.kernel.nftables.outline("inet", name)?.chains[0]?.rules.length;
     const unsubscribe = onForwardingChange(() => steps.push([countRules("t"), countRules("t_next")]));
-    table.replaceRaw(encodeCommands(contents("raw"), () => undefined) ?? []);
+    table.claim();
     unsubscribe();
     expect(steps).to.deep.equal([
       [1, 1],
@@ -91,20 +90,60 @@ describe("a protected table", () => {
     expect(shell("{ echo flush ruleset; nft list ruleset; } | nft -f -").stderr.toString()).to.equal("");
   });
 
-  it("loses a leftover copy when the next owner refills it", () => {
+  it("loses an emptied copy when the next owner claims it", () => {
     shell("nft add table inet t_next");
     restart();
-    const table = open();
-    expect(table.claim()).to.equal(true);
-    table.refill(encodeCommands(contents("first"), () => undefined) ?? []);
-    expect(tables()).to.equal("table inet t");
+    open().claim();
+    expect([tables(), chains()]).to.deep.equal(["table inet t", ["first"]]);
+  });
+
+  it("gets the rules of its copy after an interrupted replacement", () => {
+    agent.nftables.run(["flush table inet t"]);
+    shell("nft 'add table inet t_next; add chain inet t_next second; add rule inet t_next second drop'");
+    restart();
+    open().claim();
+    shell("nft flush ruleset");
+    expect([tables(), chains()]).to.deep.equal(["table inet t", ["second"]]);
+  });
+
+  it("keeps all kinds of contents when a plain table is claimed and released", () => {
+    open().remove();
+    const many = Array.from({ length: 5000 }, (_, index) => `10.1.${index >> 8}.${index & 255} : goto second`);
+    const table = `table inet t {
+      set ranges { type ipv4_addr ; flags interval ; elements = { 10.0.0.0/24, 10.0.1.0/24, 10.0.3.1, 128.0.0.0/1 } }
+      set pairs { type ipv6_addr . inet_service ; flags interval ; elements = { fd00::/64 . 1-9, fd00::/64 . 20 } }
+      set seen { type ipv4_addr ; size 9 ; flags dynamic ; counter ; elements = { 10.0.0.1 counter packets 3 bytes 4 } }
+      map targets { type ipv4_addr : verdict ; elements = { ${many.join(", ")} } }
+      chain second { tcp dport { 22, 80-90 } ct state { new, related } counter packets 5 bytes 6 reject comment "text" ; }
+      chain first {
+        type filter hook forward priority -5 ; policy drop ;
+        ip saddr @ranges ip daddr vmap @targets
+        ip6 saddr . tcp dport @pairs accept
+        add @seen { ip saddr }
+      }
+    }`;
+    host.kernel.nftables.run([table]);
+    const list = () =>
+      shell("nft list table inet t")
+        .stdout.toString()
+        .replace(/^table .*\n(\tflags.*\n\n?)?/, "");
+    const before = list();
+    expect(before).to.include("10.1.19.135 : goto second");
+    const managed = new ManagedTable(agent.nftables, "t", { protects: () => true });
+    managed.reclaim();
+    shell("nft flush ruleset");
+    expect(list()).to.equal(before);
+    managed.release();
+    expect(list()).to.equal(before);
+    shell("nft flush ruleset");
+    expect(tables()).to.equal("");
   });
 
   it("is a plain table after its release, which earlier releases and saved rulesets can replace", () => {
-    open().release(contents("plain"));
+    open().release();
     restart();
     expect(shell("{ echo flush ruleset; nft list ruleset; } | nft -f -").stderr.toString()).to.equal("");
-    expect(chains()).to.deep.equal(["plain"]);
+    expect(chains()).to.deep.equal(["first"]);
     expect(shell("nft 'add table inet t; delete table inet t'").success).to.equal(true);
   });
 

@@ -53,7 +53,8 @@ export class TunnelGuard {
   #trackingNeed: string | undefined;
   #filter: TunnelFilter | undefined;
   #hasFilter = false;
-  #hasTenants = false;
+  /** Undefined until the cluster is known. */
+  #hasTenants: boolean | undefined;
   /** The number of polls since the filter changed or had dropped sources. */
   #quietPolls = 0;
   #seen: readonly [KnownCluster | undefined, readonly GuardRequest[]] | undefined;
@@ -65,7 +66,7 @@ export class TunnelGuard {
     this.#dependencies = dependencies;
     this.#requests = requests;
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
-    const protects = () => this.#hasTenants && config.protect_tables === "on";
+    const protects = () => this.#hasTenants !== false && config.protect_tables === "on";
     this.#table = new ManagedTable(kernel.nftables, TUNNEL_TABLE, { protects });
     this.#listHostAddresses = createHostAddressLister(kernel);
     this.announceSources(kernel.addresses());
@@ -130,7 +131,7 @@ export class TunnelGuard {
     for (const cancel of this.#cancellations) cancel();
     await this.#loop.stop();
     this.#releaseGuest();
-    if (this.#filter === undefined || !this.#hasFilter) return;
+    if (this.#filter === undefined || !this.#hasFilter) return this.#table.release();
     if (!this.#isRequired()) return this.#table.remove();
     // Without the agent, nothing would notice a new firewall rule that needs tracking.
     this.#table.put(buildTunnelFilter({ ...this.#filter, untracked: undefined, guest: undefined }));
@@ -140,7 +141,10 @@ export class TunnelGuard {
   #reconcile(): void {
     const { config, retries, source } = this.#dependencies;
     const known = source.current();
-    if (known === undefined) return;
+    if (known === undefined) {
+      this.#table.reclaim();
+      return;
+    }
     const { cluster, isComplete } = known;
     const guards = [...computeGuards(cluster.overlays, this.#requests()).values()];
     this.#hasTenants = guards.some(({ bindAddresses }) => bindAddresses);
@@ -186,7 +190,7 @@ export class TunnelGuard {
   }
 
   #isRequired(): boolean {
-    return this.#hasTenants || this.#dependencies.config.vxlan_filter === "on";
+    return this.#hasTenants === true || this.#dependencies.config.vxlan_filter === "on";
   }
 
   /** A host without nftables is healthy as long as neither a tenant nor the operator requires the filter. */

@@ -75,6 +75,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     rawElementsAsync: async (...set) => withFailure(decide, () => nftables.rawElementsAsync(...set)),
     anchorNat: () => nftables.anchorNat(),
     findNewStateRule: (isOwnTable) => nftables.findNewStateRule(isOwnTable),
+    copyContents: (...table) => nftables.copyContents(...table),
     waitForPackets: () => nftables.waitForPackets(),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),
