@@ -64,13 +64,16 @@ export class FlushedFlows {
   }
 
   /** Lists the containers' entries that have no NAT and that the sockets have not decided. */
-  async listUndecided(): Promise<Tuple[]> {
-    const isCandidate = (flow: Flow): boolean =>
-      (this.isLocal(flow.source) || this.isLocal(flow.destination)) && !this.#decided.has(tupleKey(flow));
-    const entries = await listUdpEntries(this.#kernel, isCandidate);
-    return entries.flatMap(({ original, reply }) =>
-      tupleKey(reply) === tupleKey(invertTuple(original)) ? original : [],
-    );
+  listUndecided(): Promise<Tuple[]> {
+    return this.#listWithoutNat((flow) => !this.#decided.has(tupleKey(flow)));
+  }
+
+  /** Lists the entries that look reversed, and that neither a socket nor another node confirms. */
+  async listDoubtful(isCandidate: (flow: Tuple) => boolean): Promise<Tuple[]> {
+    const list = () => this.#listWithoutNat((flow) => this.#isDoubtful(flow) && isCandidate(flow));
+    if ((await list()).length === 0) return [];
+    await this.restoreFromSockets();
+    return list();
   }
 
   /** Returns true if another node's entry decides a flow. If that node is not intact, the ports must agree with it. */
@@ -90,11 +93,25 @@ export class FlushedFlows {
     await runSliced(correctEntries(this.#kernel, direct, this.#overlays), this.#clock);
   }
 
-  async deleteDoubtful(flows: readonly Tuple[]): Promise<void> {
-    const doubtful = new Set(flows.filter(looksReversed).map(tupleKey)).difference(this.#confirmed);
-    if (doubtful.size === 0) return;
-    const { conntrack } = this.#kernel;
-    for (const family of FAMILIES) await conntrack.deleteAsync(family, (flow) => doubtful.has(tupleKey(flow)));
+  /** Returns the keys of the deleted entries. */
+  async deleteDoubtful(flows: readonly Tuple[]): Promise<Set<string>> {
+    const doubtful = new Set(flows.filter((flow) => this.#isDoubtful(flow)).map(tupleKey));
+    for (const family of doubtful.size === 0 ? [] : FAMILIES)
+      await this.#kernel.conntrack.deleteAsync(family, (flow) => doubtful.has(tupleKey(flow)));
+    return doubtful;
+  }
+
+  #isDoubtful(flow: Tuple): boolean {
+    return looksReversed(flow) && !this.#confirmed.has(tupleKey(flow));
+  }
+
+  async #listWithoutNat(match: (flow: Tuple) => boolean): Promise<Tuple[]> {
+    const isCandidate = (flow: Flow): boolean =>
+      (this.isLocal(flow.source) || this.isLocal(flow.destination)) && match(flow);
+    const entries = await listUdpEntries(this.#kernel, isCandidate);
+    return entries.flatMap(({ original, reply }) =>
+      tupleKey(reply) === tupleKey(invertTuple(original)) ? original : [],
+    );
   }
 }
 

@@ -1,8 +1,15 @@
 import { addressBits, type Family, formatIp, type Ip } from "../../lib/address.ts";
+import { memoWeak } from "../../lib/memo.ts";
 import type { Cluster, ClusterNode } from "./cluster.ts";
 
-/** Returns a function that finds the node of an address behind the tunnel. */
-export function indexAddressOwners({ nodes, staticNodes }: Cluster): (address: Ip) => ClusterNode | undefined {
+/** Finds the node of an address behind the tunnel. */
+export function findAddressOwner(cluster: Cluster, address: Ip): ClusterNode | undefined {
+  return getIndex(cluster)(address);
+}
+
+const getIndex = memoWeak(indexAddressOwners);
+
+function indexAddressOwners({ nodes, staticNodes }: Cluster): (address: Ip) => ClusterNode | undefined {
   // The outer key is the number of host bits, and the inner key is the address without them.
   const owners: Record<Family, Map<number, Map<bigint, ClusterNode>>> = { 4: new Map(), 6: new Map() };
   const add = (node: ClusterNode, ip: Ip, length: number = addressBits(ip.family)): void => {

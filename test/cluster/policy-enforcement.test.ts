@@ -2,6 +2,8 @@ import { rmSync, writeFileSync } from "node:fs";
 import { uptime } from "node:os";
 import { expect } from "chai";
 import { contains, parseIp } from "../../lib/address.ts";
+import { TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
+import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { policyPidPath } from "../../policy/agent/guards.ts";
 import type { EnforcementBody } from "../../policy/api/policies.ts";
 import type { Workload } from "../../policy/model.ts";
@@ -174,21 +176,35 @@ describeLab("network policy with real agents", function () {
 
   restAtFullLevel();
 
-  it("protects the table of a crashed agent while the next agent waits for the other nodes", async function () {
-    if (!hasProtectedTables()) skipBecause(this, "the kernel cannot protect tables");
-    const [node, other] = [container("x/a").node, container("z/b").node];
-    await lab.signal(node, "SIGKILL");
-    await lab.signal(other, "SIGSTOP");
-    try {
-      lab.forgetView(node);
+  for (const signal of ["SIGKILL", "SIGTERM"] as const) {
+    it(`protects the inherited tables after ${signal} while the next agent waits for the other nodes`, async function () {
+      if (!hasProtectedTables()) skipBecause(this, "the kernel cannot protect tables");
+      const [node, other] = [container("x/a").node, container("z/b").node];
+      const tables = [POLICY_TABLE, ISOLATION_TABLE, TUNNEL_TABLE];
+      await enforcePolicies(lab, [FROM_A]);
+      const open = await converse("tcp", "x/b");
+      await retry(() => lab.run(1, "network create red --isolated"));
+      await until(() => nft(node, `list table inet ${ISOLATION_TABLE}`).success, "the isolation table");
+      await lab.signal(node, signal);
+      await lab.signal(other, "SIGSTOP");
+      try {
+        lab.forgetView(node);
+        await lab.start(node);
+        for (const table of tables)
+          expect(`${nft(node, `flush table inet ${table}`).stderr}`, table).to.include("Operation not permitted");
+        await lab.signal(node, "SIGTERM");
+        for (const table of tables)
+          expect(`${nft(node, `list table inet ${table}`).stdout}`, table).to.match(/^table .*\n\t(set|map|chain) /);
+      } finally {
+        await lab.signal(other, "SIGCONT");
+      }
       await lab.start(node);
-      expect(nft(node, `flush table inet ${POLICY_TABLE}`).stderr.toString()).to.include("Operation not permitted");
-    } finally {
-      await lab.signal(other, "SIGCONT");
-    }
-    await waitForRevision(lab);
-    await expectFromA();
-  });
+      await waitForRevision(lab);
+      await retry(expectFromA);
+      await expectCarried(open, true);
+      await retry(() => lab.run(1, "network rm red"));
+    });
+  }
 
   it("keeps a receive-only UDP client with a low port through the first policy and a start without a marker", async () => {
     await enforcePolicies(lab, []);
@@ -267,6 +283,29 @@ describeLab("network policy with real agents", function () {
         clearInterval(stream);
         await enforcePolicies(lab, [FROM_A]);
       }
+    });
+  }
+
+  for (const id of ["x/b", "z/b"]) {
+    it(`reports a reversed UDP flow that neither end can correct, ${id === "x/b" ? "within a node" : "after a flush on both nodes"}`, async () => {
+      await enforcePolicies(lab, [FROM_A]);
+      const [{ kernel, addresses, node }, client] = [container("x/a"), container(id)];
+      const server = { kernel, address: addresses[0] ?? "", port: port++ };
+      const clientPort = 40_000 + port;
+      const flow = await getTraffic(lab).converse("udp", client, server, server, clientPort);
+      const listDoubts = () => lab.findings(node).filter(({ cause }) => cause.includes("direction of UDP flows"));
+      const stream = setInterval(() => void flow.carries("server", false), 20);
+      try {
+        await Promise.all(NODES.map((each) => lab.onHost(each, "conntrack", "-F")));
+        const named = `${server.address} port ${server.port} to ${client.addresses[0]} port ${clientPort}`;
+        await retry(async () => expect(listDoubts()[0]?.cause).to.include(named));
+      } finally {
+        clearInterval(stream);
+      }
+      // The deletion stands for the entry's expiry.
+      for (const each of new Set([node, client.node]))
+        await lab.onHost(each, "conntrack", "-D", "-p", "udp", "--sport", `${server.port}`);
+      await retry(async () => expect(listDoubts()).to.deep.equal([]));
     });
   }
 

@@ -1,6 +1,6 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
-import { indexAddressOwners } from "../../../cluster/networks/address-owners.ts";
+import { findAddressOwner } from "../../../cluster/networks/address-owners.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { vtepName } from "../../../cluster/networks/cluster.ts";
 import { isTracing, onForwardingChange } from "../../../kernel/changes.ts";
@@ -12,7 +12,6 @@ import { type Clock, systemClock } from "../../../lib/clock.ts";
 import type { Edge } from "../../../lib/edge.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
-import { memoLast } from "../../../lib/memo.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
 import { TRAFFIC_SINK } from "../../agent/inputs.ts";
 import { FlowCache, type Target } from "../cache.ts";
@@ -35,10 +34,9 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
   let overlay: AppliedOverlay | undefined;
   const { kernel, files, clock, log } = context;
   const { addBytes } = TRAFFIC_SINK.get(context.state);
-  const ownersOf = memoLast(indexAddressOwners);
   const findPeer = (address: Ip) => {
     const cluster = overlay?.cluster;
-    return cluster && ownersOf(cluster)(address)?.address;
+    return cluster && findAddressOwner(cluster, address)?.address;
   };
   const edges = new WeakMap<Connection, Edge>();
   const cache = new FlowCache({

@@ -2,14 +2,14 @@ import type { FeatureContext } from "../../../agent/feature.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { UDP_FLOWS_FEATURE } from "../../../cluster/node-features.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import type { Tuple } from "../../../kernel/conntrack-linux.ts";
+import { type Tuple, tupleKey } from "../../../kernel/conntrack-linux.ts";
 import { formatIp, type Ip } from "../../../lib/address.ts";
 import { formatList } from "../../../lib/log.ts";
 import { forEachSliced } from "../../../lib/time-slice.ts";
 import { FlushedFlows, looksReversed } from "../../flushed-flows.ts";
 import { queryNodes } from "../query-nodes.ts";
 import { describeNetworks } from "../table-input.ts";
-import { decodeFlow, type FlowList, LIST_FLOWS, QUERY_LIMIT_MS } from "./rpc.ts";
+import { decodeFlow, type FlowList, LIST_FLOWS, MAX_FLOWS, QUERY_LIMIT_MS } from "./rpc.ts";
 import { createPeerFinder, type PeerFinder } from "./shared-flows.ts";
 
 /** The second deletion follows after the flow cache and the other flushed nodes have noticed the flush. */
@@ -37,6 +37,15 @@ export class FlushRepair {
   /** The nodes that did not answer although a container sends to them, with the cause. */
   #silent = new Map<string, string>();
   #hasUnanswered = true;
+  /** The nodes whose answer has decided all flows that they share with this node. */
+  readonly #trusted = new Set<string | undefined>();
+  /** The keys of the entries that were doubtful in the last pass. */
+  #doubtfulKeys: ReadonlySet<string> = new Set();
+  /** The entries that still look reversed after the deletions. */
+  #doubtful: readonly Tuple[] = [];
+  /** True as long as a server's packet can create the first entry of a flow that is older than the flush. */
+  #isWatching = true;
+  #needsPassSoon = true;
 
   /** A repair that `isResumed` after a restart deletes nothing, because correct flows have started since the flush. */
   constructor(context: FeatureContext, source: ClusterSource, flushedAt: number, isResumed: boolean) {
@@ -47,7 +56,12 @@ export class FlushRepair {
   }
 
   get isDone(): boolean {
-    return this.#deletionsLeft === 0 && !this.#hasUnanswered;
+    return !this.#needsPassSoon && !this.#isWatching && this.#doubtful.length === 0;
+  }
+
+  /** False if the remaining passes only watch for doubtful entries. */
+  get needsPassSoon(): boolean {
+    return this.#needsPassSoon;
   }
 
   /** Returns true if the entries that this node shares with `node` may still be reversed. */
@@ -57,7 +71,7 @@ export class FlushRepair {
 
   describeProblem(): string | undefined {
     const [cause] = this.#silent.values();
-    if (cause === undefined) return undefined;
+    if (cause === undefined) return describeDoubtful(this.#doubtful);
     const { nodes } = this.#source.facts.view.snapshot();
     const names = Array.from(this.#silent.keys(), (id) => nodes.get(id)?.fact.body.name ?? id);
     const list = formatList(names, MAX_NAMES_SHOWN);
@@ -68,15 +82,16 @@ export class FlushRepair {
     const { kernel, clock } = this.#context;
     const [flows, deletes] = [new FlushedFlows(kernel, clock, describeNetworks(cluster)), this.#deletionsLeft > 0];
     const findPeer = createPeerFinder(cluster, this.#source.self.id);
+    const findOtherEnd = (flow: Tuple): string | undefined => findPeer(flow.source) ?? findPeer(flow.destination);
     if (deletes) await flows.restoreFromSockets();
     const undecided = flows.hasBridges ? await flows.listUndecided() : [];
     const [receivers, doubted] = [new Set<string | undefined>(), new Set<string | undefined>()];
     await forEachSliced(undecided, (flow) => {
       receivers.add(findPeer(flow.destination));
-      if (deletes && looksReversed(flow)) doubted.add(findPeer(flow.source) ?? findPeer(flow.destination));
+      if (looksReversed(flow)) doubted.add(findOtherEnd(flow));
     });
     // Only a current answer can spare an entry the deletion.
-    for (const id of doubted) if (id !== undefined) this.#answered.delete(id);
+    for (const id of doubted) if (deletes && id !== undefined) this.#answered.delete(id);
     const queriesAll = flows.hasBridges && clock.monotonic() - this.#flushedAt < FLOW_LIFETIME_MS;
     const open = this.#listPeers(cluster).filter((id) => !this.#answered.has(id));
     const isUrgent = (id: string): boolean => receivers.has(id) || doubted.has(id);
@@ -84,14 +99,23 @@ export class FlushRepair {
 
     const { answers, failures } = await this.#query(ids);
     await this.#restore(flows, answers, findPeer);
-    if (deletes) await flows.deleteDoubtful(undecided);
+    for (const [id, { isIntact, flows }] of answers) if (isIntact && flows.length < MAX_FLOWS) this.#trusted.add(id);
+    if (deletes) this.#doubtfulKeys = await flows.deleteDoubtful(undecided);
+    else await this.#findDoubtful(flows, (flow) => this.#isWatching && !this.#trusted.has(findOtherEnd(flow)));
 
     // A pass that throws is repeated with the same nodes.
     for (const [id, { isIntact }] of answers)
       (isIntact || this.#recovering.has(id) ? this.#answered : this.#recovering).add(id);
     if (deletes) this.#deletionsLeft--;
     this.#hasUnanswered = ids.some((id) => !this.#answered.has(id));
+    this.#needsPassSoon = deletes || this.#hasUnanswered;
+    this.#isWatching = deletes || queriesAll;
     this.#silent = new Map(failures.flatMap(({ id, cause }) => (receivers.has(id) ? [[id, cause]] : [])));
+  }
+
+  async #findDoubtful(flows: FlushedFlows, mayBeOld: (flow: Tuple) => boolean): Promise<void> {
+    this.#doubtful = await flows.listDoubtful((flow) => this.#doubtfulKeys.has(tupleKey(flow)) || mayBeOld(flow));
+    this.#doubtfulKeys = new Set(this.#doubtful.map(tupleKey));
   }
 
   #listPeers(cluster: Cluster): string[] {
@@ -141,4 +165,12 @@ export class FlushRepair {
     });
     return backends;
   }
+}
+
+function describeDoubtful(flows: readonly Tuple[]): string | undefined {
+  if (flows.length === 0) return undefined;
+  const describe = ({ source, sourcePort, destination, destinationPort }: Tuple): string =>
+    `${formatIp(source)} port ${sourcePort} to ${formatIp(destination)} port ${destinationPort}`;
+  const list = formatList(flows.map(describe), MAX_NAMES_SHOWN);
+  return `conntrack was flushed, and the server may now count as the client in ${list}; restart the senders`;
 }

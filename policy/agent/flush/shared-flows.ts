@@ -1,21 +1,18 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { indexAddressOwners } from "../../../cluster/networks/address-owners.ts";
+import { findAddressOwner } from "../../../cluster/networks/address-owners.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { Tuple } from "../../../kernel/conntrack-linux.ts";
 import { invertTuple } from "../../../kernel/conntrack-masquerade.ts";
 import type { Ip } from "../../../lib/address.ts";
-import { memoWeak } from "../../../lib/memo.ts";
 import { forEachSliced } from "../../../lib/time-slice.ts";
 import { listUdpEntries } from "../../flushed-flows.ts";
-
-const indexOwners = memoWeak(indexAddressOwners);
 
 /** Returns the ID of the other node that has an address. */
 export type PeerFinder = (ip: Ip) => string | undefined;
 
 export function createPeerFinder(cluster: Cluster, self: string): PeerFinder {
   return (ip) => {
-    const id = indexOwners(cluster)(ip)?.name;
+    const id = findAddressOwner(cluster, ip)?.name;
     return id === self ? undefined : id;
   };
 }

@@ -11,7 +11,8 @@ import { encodeFlow, LIST_FLOWS, MAX_FLOWS } from "./rpc.ts";
 
 /** By this time, the flow cache and the other flushed nodes have noticed the flush. */
 const PASS_GAP_MS = 3000;
-const IDLE_MS = 3_600_000;
+/** Shorter than the lifetime of an unanswered entry. */
+const WATCH_GAP_MS = 15_000;
 const OPERATION = "restore the direction of UDP flows";
 
 /**
@@ -48,7 +49,7 @@ export class FlushWatch {
       clock,
       random,
       minGapMs: PASS_GAP_MS,
-      maxGapMs: IDLE_MS,
+      maxGapMs: WATCH_GAP_MS,
       backoff: { first: PASS_GAP_MS, max: PASS_GAP_MS },
       onFailure: (error) => this.#report(messageOf(error)),
     });
@@ -116,7 +117,6 @@ export class FlushWatch {
 
   async #runPass(): Promise<void> {
     if (this.#marker.unrepairedMs === undefined) return;
-    this.#loop.request();
     const [cluster, pass] = [this.#source.current()?.cluster, this.#nextPass];
     this.#nextPass = undefined;
     try {
@@ -124,6 +124,7 @@ export class FlushWatch {
     } finally {
       pass?.resolve();
     }
+    if (cluster === undefined || this.#repair?.needsPassSoon) this.#loop.request();
   }
 
   async #advanceRepair(cluster: Cluster): Promise<void> {
