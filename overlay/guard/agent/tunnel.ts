@@ -53,7 +53,7 @@ export class TunnelGuard {
   #trackingNeed: string | undefined;
   #filter: TunnelFilter | undefined;
   #hasFilter = false;
-  /** Undefined until the cluster is known. */
+  /** Undefined until the first pass. Until then, an inherited filter may be that of tenants. */
   #hasTenants: boolean | undefined;
   /** The number of polls since the filter changed or had dropped sources. */
   #quietPolls = 0;
@@ -68,6 +68,7 @@ export class TunnelGuard {
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
     const protects = () => this.#hasTenants !== false && config.protect_tables === "on";
     this.#table = new ManagedTable(kernel.nftables, TUNNEL_TABLE, { protects });
+    this.#table.reclaim();
     this.#listHostAddresses = createHostAddressLister(kernel);
     this.announceSources(kernel.addresses());
     this.#loop = startLoop({
@@ -141,10 +142,7 @@ export class TunnelGuard {
   #reconcile(): void {
     const { config, retries, source } = this.#dependencies;
     const known = source.current();
-    if (known === undefined) {
-      this.#table.reclaim();
-      return;
-    }
+    if (known === undefined) return;
     const { cluster, isComplete } = known;
     const guards = [...computeGuards(cluster.overlays, this.#requests()).values()];
     this.#hasTenants = guards.some(({ bindAddresses }) => bindAddresses);
