@@ -88,7 +88,11 @@ export function createProtectedTable(
     // An interrupted replacement can leave either of the two tables without rules.
     const source = present.length > 1 ? (present.find(hasRules) ?? name) : present[0];
     if (source === name && takeOver(flags)) discard(copy);
-    else if (source !== undefined) replaceRaw(nftables.copyContents(family, source), flags);
+    else if (source !== undefined) {
+      const contents = nftables.copyContents(family, source);
+      // After a flush during the reading, an incomplete table would pass for the previous one.
+      if (exists(nftables, family, source)) replaceRaw(contents, flags);
+    }
   };
   return {
     replace(commands) {

@@ -2,13 +2,14 @@ import type { FeatureContext } from "../../../agent/feature.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { UDP_FLOWS_FEATURE } from "../../../cluster/node-features.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import { type Tuple, tupleKey } from "../../../kernel/conntrack-linux.ts";
+import type { Tuple } from "../../../kernel/conntrack-linux.ts";
 import { formatIp, type Ip } from "../../../lib/address.ts";
 import { formatList } from "../../../lib/log.ts";
 import { forEachSliced } from "../../../lib/time-slice.ts";
 import { FlushedFlows, looksReversed } from "../../flushed-flows.ts";
 import { queryNodes } from "../query-nodes.ts";
 import { describeNetworks } from "../table-input.ts";
+import { Doubts } from "./doubts.ts";
 import { decodeFlow, type FlowList, LIST_FLOWS, MAX_FLOWS, QUERY_LIMIT_MS } from "./rpc.ts";
 import { createPeerFinder, type PeerFinder } from "./shared-flows.ts";
 
@@ -39,10 +40,7 @@ export class FlushRepair {
   #hasUnanswered = true;
   /** The nodes whose answer has decided all flows that they share with this node. */
   readonly #trusted = new Set<string | undefined>();
-  /** The keys of the entries that were doubtful in the last pass. */
-  #doubtfulKeys: ReadonlySet<string> = new Set();
-  /** The entries that still look reversed after the deletions. */
-  #doubtful: readonly Tuple[] = [];
+  readonly #doubts = new Doubts();
   /** True as long as a server's packet can create the first entry of a flow that is older than the flush. */
   #isWatching = true;
   #needsPassSoon = true;
@@ -56,7 +54,7 @@ export class FlushRepair {
   }
 
   get isDone(): boolean {
-    return !this.#needsPassSoon && !this.#isWatching && this.#doubtful.length === 0;
+    return !this.#needsPassSoon && !this.#isWatching && this.#doubts.isEmpty;
   }
 
   /** False if the remaining passes only watch for doubtful entries. */
@@ -71,7 +69,7 @@ export class FlushRepair {
 
   describeProblem(): string | undefined {
     const [cause] = this.#silent.values();
-    if (cause === undefined) return describeDoubtful(this.#doubtful);
+    if (cause === undefined) return this.#doubts.describeProblem();
     const { nodes } = this.#source.facts.view.snapshot();
     const names = Array.from(this.#silent.keys(), (id) => nodes.get(id)?.fact.body.name ?? id);
     const list = formatList(names, MAX_NAMES_SHOWN);
@@ -99,9 +97,9 @@ export class FlushRepair {
 
     const { answers, failures } = await this.#query(ids);
     await this.#restore(flows, answers, findPeer);
-    for (const [id, { isIntact, flows }] of answers) if (isIntact && flows.length < MAX_FLOWS) this.#trusted.add(id);
-    if (deletes) this.#doubtfulKeys = await flows.deleteDoubtful(undecided);
-    else await this.#findDoubtful(flows, (flow) => this.#isWatching && !this.#trusted.has(findOtherEnd(flow)));
+    for (const [id, answer] of answers) if (answer.isIntact && answer.flows.length < MAX_FLOWS) this.#trusted.add(id);
+    if (deletes) await this.#doubts.delete(flows, undecided);
+    else await this.#doubts.review(flows, (flow) => this.#isWatching && !this.#trusted.has(findOtherEnd(flow)));
 
     // A pass that throws is repeated with the same nodes.
     for (const [id, { isIntact }] of answers)
@@ -111,11 +109,6 @@ export class FlushRepair {
     this.#needsPassSoon = deletes || this.#hasUnanswered;
     this.#isWatching = deletes || queriesAll;
     this.#silent = new Map(failures.flatMap(({ id, cause }) => (receivers.has(id) ? [[id, cause]] : [])));
-  }
-
-  async #findDoubtful(flows: FlushedFlows, mayBeOld: (flow: Tuple) => boolean): Promise<void> {
-    this.#doubtful = await flows.listDoubtful((flow) => this.#doubtfulKeys.has(tupleKey(flow)) || mayBeOld(flow));
-    this.#doubtfulKeys = new Set(this.#doubtful.map(tupleKey));
   }
 
   #listPeers(cluster: Cluster): string[] {
@@ -165,12 +158,4 @@ export class FlushRepair {
     });
     return backends;
   }
-}
-
-function describeDoubtful(flows: readonly Tuple[]): string | undefined {
-  if (flows.length === 0) return undefined;
-  const describe = ({ source, sourcePort, destination, destinationPort }: Tuple): string =>
-    `${formatIp(source)} port ${sourcePort} to ${formatIp(destination)} port ${destinationPort}`;
-  const list = formatList(flows.map(describe), MAX_NAMES_SHOWN);
-  return `conntrack was flushed, and the server may now count as the client in ${list}; restart the senders`;
 }
