@@ -3,6 +3,7 @@ import { hasErrno } from "../lib/error.ts";
 import { MessageWriter, readAttributes, readU8, readU16Network, readU32 } from "./attribute.ts";
 import { type Message, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 import { AF_INET, AF_INET6 } from "./socket.ts";
+import { deduceRole, type TcpRole } from "./tcp-role.ts";
 
 /** Constants from linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h. */
 const NETLINK_SOCK_DIAG = 4;
@@ -22,9 +23,15 @@ const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
 const LISTENING_STATES = { tcp: 1 << 10, udp: 1 << 7 } as const;
 const TIME_WAIT = 6;
 const ESTABLISHED_STATE = 1 << 1;
+const INET_DIAG_INFO = 2;
 const INET_DIAG_SKV6ONLY = 11;
 const INET_DIAG_SKMEMINFO = 7;
-/** Offset of SK_MEMINFO_DROPS in that attribute. */
+/** The attribute that a dump of these states also requests. */
+const EXTENSIONS: Readonly<Record<number, number>> = {
+  [LISTENING_STATES.tcp]: 1 << (INET_DIAG_SKMEMINFO - 1),
+  [ESTABLISHED_STATE]: 1 << (INET_DIAG_INFO - 1),
+};
+/** Offset of SK_MEMINFO_DROPS in INET_DIAG_SKMEMINFO. */
 const DROPS_AT = 32;
 /** Size of struct inet_diag_msg, which precedes the attributes. */
 const MESSAGE_BYTES = 72;
@@ -34,7 +41,7 @@ const ID_AT = 4;
 /** Offsets in struct inet_diag_sockid. */
 const PEER_PORT_AT = 2;
 const COOKIE_AT = 40;
-/** Offsets in struct inet_diag_msg. */
+/** Offsets in struct inet_diag_msg. For a connection, the backlog is the data that the peer has not acknowledged. */
 const QUEUED_AT = 56;
 const BACKLOG_AT = 60;
 const USER_AT = 64;
@@ -62,6 +69,8 @@ export interface EstablishedSocket {
   readonly protocol: "tcp" | "udp";
   readonly local: Destination;
   readonly peer: Destination;
+  /** Only {@link SocketDiag.established} sets it, and only if the socket's counters reveal it. */
+  readonly role?: TcpRole;
 }
 
 /** A listening TCP socket or an unconnected UDP socket. */
@@ -145,7 +154,14 @@ export class SocketDiag {
 
   /** Lists both ends of all established TCP connections and connected UDP sockets. */
   established(protocols: readonly ("tcp" | "udp")[] = ["tcp", "udp"]): EstablishedSocket[] {
-    return this.#dumpAll((protocol) => (protocols.includes(protocol) ? ESTABLISHED_STATE : 0), decodeEstablishedSocket);
+    return this.#dumpAll(
+      (protocol) => (protocols.includes(protocol) ? ESTABLISHED_STATE : 0),
+      (message, protocol) => {
+        const info = readAttributes(message.payload, MESSAGE_BYTES).get(INET_DIAG_INFO);
+        const role = info && deduceRole(info, readU32(message.payload, BACKLOG_AT));
+        return { ...decodeEstablishedSocket(message, protocol), ...(role && { role }) };
+      },
+    );
   }
 
   /** Lists the TCP sockets that have a peer, including those in TIME_WAIT. */
@@ -232,11 +248,10 @@ function encodeRequest(
   filter?: Uint8Array,
   states: number = STATES,
 ): Uint8Array {
-  const extensions = states === LISTENING_STATES.tcp ? 1 << (INET_DIAG_SKMEMINFO - 1) : 0;
   const writer = new MessageWriter(type, NLM_F_REQUEST)
     .u8(family)
     .u8(PROTOCOL[protocol])
-    .u8(extensions)
+    .u8(EXTENSIONS[states] ?? 0)
     .u8(0)
     .u32(states);
   for (let offset = 0; offset < ID_BYTES; offset += 4) writer.u32(readU32(id, offset));

@@ -5,7 +5,7 @@ import type { Kernel } from "../kernel/kernel.ts";
 import type { OpenNetns } from "../kernel/link.ts";
 import { inNetns } from "../kernel/netns.ts";
 import { openAllNetns } from "../kernel/netns-list.ts";
-import { type Destination, SocketDiag } from "../kernel/socket-diag.ts";
+import { type Destination, type EstablishedSocket, SocketDiag } from "../kernel/socket-diag.ts";
 import { contains, type Ip, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { runSliced } from "../lib/time-slice.ts";
@@ -151,8 +151,8 @@ export function* listConnections(subnets: readonly Prefix[]): Generator<void, Op
 }
 
 /**
- * The server is the end that listens on its port. If neither end does, it is the end with the lower port. An end on
- * another host is assumed to listen. `senders` receives each UDP socket's connection, with that socket as its client.
+ * The server is the end that listens on its port. Otherwise, the role of a TCP socket decides, and then the ports.
+ * `senders` receives each UDP socket's connection, with that socket as its client.
  */
 function collectConnections(
   netns: OpenNetns,
@@ -165,15 +165,24 @@ function collectConnections(
   const open = sockets.established().filter(({ local, peer }) => isLocal(local) && local.ip.value !== peer.ip.value);
   if (open.length === 0) return;
   const listening = new Set(sockets.listening().map(({ protocol, port }) => `${protocol} ${port}`));
-  for (const { protocol, local, peer } of open) {
+  for (const socket of open) {
+    const { protocol, local, peer, role } = socket;
     if (protocol === "udp") senders.add(connectionKey({ protocol, client: local, server: peer }));
     const key = [protocol, ...[local, peer].map(({ ip, port }) => `${ip.value} ${port}`).sort()].join();
     const isListening = listening.has(`${protocol} ${local.port}`);
-    if (!isListening && found.has(key)) continue;
-    const isServer = isListening || (isLocal(peer) && local.port < peer.port);
+    const isServer = isListening || servesWithoutListener(socket, isLocal(peer));
+    const overrulesPeer = isListening || (isServer && role === "server");
+    if (found.has(key) && !overrulesPeer) continue;
     const [client, server] = isServer ? [peer, local] : [local, peer];
     found.set(key, { protocol, client, server });
   }
+}
+
+/** A TCP server can close its listener. Typical client ports overrule the role, which a restored socket gets wrong. */
+function servesWithoutListener({ protocol, local, peer, role }: EstablishedSocket, isPeerLocal: boolean): boolean {
+  if (areTypicalPorts(local.port, peer.port)) return false;
+  if (role !== undefined) return role === "server";
+  return isPeerLocal ? local.port < peer.port : protocol === "tcp" && areTypicalPorts(peer.port, local.port);
 }
 
 export function isContainer(gateway: Prefix, ip: Ip): boolean {

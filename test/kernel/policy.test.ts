@@ -391,6 +391,25 @@ describe("the policy table", () => {
       await expectAlive(kept);
     });
 
+    it("finds the server of a connection whose listener is closed", async () => {
+      await enforceDocuments(network, [FROM_WEB], all);
+      const [{ kernel }, address = ""] = [getNode(network, 1), db.addresses[0]];
+      // The ports cannot identify the second server, because it is above all ephemeral ports.
+      const ports = [port++, 61_000 + port++];
+      const open = await Array.fromAsync(
+        webs.flatMap((web) => ports.map((each) => ({ web, port: each + (web === webs[0] ? 0 : 1000) }))),
+        ({ web, port }) => getTraffic(network).converse("tcp", web, { kernel: db.kernel, address, port }),
+      );
+      for (const each of open) each.stopListening();
+      kernel.conntrack.delete(4, () => true);
+      for (const each of open) expect(await each.carries("server", true)).to.equal(true);
+      await adoptOpenConnections(kernel, ["m-open"], overlays, systemClock);
+      const flows = kernel.conntrack.list(4).filter(({ protocol }) => protocol === 6);
+      expect(flows.map(({ destination }) => formatIp(destination))).to.deep.equal(open.map(() => address));
+      await enforceDocuments(network, [CLOSE_DB], all);
+      for (const each of open) expect(await each.carries("server", false)).to.equal(false);
+    });
+
     it("does not adopt a refused UDP sender with a low port as a server", async () => {
       await enforceDocuments(network, [FROM_WEB], all);
       const connect = { hostname: db.addresses[0] ?? "", port: 40_000 };

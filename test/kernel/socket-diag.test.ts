@@ -53,6 +53,20 @@ describe("socket diagnostics", () => {
     return socket;
   }
 
+  it("tells a connected socket from an accepted one, also with data that the peer does not read", async () => {
+    const { port, accepted } = await server("127.0.0.1");
+    const own = await client("127.0.0.1", port);
+    const listRoles = async () => {
+      const sockets = diag.established(["tcp"]);
+      return [own.localPort, port].map((each) => sockets.find(({ local }) => local.port === each)?.role).join();
+    };
+    const expectRoles = () => eventually(HANG_MS, listRoles, (roles) => roles === "client,server");
+    await expectRoles();
+    await eventually(HANG_MS, async () => accepted.length, Boolean);
+    for (const socket of [own, ...accepted]) socket.pause().write(Buffer.alloc(32 << 20));
+    expect(await expectRoles()).to.equal("client,server");
+  });
+
   it("reports a socket's owner while the socket is open", async () => {
     const { port } = await server("127.0.0.1");
     const own = await client("127.0.0.1", port);

@@ -32,6 +32,8 @@ export interface Conversation {
   carries(sender: "client" | "server", isExpected: boolean): Promise<boolean>;
   /** Returns true once a TCP end has seen its connection close. */
   isClosed(end: "client" | "server"): boolean;
+  /** Closes a TCP server's listener, and keeps the connection. */
+  stopListening(): void;
 }
 
 const TCP_OUTCOMES: Readonly<Record<string, Outcome>> = {
@@ -120,6 +122,7 @@ export class PolicyTraffic {
     const receive = (data: Buffer | string) => {
       for (const text of data.toString().split("\n")) inbox.add(text);
     };
+    let stopListening = (): void => {};
     if (protocol === "tcp") {
       const handler = (end: "client" | "server"): Bun.SocketHandler => ({
         open: (socket) => {
@@ -134,6 +137,7 @@ export class PolicyTraffic {
         Bun.listen({ hostname: to.address, port: to.port, socket: handler("server") }),
       );
       this.#closers.push(() => listener.stop(true));
+      stopListening = () => listener.stop();
       await from.kernel.enter(() => Bun.connect({ hostname: via.address, port: via.port, socket: handler("client") }));
     } else {
       await this.#openUdp(to.kernel, to.address, to.port, (socket, text, peer) => {
@@ -166,7 +170,7 @@ export class PolicyTraffic {
     };
     await until(() => protocol === "udp" || senders.server !== undefined, "the server to accept");
     expect([await carries("client", true), await carries("server", true)]).to.deep.equal([true, true]);
-    return { carries, isClosed: (end) => closed.has(end) };
+    return { carries, isClosed: (end) => closed.has(end), stopListening };
   }
 
   close(): void {
