@@ -93,11 +93,12 @@ export class FlushedFlows {
     await runSliced(correctEntries(this.#kernel, direct, this.#overlays), this.#clock);
   }
 
-  /** Returns the keys of the deleted entries. */
-  async deleteDoubtful(flows: readonly Tuple[]): Promise<Set<string>> {
-    const doubtful = new Set(flows.filter((flow) => this.#isDoubtful(flow)).map(tupleKey));
-    for (const family of doubtful.size === 0 ? [] : FAMILIES)
-      await this.#kernel.conntrack.deleteAsync(family, (flow) => doubtful.has(tupleKey(flow)));
+  /** Returns the deleted flows. */
+  async deleteDoubtful(flows: readonly Tuple[]): Promise<Tuple[]> {
+    const doubtful = flows.filter((flow) => this.#isDoubtful(flow));
+    if (doubtful.length === 0) return [];
+    const keys = new Set(doubtful.map(tupleKey));
+    for (const family of FAMILIES) await this.#kernel.conntrack.deleteAsync(family, (flow) => keys.has(tupleKey(flow)));
     return doubtful;
   }
 

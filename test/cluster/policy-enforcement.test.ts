@@ -299,6 +299,11 @@ describeLab("network policy with real agents", function () {
         await Promise.all(NODES.map((each) => lab.onHost(each, "conntrack", "-F")));
         const named = `${server.address} port ${server.port} to ${client.addresses[0]} port ${clientPort}`;
         await retry(async () => expect(listDoubts()[0]?.cause).to.include(named));
+        // The other node must not confirm the entry that it doubts itself.
+        await Bun.sleep(QUIET_MS);
+        await lab.onHost(node, "conntrack", "-F");
+        await Bun.sleep(QUIET_MS);
+        await retry(async () => expect(listDoubts()[0]?.cause, "after the second flush").to.include(named));
       } finally {
         clearInterval(stream);
       }

@@ -14,14 +14,20 @@ export class Doubts {
     return this.#keys.size === 0;
   }
 
-  /** Deletes the doubtful entries among `undecided`, so that their clients can send first. */
+  includes(flow: Tuple): boolean {
+    return this.#keys.has(tupleKey(flow));
+  }
+
+  /** Deletes the doubtful entries among `undecided`, so that their clients can send first. Reports those that recur. */
   async delete(flows: FlushedFlows, undecided: readonly Tuple[]): Promise<void> {
-    this.#keys = await flows.deleteDoubtful(undecided);
+    const deleted = await flows.deleteDoubtful(undecided);
+    this.#flows = deleted.filter((flow) => this.includes(flow));
+    this.#keys = new Set(deleted.map(tupleKey));
   }
 
   /** Finds the entries that have returned or stayed, and the new ones whose flows may be older than the flush. */
   async review(flows: FlushedFlows, mayBeOld: (flow: Tuple) => boolean): Promise<void> {
-    this.#flows = await flows.listDoubtful((flow) => this.#keys.has(tupleKey(flow)) || mayBeOld(flow));
+    this.#flows = await flows.listDoubtful((flow) => this.includes(flow) || mayBeOld(flow));
     this.#keys = new Set(this.#flows.map(tupleKey));
   }
 

@@ -67,6 +67,10 @@ export class FlushRepair {
     return this.#deletionsLeft > 0 || (this.#hasUnanswered && !this.#answered.has(node));
   }
 
+  isInDoubt(flow: Tuple): boolean {
+    return this.#doubts.includes(flow);
+  }
+
   describeProblem(): string | undefined {
     const [cause] = this.#silent.values();
     if (cause === undefined) return this.#doubts.describeProblem();

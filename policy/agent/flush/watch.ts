@@ -96,7 +96,12 @@ export class FlushWatch {
     this.#listing ??= this.#readSharedFlows().finally(() => {
       this.#listing = undefined;
     });
-    const flows = (await this.#listing).get(caller)?.slice(0, MAX_FLOWS).map(encodeFlow) ?? [];
+    const shared = (await this.#listing).get(caller) ?? [];
+    // The caller would take a doubtful entry for proof.
+    const flows = shared
+      .filter((flow) => !this.#repair?.isInDoubt(flow))
+      .slice(0, MAX_FLOWS)
+      .map(encodeFlow);
     this.#detect();
     return { flows, isIntact: this.#isIntact(caller, callersFlushAgeMs) };
   }
