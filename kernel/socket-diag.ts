@@ -69,6 +69,8 @@ export interface EstablishedSocket {
   readonly protocol: "tcp" | "udp";
   readonly local: Destination;
   readonly peer: Destination;
+  /** True if data waits to be sent or acknowledged. */
+  readonly isSending: boolean;
   /** Only {@link SocketDiag.established} sets it, and only if the socket's counters reveal it. */
   readonly role?: TcpRole;
 }
@@ -275,7 +277,12 @@ function decodeEstablishedSocket({ payload }: Message, protocol: "tcp" | "udp"):
     const port = readU16Network(payload, ID_AT + portAt);
     return { ip: isMapped ? ipFromBytes(payload.slice(start + 12, start + 16)) : ip, port };
   };
-  return { protocol, local: readEnd(0, 4), peer: readEnd(PEER_PORT_AT, 20) };
+  return {
+    protocol,
+    local: readEnd(0, 4),
+    peer: readEnd(PEER_PORT_AT, 20),
+    isSending: readU32(payload, BACKLOG_AT) > 0,
+  };
 }
 
 function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): ListeningSocket {

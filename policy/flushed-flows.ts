@@ -7,16 +7,8 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { FAMILIES, type Ip, type Prefix, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { forEachSliced, runSliced } from "../lib/time-slice.ts";
-import {
-  areTypicalPorts,
-  connectionKey,
-  correctEntries,
-  hasEvidentClient,
-  isContainer,
-  isOnOverlay,
-  listConnections,
-  listSubnets,
-} from "./open-connections.ts";
+import { areTypicalPorts, connectionKey, isContainer, listConnections } from "./container-sockets.ts";
+import { correctEntries, hasEvidentClient, isOnOverlay, listSubnets } from "./open-connections.ts";
 import { PROTOCOL_NUMBER } from "./table/keys.ts";
 import type { Site } from "./table/site.ts";
 

@@ -2,21 +2,25 @@ import { adoptConnections, type OpenConnection, tuplesOf } from "../kernel/connt
 import { type ConntrackEntry, openConntrackEntries, TCP_FLAG } from "../kernel/conntrack-entry.ts";
 import { tupleKey } from "../kernel/conntrack-linux.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import type { OpenNetns } from "../kernel/link.ts";
-import { inNetns } from "../kernel/netns.ts";
-import { openAllNetns } from "../kernel/netns-list.ts";
-import { type Destination, type EstablishedSocket, SocketDiag } from "../kernel/socket-diag.ts";
-import { contains, type Ip, type Prefix } from "../lib/address.ts";
+import type { Destination } from "../kernel/socket-diag.ts";
+import { contains, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { runSliced } from "../lib/time-slice.ts";
+import { areTypicalPorts, isContainer, listConnections, type SocketConnection } from "./container-sockets.ts";
 
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
 
-/** The start of the default net.ipv4.ip_local_port_range, which each container has for itself. */
-const FIRST_EPHEMERAL_PORT = 32_768;
 /** A server's packet can create a reversed entry at any moment before the correct one exists. */
 const CORRECTION_ATTEMPTS = 20;
+
+/** Returns true if a host port leads to a container's TCP port. */
+export type PublishedPorts = (server: Destination) => boolean;
+
+interface Candidate extends OpenConnection {
+  /** An entry without NAT would collide with the entry of the client's next packet, and reset the connection. */
+  readonly mayNeedNat?: boolean;
+}
 
 /**
  * Tracks the connections on `bridges` that are older than the first policy or a conntrack flush, and returns their
@@ -27,12 +31,14 @@ export async function adoptOpenConnections(
   bridges: readonly string[],
   overlays: readonly Prefix[],
   clock: Clock,
+  isPublished?: PublishedPorts,
 ): Promise<number> {
   const subnets = listSubnets(kernel, bridges);
   if (subnets.length === 0) return 0;
-  const connections = await runSliced(listConnections(subnets), clock);
-  const bridged = connections.filter(({ client, server }) =>
-    subnets.some((subnet) => isContainer(subnet, client.ip) && isContainer(subnet, server.ip)),
+  const connections = await runSliced(listCandidates(kernel, subnets, overlays, isPublished), clock);
+  const bridged = connections.filter(
+    ({ client, server, mayNeedNat }) =>
+      !mayNeedNat && subnets.some((subnet) => isContainer(subnet, client.ip) && isContainer(subnet, server.ip)),
   );
   const adopted = bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
   const directed = connections.filter((each) => each.protocol === "tcp" || hasEvidentClient(each, overlays));
@@ -49,10 +55,27 @@ export function* restoreDirections(
   kernel: Kernel,
   bridges: readonly string[],
   overlays: readonly Prefix[],
+  isPublished?: PublishedPorts,
 ): Generator<void, number> {
-  const connections = yield* listConnections(listSubnets(kernel, bridges));
+  const connections = yield* listCandidates(kernel, listSubnets(kernel, bridges), overlays, isPublished);
   const streams = connections.filter(({ protocol }) => protocol === "tcp");
   return yield* correctEntries(kernel, streams, overlays);
+}
+
+/**
+ * A server's socket does not show whether this node has translated the connection, for a host port or for a local
+ * client of a virtual IP. A server that sends cannot wait for its client, and would end a translated connection anyway.
+ */
+function* listCandidates(
+  kernel: Kernel,
+  subnets: readonly Prefix[],
+  overlays: readonly Prefix[],
+  isPublished: PublishedPorts = () => false,
+): Generator<void, Candidate[]> {
+  const local = kernel.addresses().flatMap(({ address }) => (isOnOverlay(address, overlays) ? address : []));
+  const mayNeedNat = ({ client, server, isClientSeen, isServerSending }: SocketConnection): boolean =>
+    !isClientSeen && !isServerSending && (isOnOverlay(client, local) || isPublished(server));
+  return (yield* listConnections(subnets)).map((each) => ({ ...each, mayNeedNat: mayNeedNat(each) }));
 }
 
 /**
@@ -63,17 +86,13 @@ export function hasEvidentClient({ client, server }: OpenConnection, overlays: r
   return areTypicalPorts(client.port, server.port) && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
 }
 
-export function areTypicalPorts(clientPort: number, serverPort: number): boolean {
-  return clientPort >= FIRST_EPHEMERAL_PORT && serverPort < FIRST_EPHEMERAL_PORT;
-}
-
-export function isOnOverlay({ ip }: Destination, overlays: readonly Prefix[]): boolean {
+export function isOnOverlay({ ip }: Pick<Destination, "ip">, overlays: readonly Prefix[]): boolean {
   return overlays.some((range) => contains(range, ip));
 }
 
 export function* correctEntries(
   kernel: Kernel,
-  connections: readonly OpenConnection[],
+  connections: readonly Candidate[],
   overlays: readonly Prefix[],
 ): Generator<void, number> {
   let [pending, count] = [connections, 0];
@@ -90,14 +109,14 @@ export function* correctEntries(
 /** Returns the connections whose entries are missing or reversed. */
 function* findWrongEntries(
   kernel: Kernel,
-  connections: readonly OpenConnection[],
+  connections: readonly Candidate[],
   overlays: readonly Prefix[],
 ): Generator<void, { wrong: OpenConnection[]; reversed: Set<OpenConnection> }> {
   const [reversed, wrong] = [new Set<OpenConnection>(), [] as OpenConnection[]];
   const entries = openConntrackEntries((action) => kernel.enter(action));
   try {
     for (const connection of connections) {
-      const { protocol, client, server } = connection;
+      const { protocol, client, server, mayNeedNat } = connection;
       const { original, reply } = tuplesOf(connection);
       const entry = entries.get(reply) ?? entries.get(original);
       const isReversed =
@@ -105,7 +124,8 @@ function* findWrongEntries(
         (protocol === "udp" || isPickedUp(entry)) &&
         tupleKey(entry.original) === tupleKey(reply);
       if (isReversed) reversed.add(connection);
-      const isMissing = entry === undefined && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
+      const isMissing =
+        entry === undefined && !mayNeedNat && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
       if (isReversed || isMissing) wrong.push(connection);
       yield;
     }
@@ -120,71 +140,8 @@ function isPickedUp({ tcp }: ConntrackEntry): boolean {
   return ((tcp?.flags[0] ?? 0) & (TCP_FLAG.liberal | TCP_FLAG.windowScale)) === TCP_FLAG.liberal;
 }
 
-export function connectionKey(connection: OpenConnection): string {
-  return tupleKey(tuplesOf(connection).original);
-}
-
 /** Returns the bridges' own addresses with the lengths of their subnets. */
 export function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
   const names = new Set(bridges);
   return kernel.addresses().flatMap(({ dev, address }) => (names.has(dev) ? address : []));
-}
-
-/**
- * Lists the connections that have a socket in a container in one of `subnets`. A UDP socket connects without its peer's
- * consent, so a flow counts only if its client has one. A refused sender could otherwise pass as a server that replies.
- */
-export function* listConnections(subnets: readonly Prefix[]): Generator<void, OpenConnection[]> {
-  if (subnets.length === 0) return [];
-  const connections = new Map<string, OpenConnection>();
-  const senders = new Set<string>();
-  const namespaces = openAllNetns();
-  try {
-    for (const netns of namespaces) {
-      collectConnections(netns, subnets, connections, senders);
-      yield;
-    }
-  } finally {
-    for (const netns of namespaces) netns.close();
-  }
-  return [...connections.values()].filter((each) => each.protocol === "tcp" || senders.has(connectionKey(each)));
-}
-
-/**
- * The server is the end that listens on its port. Otherwise, the role of a TCP socket decides, and then the ports.
- * `senders` receives each UDP socket's connection, with that socket as its client.
- */
-function collectConnections(
-  netns: OpenNetns,
-  subnets: readonly Prefix[],
-  found: Map<string, OpenConnection>,
-  senders: Set<string>,
-): void {
-  using sockets = inNetns(netns, () => SocketDiag.open());
-  const isLocal = (end: Destination) => subnets.some((subnet) => isContainer(subnet, end.ip));
-  const open = sockets.established().filter(({ local, peer }) => isLocal(local) && local.ip.value !== peer.ip.value);
-  if (open.length === 0) return;
-  const listening = new Set(sockets.listening().map(({ protocol, port }) => `${protocol} ${port}`));
-  for (const socket of open) {
-    const { protocol, local, peer, role } = socket;
-    if (protocol === "udp") senders.add(connectionKey({ protocol, client: local, server: peer }));
-    const key = [protocol, ...[local, peer].map(({ ip, port }) => `${ip.value} ${port}`).sort()].join();
-    const isListening = listening.has(`${protocol} ${local.port}`);
-    const isServer = isListening || servesWithoutListener(socket, isLocal(peer));
-    const overrulesPeer = isListening || (isServer && role === "server");
-    if (found.has(key) && !overrulesPeer) continue;
-    const [client, server] = isServer ? [peer, local] : [local, peer];
-    found.set(key, { protocol, client, server });
-  }
-}
-
-/** A TCP server can close its listener. Typical client ports overrule the role, which a restored socket gets wrong. */
-function servesWithoutListener({ protocol, local, peer, role }: EstablishedSocket, isPeerLocal: boolean): boolean {
-  if (areTypicalPorts(local.port, peer.port)) return false;
-  if (role !== undefined) return role === "server";
-  return isPeerLocal ? local.port < peer.port : protocol === "tcp" && areTypicalPorts(peer.port, local.port);
-}
-
-export function isContainer(gateway: Prefix, ip: Ip): boolean {
-  return contains(gateway, ip) && ip.value !== gateway.ip.value;
 }

@@ -1,11 +1,11 @@
 import type { FeatureContext } from "../../agent/feature.ts";
-import type { Prefix } from "../../lib/address.ts";
+import { formatIp, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { runSliced } from "../../lib/time-slice.ts";
-import type { Policy } from "../model.ts";
-import { adoptOpenConnections, restoreDirections } from "../open-connections.ts";
+import type { Policy, Workload } from "../model.ts";
+import { adoptOpenConnections, type PublishedPorts, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
 import { StaleFlows } from "../stale-flows.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
@@ -26,6 +26,7 @@ const SECOND_ADOPTION_MS = 3000;
 export class ConnectionTracker {
   readonly #context: FeatureContext;
   readonly #self: string;
+  readonly #listWorkloads: () => Iterable<Workload>;
   readonly #staleFlows: StaleFlows;
   readonly #flushes: FlushWatch | undefined;
   readonly #deletions: Loop;
@@ -37,11 +38,17 @@ export class ConnectionTracker {
   #flushCount = 0;
   #cancelAdoption: Cancel | undefined;
 
-  constructor(context: FeatureContext, self: string, flushes: FlushWatch | undefined) {
+  constructor(
+    context: FeatureContext,
+    self: string,
+    listWorkloads: () => Iterable<Workload>,
+    flushes: FlushWatch | undefined,
+  ) {
     const { kernel, clock, random, retries } = context;
     const operation = "delete the flows of ended tasks";
     this.#context = context;
     this.#self = self;
+    this.#listWorkloads = listWorkloads;
     this.#staleFlows = new StaleFlows(kernel.conntrack);
     this.#flushes = flushes;
     this.#deletions = startLoop({
@@ -133,13 +140,24 @@ export class ConnectionTracker {
       if (this.#pending === pending) this.#pending = undefined;
     }
     if (this.#pickups === 0) return;
-    const count = await runSliced(restoreDirections(kernel, [...bridges.difference(adopted)], listRanges(site)), clock);
+    const steps = restoreDirections(kernel, [...bridges.difference(adopted)], listRanges(site), this.#findPublished());
+    const count = await runSliced(steps, clock);
     if (count > 0) log.info("tracked connections restored", { count });
   }
 
   async #adoptOn(bridges: readonly string[], site: Site): Promise<void> {
     const { kernel, clock } = this.#context;
-    await adoptOpenConnections(kernel, bridges, listRanges(site), clock);
+    await adoptOpenConnections(kernel, bridges, listRanges(site), clock, this.#findPublished());
+  }
+
+  #findPublished(): PublishedPorts {
+    const published = new Set<string>();
+    for (const { node, addresses, ports } of this.#listWorkloads()) {
+      if (node !== this.#self) continue;
+      for (const { container } of ports.filter(({ protocol, host }) => protocol === "tcp" && host !== undefined))
+        for (const address of addresses) published.add(`${address} ${container}`);
+    }
+    return ({ ip, port }) => published.has(`${formatIp(ip)} ${port}`);
   }
 }
 

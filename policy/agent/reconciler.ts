@@ -100,7 +100,8 @@ export class PolicyReconciler {
       isProtectionEnabled: () => config.protect_tables === "on",
     });
     this.#table.reclaim();
-    this.#connections = new ConnectionTracker(context, this.#source.self.id, options.flushes);
+    const listWorkloads = () => this.#lease.index.all();
+    this.#connections = new ConnectionTracker(context, this.#source.self.id, listWorkloads, options.flushes);
     this.#firstTable = new FirstTableGate(this.#source.self.id, clock);
     this.#lease = workloads.acquire();
     this.#loop = startLoop({

@@ -242,6 +242,26 @@ describeLab("network policy with real agents", function () {
     await enforcePolicies(lab, [FROM_A]);
   });
 
+  it("keeps idle connections to a host port through a flush of conntrack if their clients send first", async () => {
+    const [{ node }, ports] = [container("x/a"), [port++, port++]];
+    const portMappings = ports.map((each) => ({ hostPort: 20_000 + each, containerPort: each, protocol: "tcp" }));
+    const { kernel, addresses, detach } = await attachContainer(lab, node, [], { capabilities: { portMappings } });
+    try {
+      await enforcePolicies(lab, [FROM_A]);
+      const open = await Array.fromAsync(portMappings, ({ hostPort, containerPort }, index) => {
+        const server = { kernel, address: addresses[0] ?? "", port: containerPort };
+        const via = { address: `10.77.0.${node}`, port: hostPort };
+        return getTraffic(lab).converse("tcp", container(index === 0 ? "x/b" : "z/b"), server, via);
+      });
+      await lab.onHost(node, "conntrack", "-F");
+      await Bun.sleep(QUIET_MS);
+      for (const sender of ["client", "server"] as const)
+        expect(await Promise.all(open.map((each) => each.carries(sender, true))), sender).to.deep.equal([true, true]);
+    } finally {
+      await detach();
+    }
+  });
+
   for (const [when, policies, signal] of [
     ["under a policy", [FROM_A], "SIGSTOP"],
     ["while the agent is down", [FROM_A], "SIGKILL"],

@@ -394,12 +394,15 @@ describe("the policy table", () => {
     it("finds the server of a connection whose listener is closed", async () => {
       await enforceDocuments(network, [FROM_WEB], all);
       const [{ kernel }, address = ""] = [getNode(network, 1), db.addresses[0]];
-      // The ports cannot identify the second server, because it is above all ephemeral ports.
+      // As in active FTP, the ports of the last connection suggest the wrong direction.
+      const range = "net/ipv4/ip_local_port_range";
+      webs[1].kernel.setSysctl(range, "20000 21000");
       const ports = [port++, 61_000 + port++];
       const open = await Array.fromAsync(
         webs.flatMap((web) => ports.map((each) => ({ web, port: each + (web === webs[0] ? 0 : 1000) }))),
         ({ web, port }) => getTraffic(network).converse("tcp", web, { kernel: db.kernel, address, port }),
       );
+      webs[1].kernel.setSysctl(range, "32768 60999");
       for (const each of open) each.stopListening();
       kernel.conntrack.delete(4, () => true);
       for (const each of open) expect(await each.carries("server", true)).to.equal(true);
