@@ -143,7 +143,7 @@ export class RunningOverlay implements RunningFeature {
       }),
       protectsTable: () => config.protect_tables === "on",
     });
-    this.#reconciler.reclaimTable();
+    if (!isDcosMode(config)) this.#reconciler.reclaimTable();
     this.#stopPolling = every(clock, [config.kernel_poll_ms, WATCHFUL_REST_MS], () => this.#pollKernel());
     this.stateChanged();
   }
