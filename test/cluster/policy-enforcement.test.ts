@@ -199,8 +199,8 @@ describeLab("network policy with real agents", function () {
         await lab.signal(other, "SIGCONT");
       }
       await lab.start(node);
-      await waitForRevision(lab);
-      await retry(expectFromA);
+      await waitForRevision(lab, undefined, [node, other]);
+      await expectFromA();
       await expectCarried(open, true);
       await retry(() => lab.run(1, "network rm red"));
     });
