@@ -3,14 +3,17 @@ import { NetError } from "../lib/error.ts";
 /** Length of struct nlmsghdr (linux/netlink.h). */
 export const HEADER_LENGTH = 16;
 
+/** NLA_F_NESTED, a flag in the type of an attribute. */
+export const NESTED = 0x8000;
+
 const NLA_HEADER = 4;
 const NLA_TYPE_MASK = 0x3fff;
 
 /**
- * All writers share this buffer, so that each message needs only one allocation. The largest message is a few hundred
- * bytes, and an overflow throws.
+ * All writers share this buffer, so that each message needs only one allocation. An overflow throws before an attribute
+ * can exceed its 16-bit length.
  */
-const scratch = new Uint8Array(8 << 10);
+const scratch = new Uint8Array(64 << 10);
 const view = new DataView(scratch.buffer);
 const utf8 = new TextEncoder();
 
@@ -27,6 +30,11 @@ export class MessageWriter {
     view.setUint16(4, type, true);
     view.setUint16(6, flags, true);
     view.setBigUint64(8, 0n, true);
+  }
+
+  /** The number of bytes written so far. */
+  get size(): number {
+    return this.length;
   }
 
   u8(value: number): this {
@@ -86,7 +94,15 @@ export class MessageWriter {
     return this.skip(written + 1);
   }
 
-  /** Nests the attributes that `fill` writes. Does not set NLA_F_NESTED, because `ip` omits it for link info. */
+  /** Writes the bytes that hexadecimal `digits` stand for. */
+  attributeHex(type: number, digits: string): this {
+    this.open(type, digits.length / 2);
+    for (let index = 0; index < digits.length; index += 2)
+      view.setUint8(this.length + index / 2, (hexDigitAt(digits, index) << 4) | hexDigitAt(digits, index + 1));
+    return this.skip(digits.length / 2);
+  }
+
+  /** Nests the attributes that `fill` writes. Does not set {@link NESTED}, because `ip` omits it for link info. */
   nest(type: number, fill: (writer: this) => void): this {
     const start = this.length;
     this.length += NLA_HEADER;
@@ -114,6 +130,12 @@ export class MessageWriter {
     while (this.length % 4 !== 0) scratch[this.length++] = 0;
     return this;
   }
+}
+
+/** For the short keys of set elements, this is faster than a call of the native decoder. */
+function hexDigitAt(digits: string, index: number): number {
+  const code = digits.charCodeAt(index);
+  return (code & 0xf) + (code >> 6) * 9;
 }
 
 /** The attributes of one nesting level, by type. As in the kernel's parser, the last duplicate wins. */

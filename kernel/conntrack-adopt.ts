@@ -1,11 +1,12 @@
 import { formatIp } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { MessageWriter } from "./attribute.ts";
+import { NESTED } from "./attribute.ts";
 import { notifyForwardingChange } from "./changes.ts";
 import { startRequest } from "./conntrack-entry.ts";
 import { IPCTNL_MSG_CT_DELETE, IPCTNL_MSG_CT_NEW, type Tuple, writeTuple } from "./conntrack-linux.ts";
 import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, type Request } from "./netlink.ts";
-import { NESTED, u32 } from "./nft/expression.ts";
+import { u32 } from "./nft/expression.ts";
 import type { Destination } from "./socket-diag.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */

@@ -1,6 +1,6 @@
 import { hasErrno, ignoreErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
-import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
+import { type Attributes, MessageWriter, NESTED, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import {
   decodeTuple,
   IPCTNL_MSG_CT_GET,
@@ -14,7 +14,6 @@ import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
 const CTA = { original: 1, reply: 2, status: 3, protocolInfo: 4, helper: 5, timeout: 7 } as const;
 const TCP_INFO = { tcp: 1, state: 1, originalFlags: 4, replyFlags: 5 } as const;
-const NESTED = 0x8000;
 const EMPTY = new Uint8Array();
 
 export const CONNTRACK_STATUS = {

@@ -1,6 +1,6 @@
 import { ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
-import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
+import { type Attributes, MessageWriter, NESTED, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import { notifyForwardingChange } from "./changes.ts";
 import type { Conntrack, Flow, FlowDestination, FlowEnds } from "./conntrack.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
@@ -43,7 +43,6 @@ const CTA_PROTO_DST_PORT = 3;
 /** struct nfgenmsg: family, version, resource id. */
 const FAMILY_HEADER = 4;
 /** Unlike rtnetlink, conntrack requires this flag on nested attributes (linux/netlink.h). */
-const NLA_F_NESTED = 0x8000;
 const AF = { 4: 2, 6: 10 } as const;
 
 type DumpFilter = FlowDestination | Pick<Flow, "protocol">;
@@ -101,12 +100,12 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
 /** Writes a tuple as the attribute `type`. */
 export function writeTuple(writer: MessageWriter, type: number, tuple: Tuple): void {
   const { family } = tuple.source;
-  writer.nest(type | NLA_F_NESTED, (parts) => {
-    parts.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
+  writer.nest(type | NESTED, (parts) => {
+    parts.nest(CTA_TUPLE_IP | NESTED, (ip) => {
       ip.attribute(family === 4 ? CTA_IP_V4_SRC : CTA_IP_V6_SRC, ipBytes(tuple.source));
       ip.attribute(family === 4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, ipBytes(tuple.destination));
     });
-    parts.nest(CTA_TUPLE_PROTO | NLA_F_NESTED, (proto) => {
+    parts.nest(CTA_TUPLE_PROTO | NESTED, (proto) => {
       proto.attributeU8(CTA_PROTO_NUM, tuple.protocol).attributeU16Network(CTA_PROTO_SRC_PORT, tuple.sourcePort);
       proto.attributeU16Network(CTA_PROTO_DST_PORT, tuple.destinationPort);
     });
@@ -151,16 +150,16 @@ function createDeleteMapper(family: 4 | 6, match: (flow: Flow) => boolean): (ans
 /** Adds a filter to a dump request. Kernels before 5.8 ignore the filter and return all flows. */
 function writeFilter(writer: MessageWriter, family: 4 | 6, only: DumpFilter): void {
   const to = "destination" in only ? only : undefined;
-  writer.nest(CTA_TUPLE_ORIG | NLA_F_NESTED, (tuple) => {
-    tuple.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
+  writer.nest(CTA_TUPLE_ORIG | NESTED, (tuple) => {
+    tuple.nest(CTA_TUPLE_IP | NESTED, (ip) => {
       if (to) ip.attribute(family === 4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, ipBytes(to.destination));
     });
-    tuple.nest(CTA_TUPLE_PROTO | NLA_F_NESTED, (proto) => {
+    tuple.nest(CTA_TUPLE_PROTO | NESTED, (proto) => {
       proto.attributeU8(CTA_PROTO_NUM, only.protocol);
       if (to) proto.attributeU16Network(CTA_PROTO_DST_PORT, to.destinationPort);
     });
   });
-  writer.nest(CTA_FILTER | NLA_F_NESTED, (filter) => {
+  writer.nest(CTA_FILTER | NESTED, (filter) => {
     // The kernel inverts the IPv6 address comparison (ctnetlink_filter_match_tuple, seen in Linux 6.18) and would
     // return only the flows that do not match, so filter by address for IPv4 only.
     const destination = (family === 4 ? FILTER_IP_DST : 0) | FILTER_PROTO_DST_PORT;
@@ -222,7 +221,7 @@ export function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Reque
   const writer = new MessageWriter(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   for (const type of [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE]) {
     const payload = attributes.get(type);
-    if (payload !== undefined) writer.attribute(type === CTA_TUPLE_ORIG ? type | NLA_F_NESTED : type, payload);
+    if (payload !== undefined) writer.attribute(type === CTA_TUPLE_ORIG ? type | NESTED : type, payload);
   }
   return { message: writer.finish(), tried: () => `delete a tracked IPv${family} connection` };
 }

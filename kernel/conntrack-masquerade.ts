@@ -1,6 +1,6 @@
 import { equalIp, type Ip, ipBytes } from "../lib/address.ts";
 import { AF } from "./address.ts";
-import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
+import { type Attributes, MessageWriter, NESTED, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import {
   buildDeleteRequest,
   buildDumpRequest,
@@ -22,7 +22,6 @@ const TCP_INFO = { nest: 1, state: 1, originalFlags: 4, replyFlags: 5 } as const
 const TCP_STATE_TIME_WAIT = 7;
 /** SACK_PERM and BE_LIBERAL as value and mask. A new entry does not know the sequence numbers. */
 const TCP_FLAGS = Uint8Array.of(0x0a, 0x0a);
-const NESTED = 0x8000;
 
 /**
  * Keeps masqueraded connections alive when their route moves to another link that has the same address. The kernel

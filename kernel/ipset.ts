@@ -1,7 +1,7 @@
 import { type Family, formatIp, type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
-import { forEachAttribute, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
+import { forEachAttribute, MessageWriter, NESTED, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/ipset/ip_set.h. */
@@ -21,7 +21,6 @@ const ATTR_CADT_FLAGS = 8;
 const ATTR_ADDRESS = { 4: 1, 6: 2 } as const;
 /** IPSET_FLAG_WITH_COUNTERS in network byte order. */
 const WITH_COUNTERS = Uint8Array.of(0, 0, 0, 8);
-const NESTED = 0x8000;
 const NETWORK_ORDER = 0x4000;
 /** struct nfgenmsg: family, version, resource ID. */
 const FAMILY_HEADER = 4;

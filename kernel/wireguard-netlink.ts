@@ -6,6 +6,7 @@ import {
   forEachAttribute,
   type MessageWriter,
   malformedReplyError,
+  NESTED,
   readAttributes,
   readU8,
   readU16,
@@ -40,8 +41,6 @@ const PEER = {
 } as const;
 const PEER_FLAG = { remove: 1, replaceAllowedIps: 2 } as const;
 const ALLOWED_IP = { family: 1, address: 2, length: 3 } as const;
-/** The family rejects nested attributes without NLA_F_NESTED. List items have the type 0. */
-const NESTED = 0x8000;
 /** Keeps a message within the buffer of MessageWriter. */
 const ALLOWED_IPS_PER_MESSAGE = 128;
 /** The position of the IP address in struct sockaddr_in and sockaddr_in6. */
@@ -86,6 +85,7 @@ function encodeChange(start: () => MessageWriter, { privateKey, port, peers }: W
     ...(port === undefined ? [] : [start().attributeU16(DEVICE.port, port).finish()]),
     ...peers.flatMap(splitPeerChange).map((peer) =>
       start()
+        // List items have the type 0.
         .nest(DEVICE.peers | NESTED, (list) => list.nest(NESTED, (item) => writePeer(item, peer)))
         .finish(),
     ),

@@ -1,26 +1,16 @@
-import { cString } from "../../lib/bytes.ts";
-import { HEADER_LENGTH, MessageWriter, readU16 } from "../attribute.ts";
+import { HEADER_LENGTH, MessageWriter, NESTED, readU16 } from "../attribute.ts";
 import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
-import { LIST_ELEMENT, NESTED, textAttribute, u32, type Write } from "./expression.ts";
+import { encodeComment } from "./elements.ts";
+import { LIST_ELEMENT, textAttribute, u32, type Write } from "./expression.ts";
 import { concatenationNumber, type FieldType, parseFieldTypes, parseValue, valueLength } from "./fields.ts";
+import { FAMILY, FAMILY_HEADER, familyNumber, MESSAGE, SUBSYSTEM, startMessage } from "./message.ts";
 import { compileRule, VERDICT_CODE, verdict } from "./rule.ts";
 
 // Compiles a subset of nft syntax to nf_tables messages (linux/netfilter/nfnetlink.h and nf_tables.h). The encoding
 // matches libnftables, so nft can list and modify the resulting objects.
 
-const SUBSYSTEM = 10;
-const NEWTABLE = 0;
-const DELTABLE = 2;
-const NEWCHAIN = 3;
-const DELCHAIN = 5;
-const NEWRULE = 6;
-const DELRULE = 8;
-const NEWSET = 9;
-const NEWSETELEM = 12;
-const DELSETELEM = 14;
 const BATCH_BEGIN = 0x10;
 const BATCH_END = 0x11;
-const NFGENMSG_LENGTH = 4;
 /** Only the creating socket may change the table, which disappears when that socket closes (Linux 5.12). */
 export const TABLE_IS_OWNED = 0x2;
 /** An owned table stays after its socket closes (Linux 6.9). */
@@ -28,7 +18,6 @@ export const TABLE_IS_PERSISTENT = 0x4;
 const SET_IS_MAP = 0x8;
 const VERDICT_TYPE = 0xffffff00;
 
-const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 const HOOK: Readonly<Record<string, number>> = { prerouting: 0, input: 1, forward: 2, output: 3, postrouting: 4 };
 const ARP_HOOK: Readonly<Record<string, number>> = { input: 0, output: 1 };
 
@@ -67,12 +56,8 @@ export function encodeCommands(commands: readonly string[], typesOf: Context["ty
 
 /** Returns the messages that begin and end a batch. */
 export function encodeBatchFrame(): readonly [Uint8Array, Uint8Array] {
-  const frame = (type: number) =>
-    new MessageWriter(type, NLM_F_REQUEST)
-      .u8(0)
-      .u8(0)
-      .u16((SUBSYSTEM << 8) & 0xffff)
-      .finish();
+  // The subsystem is a 16-bit number in network byte order.
+  const frame = (type: number) => new MessageWriter(type, NLM_F_REQUEST).u8(0).u8(0).u16(SUBSYSTEM).finish();
   return [frame(BATCH_BEGIN), frame(BATCH_END)];
 }
 
@@ -85,26 +70,22 @@ function encodeCommand(context: Context, command: string): Uint8Array | undefine
 }
 
 const ENCODERS: Readonly<Record<string, Encoder>> = {
-  "add table": (_, ref) => encodeTableCommand(NEWTABLE, ref, [u32(2, 0)]),
-  "flush table": (_, ref) => encodeTableCommand(DELRULE, ref, []),
-  "delete table": (_, ref) => encodeTableCommand(DELTABLE, ref, []),
+  "add table": (_, ref) => encodeTableCommand(MESSAGE.newTable, ref, [u32(2, 0)]),
+  "flush table": (_, ref) => encodeTableCommand(MESSAGE.deleteRule, ref, []),
+  "delete table": (_, ref) => encodeTableCommand(MESSAGE.deleteTable, ref, []),
   "add chain": (_, ref, rest) => addChain(ref, rest),
-  "flush chain": (_, ref, rest) => encodeChainCommand(DELRULE, ref, rest, 2),
-  "delete chain": (_, ref, rest) => encodeChainCommand(DELCHAIN, ref, rest, 3),
+  "flush chain": (_, ref, rest) => encodeChainCommand(MESSAGE.deleteRule, ref, rest, 2),
+  "delete chain": (_, ref, rest) => encodeChainCommand(MESSAGE.deleteChain, ref, rest, 3),
   "add rule": (_, ref, rest) => addRule(ref, rest),
   "add set": (context, ref, rest) => addSet(context, ref, rest, false),
   "add map": (context, ref, rest) => addSet(context, ref, rest, true),
   "create element": (context, ref, rest) =>
-    encodeElementCommand(NEWSETELEM, NLM_F_CREATE | NLM_F_EXCL, context, ref, rest),
-  "delete element": (context, ref, rest) => encodeElementCommand(DELSETELEM, 0, context, ref, rest),
+    encodeElementCommand(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, context, ref, rest),
+  "delete element": (context, ref, rest) => encodeElementCommand(MESSAGE.deleteElements, 0, context, ref, rest),
 };
 
 function message(type: number, flags: number, { family }: ObjectRef, attributes: readonly Write[]): Uint8Array {
-  const writer = new MessageWriter((SUBSYSTEM << 8) | type, NLM_F_REQUEST | flags);
-  writer
-    .u8(FAMILY[family] ?? 0)
-    .u8(0)
-    .u16(0);
+  const writer = startMessage(type, familyNumber(family), flags);
   for (const write of attributes) write(writer);
   return writer.finish();
 }
@@ -125,7 +106,7 @@ const CHAIN_BODY = /^\{ type (\w+) hook (\w+) priority (-?\d+); \}$/;
 function addChain(ref: ObjectRef, rest: string): Uint8Array | undefined {
   if (ref.name === "") return undefined;
   const nameAttributes = [textAttribute(1, ref.table), textAttribute(3, ref.name)];
-  if (rest === "") return message(NEWCHAIN, NLM_F_CREATE, ref, nameAttributes);
+  if (rest === "") return message(MESSAGE.newChain, NLM_F_CREATE, ref, nameAttributes);
   const [, type = "", hook = "", priority = ""] = CHAIN_BODY.exec(rest) ?? [];
   const number = (ref.family === "arp" ? ARP_HOOK : HOOK)[hook];
   if (number === undefined) return undefined;
@@ -134,7 +115,7 @@ function addChain(ref: ObjectRef, rest: string): Uint8Array | undefined {
       u32(1, number)(each);
       u32(2, Number(priority))(each);
     });
-  return message(NEWCHAIN, NLM_F_CREATE, ref, [...nameAttributes, textAttribute(7, type), writeHook]);
+  return message(MESSAGE.newChain, NLM_F_CREATE, ref, [...nameAttributes, textAttribute(7, type), writeHook]);
 }
 
 /** Encodes a base chain of the netdev family on the ingress of `device`. */
@@ -145,7 +126,10 @@ export function encodeIngressChain(table: string, chain: string, device: string,
     });
   const attributes = [textAttribute(1, table), textAttribute(3, chain), textAttribute(7, "filter"), hook];
   const tried = () => `add an nftables chain to the ingress of ${device}`;
-  return { message: message(NEWCHAIN, NLM_F_CREATE, { family: "netdev", table, name: chain }, attributes), tried };
+  return {
+    message: message(MESSAGE.newChain, NLM_F_CREATE, { family: "netdev", table, name: chain }, attributes),
+    tried,
+  };
 }
 
 const RULE_COMMENT = /^(.*) comment "([^"]*)"$/;
@@ -170,19 +154,19 @@ export function encodeRule(
 
 export function encodeTableRemoval(family: string, table: string): Request {
   const tried = () => `delete nftables table ${family} ${table}`;
-  return { message: message(DELTABLE, 0, { family, table, name: "" }, [textAttribute(1, table)]), tried };
+  return { message: message(MESSAGE.deleteTable, 0, { family, table, name: "" }, [textAttribute(1, table)]), tried };
 }
 
 /** Encodes the creation of a table with `TABLE_IS_…` flags. */
 export function encodeTable(family: string, table: string, flags: number): Request {
   const attributes = [textAttribute(1, table), u32(2, flags)];
   const tried = () => `add nftables table ${family} ${table}`;
-  return { message: message(NEWTABLE, 0, { family, table, name: "" }, attributes), tried };
+  return { message: message(MESSAGE.newTable, 0, { family, table, name: "" }, attributes), tried };
 }
 
 /** Returns the same request for another table. The first attribute of every nf_tables request names its table. */
 export function redirectRequest({ message, tried }: Request, table: string): Request {
-  const start = HEADER_LENGTH + NFGENMSG_LENGTH;
+  const start = HEADER_LENGTH + FAMILY_HEADER;
   const name = new MessageWriter(0, 0).attributeText(1, table).finish().subarray(HEADER_LENGTH);
   const rest = message.subarray(start + ((readU16(message, start) + 3) & ~3));
   const redirected = Buffer.concat([message.subarray(0, start), name, rest]);
@@ -202,7 +186,7 @@ function encodeRuleMessage(
   const userData: Write = (writer) => {
     if (comment !== undefined) writer.attribute(7, encodeComment(comment));
   };
-  return message(NEWRULE, NLM_F_CREATE | (position === "first" ? 0 : NLM_F_APPEND), ref, [
+  return message(MESSAGE.newRule, NLM_F_CREATE | (position === "first" ? 0 : NLM_F_APPEND), ref, [
     textAttribute(1, ref.table),
     textAttribute(2, ref.name),
     list,
@@ -225,7 +209,7 @@ function addSet(context: Context, ref: ObjectRef, rest: string, map: boolean): U
       : types.data === "verdict"
         ? [u32(6, VERDICT_TYPE), u32(7, 0)]
         : [u32(6, concatenationNumber(types.data)), u32(7, valueLength(types.data))];
-  return message(NEWSET, NLM_F_CREATE, ref, [
+  return message(MESSAGE.newSet, NLM_F_CREATE, ref, [
     textAttribute(1, ref.table),
     textAttribute(2, ref.name),
     u32(3, map ? SET_IS_MAP : 0),
@@ -282,14 +266,6 @@ function encodeElementData(words: string, { data }: SetTypes): Write | undefined
   }
   const value = parseValue(words.split(" . "), data);
   return value && ((writer) => writer.nest(2 | NESTED, (each) => each.attribute(1, value)));
-}
-
-function encodeComment(comment: string): Uint8Array {
-  const bytes = cString(comment);
-  const data = new Uint8Array(bytes.length + 2);
-  data.set([0, bytes.length]);
-  data.set(bytes, 2);
-  return data;
 }
 
 function setKey({ family, table, name }: ObjectRef): string {

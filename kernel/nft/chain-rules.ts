@@ -1,11 +1,11 @@
 import { fromCString } from "../../lib/bytes.ts";
-import { forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
-import { type Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { forEachAttribute, readAttributes, readU16Network } from "../attribute.ts";
+import type { Netlink } from "../netlink.ts";
+import { MESSAGE, messageAttributes, startMessage, textAt } from "./message.ts";
 import type { NftRule } from "./nftables.ts";
-import { ruleComment, textAt } from "./outline.ts";
+import { ruleComment } from "./outline.ts";
 
-/** Constants from linux/netfilter/nfnetlink.h, nf_tables.h and nf_tables_compat.h. */
-const GETRULE = (10 << 8) | 7;
+/** Constants from linux/netfilter/nf_tables.h and nf_tables_compat.h. */
 const TABLE = 1;
 const CHAIN = 2;
 const HANDLE = 3;
@@ -17,16 +17,13 @@ const MATCH_INFO = 3;
 const IMMEDIATE_DATA = 2;
 const DATA_VERDICT = 2;
 const VERDICT_CHAIN = 2;
-/** struct nfgenmsg. */
-const FAMILY_HEADER = 4;
 
 /** Lists a chain's rules. Returns an empty array if the table or chain is missing. */
 export function readChainRules(socket: Netlink, family: number, table: string, chain: string): NftRule[] {
-  const message = new MessageWriter(GETRULE, NLM_F_REQUEST).u8(family).u8(0).u16(0);
-  message.attributeText(TABLE, table).attributeText(CHAIN, chain);
+  const message = startMessage(MESSAGE.getRule, family).attributeText(TABLE, table).attributeText(CHAIN, chain);
   const tried = () => `list chain ${table} ${chain}`;
-  return socket.dump({ message: message.finish(), tried }, ({ payload }) => {
-    const rule = readAttributes(payload, FAMILY_HEADER);
+  return socket.dump({ message: message.finish(), tried }, (reply) => {
+    const rule = messageAttributes(reply);
     if (textAt(rule, TABLE) !== table || textAt(rule, CHAIN) !== chain) return undefined;
     const found: { comment?: string; target?: string } = {};
     forEachAttribute(rule.get(EXPRESSIONS) ?? new Uint8Array(), 0, (_, expression) => {

@@ -1,11 +1,8 @@
-import { type Attributes, forEachAttribute, MessageWriter, readAttributes } from "../attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
-import { numberAt, textAt } from "./outline.ts";
+import { type Attributes, forEachAttribute, readAttributes } from "../attribute.ts";
+import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
+import { ALL_FAMILIES, FAMILY_HEADER, MESSAGE, numberAt, startMessage, textAt } from "./message.ts";
 
-/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
-const GETTABLE = (10 << 8) | 1;
-const GETCHAIN = (10 << 8) | 4;
-const GETRULE = (10 << 8) | 7;
+/** Constants from linux/netfilter/nf_tables.h. */
 const TABLE = { name: 1, flags: 2 } as const;
 const DORMANT = 1;
 const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, type: 7 } as const;
@@ -16,8 +13,6 @@ const IMMEDIATE_DATA = 2;
 const DATA_VERDICT = 2;
 const VERDICT_CODE = 1;
 const DROP = 0;
-/** struct nfgenmsg. */
-const FAMILY_HEADER = 4;
 const FAMILIES: Readonly<Record<number, string>> = { 1: "inet", 2: "ip", 10: "ip6" };
 const HOOKS: Readonly<Record<number, DefaultDenyChain["hook"]>> = { 1: "input", 2: "forward" };
 /** Expressions that let every packet continue. A `limit` is a condition, so it is not one of them. */
@@ -36,9 +31,9 @@ export interface DefaultDenyChain {
 export function readDefaultDenyChains(enter: <T>(action: () => T) => T): DefaultDenyChain[] {
   const dormant = enter(readDormantTables);
   using socket = enter(() => Netlink.open(NETLINK_NETFILTER));
-  const chains = dump(socket, GETCHAIN, decodeBaseChain);
+  const chains = dump(socket, MESSAGE.getChain, decodeBaseChain);
   const lastRuleDrops = new Map(
-    dump(socket, GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
+    dump(socket, MESSAGE.getRule, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
   );
   return chains
     .filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true)
@@ -50,14 +45,14 @@ export function readDefaultDenyChains(enter: <T>(action: () => T) => T): Default
 export function readDormantTables(): ReadonlySet<string> {
   using socket = Netlink.open(NETLINK_NETFILTER);
   return new Set(
-    dump(socket, GETTABLE, (table, family) =>
+    dump(socket, MESSAGE.getTable, (table, family) =>
       ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
     ),
   );
 }
 
 function dump<T>(socket: Netlink, type: number, decode: (object: Attributes, family: string) => T | undefined): T[] {
-  const message = new MessageWriter(type, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
+  const message = startMessage(type, ALL_FAMILIES).finish();
   return socket.dump({ message, tried: () => "list all nftables" }, ({ payload }) => {
     const family = FAMILIES[payload[0] ?? 0];
     return family === undefined ? undefined : decode(readAttributes(payload, FAMILY_HEADER), family);

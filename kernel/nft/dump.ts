@@ -1,18 +1,13 @@
 import { fromCString } from "../../lib/bytes.ts";
-import { forEachAttribute, MessageWriter, malformedReplyError, readAttributes, readU8 } from "../attribute.ts";
-import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
+import { forEachAttribute, malformedReplyError, readAttributes, readU8 } from "../attribute.ts";
+import type { Message, Netlink, Request } from "../netlink.ts";
 import type { SetTypes } from "./batch.ts";
 import { readRawElements } from "./elements.ts";
 import { decodeFieldTypes, formatValue, valueLength } from "./fields.ts";
+import { familyNumber, MESSAGE, messageAttributes, numberAt, startMessage } from "./message.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
-import { messageAttributes, numberAt } from "./outline.ts";
 
-/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
-const SUBSYSTEM = 10 << 8;
-const NFT_MSG_GETTABLE = SUBSYSTEM | 1;
-const NFT_MSG_GETCHAIN = SUBSYSTEM | 4;
-const NFT_MSG_GETSET = SUBSYSTEM | 10;
-const NFT_MSG_GETSETELEM = SUBSYSTEM | 13;
+/** Constants from linux/netfilter/nf_tables.h. */
 const NFTA_TABLE_NAME = 1;
 const NFTA_CHAIN_TABLE = 1;
 const NFTA_CHAIN_NAME = 3;
@@ -32,7 +27,6 @@ const NFTA_VERDICT_CHAIN = 2;
 const NFT_SET_INTERVAL = 0x4;
 const NFT_DATA_VERDICT = 0xffffff00;
 
-const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 const VERDICT: Readonly<Record<number, string>> = {
   0: "drop",
   1: "accept",
@@ -48,7 +42,7 @@ const EMPTY = new Uint8Array();
  * the set is missing.
  */
 export function readSetTypes(socket: Netlink, family: string, table: string, set: string): SetTypes | undefined {
-  const message = encodeSetRequest(NFT_MSG_GETSET, family, table, set);
+  const message = encodeSetRequest(MESSAGE.getSet, family, table, set);
   return socket.get({ message, tried: () => `list set ${family} ${table} ${set}` }, (reply) => {
     const description = messageAttributes(reply);
     const key = decodeFieldTypes(numberAt(description, NFTA_SET_KEY_TYPE) ?? 0);
@@ -86,7 +80,7 @@ export function readAllRawElements(socket: Netlink, family: string, table: strin
 
 export function buildElementsRequest(family: string, table: string, set: string): Request {
   return {
-    message: encodeSetRequest(NFT_MSG_GETSETELEM, family, table, set),
+    message: encodeSetRequest(MESSAGE.getElements, family, table, set),
     tried: () => `list set ${family} ${table} ${set}`,
   };
 }
@@ -112,9 +106,11 @@ export function dumpUntilStable<T>(dump: () => T[], keyOf: (element: T) => strin
 export function readChains(socket: Netlink, family: string, table: string): string[] {
   const tried = () => `list chains of table ${family} ${table}`;
   // Query the table first, because dumping the chains of a missing table succeeds with an empty result.
-  const tableRequest = request(NFT_MSG_GETTABLE, family).attributeText(NFTA_TABLE_NAME, table).finish();
+  const tableRequest = startMessage(MESSAGE.getTable, familyNumber(family))
+    .attributeText(NFTA_TABLE_NAME, table)
+    .finish();
   socket.get({ message: tableRequest, tried }, () => undefined);
-  const message = request(NFT_MSG_GETCHAIN, family).attributeText(NFTA_CHAIN_TABLE, table).finish();
+  const message = startMessage(MESSAGE.getChain, familyNumber(family)).attributeText(NFTA_CHAIN_TABLE, table).finish();
   return socket.dump({ message, tried }, (reply) => {
     const attributes = messageAttributes(reply);
     const name = attributes.get(NFTA_CHAIN_NAME);
@@ -123,19 +119,11 @@ export function readChains(socket: Netlink, family: string, table: string): stri
   });
 }
 
-function request(type: number, family: string): MessageWriter {
-  return new MessageWriter(type, NLM_F_REQUEST).u8(familyNumber(family)).u8(0).u16(0);
-}
-
-/** Returns the NFPROTO_* value of a table family (linux/netfilter.h). */
-export function familyNumber(family: string): number {
-  const number = FAMILY[family];
-  if (number === undefined) throw new Error(`unknown nftables family ${family}`);
-  return number;
-}
-
 function encodeSetRequest(type: number, family: string, table: string, set: string): Uint8Array {
-  return request(type, family).attributeText(NFTA_SET_TABLE, table).attributeText(NFTA_SET_NAME, set).finish();
+  return startMessage(type, familyNumber(family))
+    .attributeText(NFTA_SET_TABLE, table)
+    .attributeText(NFTA_SET_NAME, set)
+    .finish();
 }
 
 /** Decodes the elements in one dump message. Exported for the fuzz test. */

@@ -1,12 +1,10 @@
-import type { MessageWriter } from "../attribute.ts";
+import { type MessageWriter, NESTED } from "../attribute.ts";
 
 // Encoding primitives for nf_tables expressions (linux/netfilter/nf_tables.h).
 
 /** Writes one expression or other attribute. */
 export type Write = (writer: MessageWriter) => void;
 
-/** NLA_F_NESTED. */
-export const NESTED = 0x8000;
 /** Attribute type of a list entry. */
 export const LIST_ELEMENT = 1 | NESTED;
 

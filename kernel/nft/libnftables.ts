@@ -5,16 +5,10 @@ import { type LibNftables, libNftables, type NftContext, trySystemCall } from ".
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import { encodeBatchFrame, encodeCommands } from "./batch.ts";
 import { readChainRules } from "./chain-rules.ts";
-import {
-  buildElementsRequest,
-  familyNumber,
-  readAllRawElements,
-  readChains,
-  readElements,
-  readSetTypes,
-} from "./dump.ts";
+import { buildElementsRequest, readAllRawElements, readChains, readElements, readSetTypes } from "./dump.ts";
 import { buildElementRequests, readRawElements } from "./elements.ts";
 import { readListing } from "./json.ts";
+import { familyNumber } from "./message.ts";
 import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
 import { readDigest, readGeneration, readOutline } from "./outline.ts";
 import { openTableWatch } from "./watch.ts";

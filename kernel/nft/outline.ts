@@ -1,24 +1,10 @@
 import { fromCString } from "../../lib/bytes.ts";
-import {
-  type Attributes,
-  forEachAttribute,
-  MessageWriter,
-  readAttributes,
-  readU8,
-  readU16Network,
-} from "../attribute.ts";
-import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
+import { type Attributes, forEachAttribute, readAttributes, readU8 } from "../attribute.ts";
+import type { Message, Netlink, Request } from "../netlink.ts";
+import { ALL_FAMILIES, MESSAGE, messageAttributes, numberAt, startMessage, textAt } from "./message.ts";
 import type { NftDigest, NftOutline } from "./nftables.ts";
 
-/** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
-const SUBSYSTEM = 10 << 8;
-const GETTABLE = SUBSYSTEM | 1;
-const GETCHAIN = SUBSYSTEM | 4;
-const GETRULE = SUBSYSTEM | 7;
-const GETSET = SUBSYSTEM | 10;
-const GETGEN = SUBSYSTEM | 16;
-/** The message that announces a new generation. */
-export const NEWGEN = SUBSYSTEM | 15;
+/** Constants from linux/netfilter/nf_tables.h. */
 const GENERATION = 1;
 /** Every object type stores the table name in attribute 1. */
 const TABLE = 1;
@@ -41,13 +27,11 @@ const SET_HANDLE = 16;
 const SET_IS_NOT_STATIC = 0x1 | 0x10 | 0x20;
 /** The expressions whose attributes change with traffic. */
 const STATEFUL_EXPRESSIONS = ["counter", "last", "quota"];
-/** struct nfgenmsg. */
-const FAMILY_HEADER = 4;
 
 /** Reads the current ruleset generation. */
 export function readGeneration(socket: Netlink): number {
   generationRequest ??= {
-    message: new MessageWriter(GETGEN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish(),
+    message: startMessage(MESSAGE.getGeneration, ALL_FAMILIES).finish(),
     tried: () => "read the nftables ruleset generation",
   };
   return socket.get(generationRequest, decodeGeneration);
@@ -73,8 +57,7 @@ interface TableReader {
 }
 
 export function createReader(socket: Netlink, family: number, table: string): TableReader {
-  const message = (type: number) =>
-    new MessageWriter(type, NLM_F_REQUEST).u8(family).u8(0).u16(0).attributeText(TABLE, table).finish();
+  const message = (type: number) => startMessage(type, family).attributeText(TABLE, table).finish();
   const tried = () => `list table ${table}`;
   const dump = <T>(type: number, decode: (attributes: Attributes) => T): T[] =>
     socket.dump({ message: message(type), tried }, (reply) => {
@@ -82,7 +65,7 @@ export function createReader(socket: Netlink, family: number, table: string): Ta
       return textAt(attributes, TABLE) === table ? decode(attributes) : undefined;
     });
   const get = <T>(decode: (attributes: Attributes) => T): T =>
-    socket.get({ message: message(GETTABLE), tried }, (reply) => decode(messageAttributes(reply)));
+    socket.get({ message: message(MESSAGE.getTable), tried }, (reply) => decode(messageAttributes(reply)));
   return { get, dump };
 }
 
@@ -90,14 +73,14 @@ export function createReader(socket: Netlink, family: number, table: string): Ta
 export function readOutline(socket: Netlink, family: number, table: string): NftOutline {
   const { get, dump } = createReader(socket, family, table);
   const dormant = get((attributes) => ((numberAt(attributes, TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0);
-  const chains = dump(GETCHAIN, (chain) => ({
+  const chains = dump(MESSAGE.getChain, (chain) => ({
     name: textAt(chain, CHAIN_NAME),
     dropping: numberAt(chain, CHAIN_POLICY) === POLICY_DROP,
     rules: [] as (string | undefined)[],
   }));
   const rulesByChain = new Map(chains.map(({ name, rules }) => [name, rules]));
-  for (const { chain, comment } of dump(GETRULE, decodeRule)) rulesByChain.get(chain)?.push(comment);
-  return { dormant, chains, sets: dump(GETSET, (set) => textAt(set, SET_NAME)) };
+  for (const { chain, comment } of dump(MESSAGE.getRule, decodeRule)) rulesByChain.get(chain)?.push(comment);
+  return { dormant, chains, sets: dump(MESSAGE.getSet, (set) => textAt(set, SET_NAME)) };
 }
 
 /** Throws ENOENT if the table is missing. */
@@ -107,17 +90,20 @@ export function readDigest(socket: Netlink, family: number, table: string): NftD
     types.map((type) => attributes.get(type)?.toHex()).join();
   const [tableHandle, flags] = get((head) => [pick(head, TABLE_HANDLE), pick(head, TABLE_FLAGS)] as const);
   const chainHandles = new Map<string, string>();
-  const chains = dump(GETCHAIN, (chain) => {
+  const chains = dump(MESSAGE.getChain, (chain) => {
     chainHandles.set(textAt(chain, CHAIN_NAME), pick(chain, CHAIN_HANDLE));
     return pick(chain, CHAIN_NAME, CHAIN_HOOK, CHAIN_POLICY);
   });
-  const sets = dump(GETSET, (set) => ({
+  const sets = dump(MESSAGE.getSet, (set) => ({
     name: textAt(set, SET_NAME),
     handle: pick(set, SET_HANDLE),
     isStatic: ((numberAt(set, SET_FLAGS) ?? 0) & SET_IS_NOT_STATIC) === 0,
   }));
   const rules = new Map<string, string>();
-  for (const [chain, hash] of dump(GETRULE, (rule) => [textAt(rule, RULE_CHAIN), hashExpressions(rule)] as const))
+  for (const [chain, hash] of dump(
+    MESSAGE.getRule,
+    (rule) => [textAt(rule, RULE_CHAIN), hashExpressions(rule)] as const,
+  ))
     rules.set(chain, `${rules.get(chain) ?? ""}${hash.toString(16)} `);
   const staticSets = sets.flatMap(({ name, isStatic }) => (isStatic ? name : []));
   const frame = JSON.stringify([`${tableHandle},${flags}`, chains, sets]);
@@ -144,19 +130,4 @@ export function ruleComment(rule: Attributes): string | undefined {
   // User data is a TLV list (libnftnl udata.h). The comment has type 0, and nft writes it first.
   const comment = userdata !== undefined && userdata.length > 2 && readU8(userdata) === 0 ? userdata : undefined;
   return comment && fromCString(comment.subarray(2));
-}
-
-export function messageAttributes(message: Message): Attributes {
-  return readAttributes(message.payload, FAMILY_HEADER);
-}
-
-export function textAt(attributes: Attributes, type: number): string {
-  const bytes = attributes.get(type);
-  return bytes === undefined ? "" : fromCString(bytes);
-}
-
-/** nf_tables numbers are in network byte order. */
-export function numberAt(attributes: Attributes, type: number): number | undefined {
-  const bytes = attributes.get(type);
-  return bytes === undefined ? undefined : readU16Network(bytes) * 0x10000 + readU16Network(bytes, 2);
 }

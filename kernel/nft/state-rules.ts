@@ -1,12 +1,11 @@
-import { forEachAttribute, MessageWriter, readAttributes, readU16, readU32 } from "../attribute.ts";
-import { type Netlink, NLM_F_REQUEST } from "../netlink.ts";
-import { buildElementsRequest, familyNumber } from "./dump.ts";
+import { forEachAttribute, readAttributes, readU16, readU32 } from "../attribute.ts";
+import type { Netlink } from "../netlink.ts";
+import { buildElementsRequest } from "./dump.ts";
 import { readRawElements } from "./elements.ts";
-import { messageAttributes, numberAt, textAt } from "./outline.ts";
+import { familyNumber, MESSAGE, messageAttributes, numberAt, startMessage, textAt } from "./message.ts";
 
 // Constants are from linux/netfilter/nf_tables.h, nf_tables_compat.h and xt_conntrack.h.
 
-const [GETCHAIN, GETRULE] = [(10 << 8) | 4, (10 << 8) | 7];
 const FAMILIES = ["ip", "ip6", "inet"];
 const CHAIN = { table: 1, name: 3, hook: 4, type: 7 } as const;
 const RULE = { table: 1, chain: 2, expressions: 4 } as const;
@@ -42,12 +41,9 @@ export function findNewStateRule(socket: Netlink, isOwnTable: (name: string) => 
   return undefined;
 }
 
-function request(type: number, family: string): MessageWriter {
-  return new MessageWriter(type, NLM_F_REQUEST).u8(familyNumber(family)).u8(0).u16(0);
-}
-
 function listHostFilterChains(socket: Netlink, family: string): { table: string; name: string }[] {
-  return socket.dump({ message: request(GETCHAIN, family).finish(), tried: () => "list nftables chains" }, (reply) => {
+  const message = startMessage(MESSAGE.getChain, familyNumber(family)).finish();
+  return socket.dump({ message, tried: () => "list nftables chains" }, (reply) => {
     const chain = messageAttributes(reply);
     const hook = chain.get(CHAIN.hook);
     if (hook === undefined || textAt(chain, CHAIN.type) === "nat") return undefined;
@@ -57,7 +53,7 @@ function listHostFilterChains(socket: Netlink, family: string): { table: string;
 }
 
 function listRules(socket: Netlink, family: string, table: string, chain?: string) {
-  const message = request(GETRULE, family).attributeText(RULE.table, table);
+  const message = startMessage(MESSAGE.getRule, familyNumber(family)).attributeText(RULE.table, table);
   if (chain !== undefined) message.attributeText(RULE.chain, chain);
   return socket.dump({ message: message.finish(), tried: () => `list table ${family} ${table}` }, (reply) => {
     const rule = messageAttributes(reply);

@@ -1,7 +1,8 @@
 import { readU8 } from "../attribute.ts";
 import { type Message, NETLINK_NETFILTER, Netlink } from "../netlink.ts";
+import { MESSAGE } from "./message.ts";
 import type { NftWatch } from "./nftables.ts";
-import { decodeGeneration, decodeTableName, NEWGEN } from "./outline.ts";
+import { decodeGeneration, decodeTableName } from "./outline.ts";
 
 /** Bit mask for the NFNLGRP_NFTABLES multicast group (linux/netfilter/nfnetlink.h). */
 const GROUP = 0x40;
@@ -18,7 +19,7 @@ export function openTableWatch(family: number, table: string): NftWatch {
     changed() {
       const generations: number[] = [];
       const isOverrun = socket.drain((message) => {
-        if (message.type !== NEWGEN) isTouched ||= isAboutTable(message);
+        if (message.type !== MESSAGE.newGeneration) isTouched ||= isAboutTable(message);
         else {
           if (isTouched) generations.push(decodeGeneration(message));
           isTouched = false;

@@ -1,11 +1,11 @@
 import { fromCString } from "../../lib/bytes.ts";
-import { forEachAttribute, MessageWriter, readAttributes, readU8 } from "../attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { forEachAttribute, readAttributes, readU8 } from "../attribute.ts";
+import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
+import { ALL_FAMILIES, FAMILY_HEADER, MESSAGE, startMessage } from "../nft/message.ts";
 import { isOwnTable } from "./events.ts";
 import { FAMILIES, readText } from "./message.ts";
 
 /** Constants from linux/netfilter/nf_tables.h. */
-const GETCHAIN = (10 << 8) | 4;
 const CHAIN = { table: 1, hook: 4, type: 7 } as const;
 const HOOK_DEVICE = 3;
 const HOOK_DEVICES = 4;
@@ -25,9 +25,9 @@ export function summarizeRuleset(): RulesetSummary {
   using socket = Netlink.open(NETLINK_NETFILTER);
   const [devices, foreignFamilies] = [new Set<string>(), new Set<string>()];
   let hasNat = false;
-  const message = new MessageWriter(GETCHAIN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
+  const message = startMessage(MESSAGE.getChain, ALL_FAMILIES).finish();
   socket.dump({ message, tried: () => "list the nftables chains" }, ({ payload }) => {
-    const chain = readAttributes(payload, 4);
+    const chain = readAttributes(payload, FAMILY_HEADER);
     const bytes = chain.get(CHAIN.hook);
     if (bytes === undefined) return;
     const hook = readAttributes(bytes);

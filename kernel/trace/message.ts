@@ -1,9 +1,9 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { type Attributes, readAttributes, readU8, readU16Network } from "../attribute.ts";
 import type { Message } from "../netlink.ts";
+import { MESSAGE } from "../nft/message.ts";
 
 /** Constants from linux/netfilter/nf_tables.h and linux/netfilter.h. */
-const NFT_MSG_TRACE = (10 << 8) | 17;
 const TRACE = {
   table: 1,
   chain: 2,
@@ -66,7 +66,7 @@ export interface TraceHeaders {
 
 /** Returns undefined for a message of another type. */
 export function decodeTraceMessage({ type, payload }: Message): TraceMessage | undefined {
-  if (type !== NFT_MSG_TRACE) return undefined;
+  if (type !== MESSAGE.trace) return undefined;
   const attributes = readAttributes(payload, 4);
   const kind = readNumber(attributes, TRACE.type);
   const verdict = readAttributes(attributes.get(TRACE.verdict) ?? new Uint8Array());

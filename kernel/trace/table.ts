@@ -1,6 +1,7 @@
+import { NESTED } from "../attribute.ts";
 import type { Request } from "../netlink.ts";
 import { encodeCommands, encodeIngressChain, encodeRule, encodeTable } from "../nft/batch.ts";
-import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "../nft/expression.ts";
+import { expression, integerExpression, REG_1, u32, type Write } from "../nft/expression.ts";
 import { bitwise, CMP_EQ, CMP_NEQ, compare, immediate, verdict } from "../nft/rule.ts";
 import type { Hook, SeenEvent } from "./events.ts";
 import { type FieldMatch, IP_LAYOUT, type PacketPattern } from "./headers.ts";

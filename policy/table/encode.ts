@@ -1,24 +1,19 @@
-import { MessageWriter } from "../../kernel/attribute.ts";
-import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../../kernel/netlink.ts";
+import { type MessageWriter, NESTED } from "../../kernel/attribute.ts";
+import { NLM_F_CREATE, type Request } from "../../kernel/netlink.ts";
 import { encodeCommands, encodeRule } from "../../kernel/nft/batch.ts";
-import { familyNumber } from "../../kernel/nft/dump.ts";
-import { buildElementRequests } from "../../kernel/nft/elements.ts";
-import { LIST_ELEMENT, NESTED, textAttribute, u32, u64, type Write } from "../../kernel/nft/expression.ts";
+import { encodeElementLists } from "../../kernel/nft/elements.ts";
+import { textAttribute, u32, u64, type Write } from "../../kernel/nft/expression.ts";
 import { concatenationNumber, parseFieldTypes, valueLength } from "../../kernel/nft/fields.ts";
+import { familyNumber, MESSAGE, startMessage } from "../../kernel/nft/message.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { verdict } from "../../kernel/nft/rule.ts";
-import { fromHex } from "../../lib/bytes.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "./denial-sets.ts";
 import { ACCEPT, type Chain, type ElementChanges, POLICY_TABLE, type TableChange, type TableSet } from "./objects.ts";
 
 // Constants are from linux/netfilter/nf_tables.h.
 
-const SUBSYSTEM = 10 << 8;
-const MESSAGE = { newSet: 9, deleteSet: 11, newElements: 12, deleteElements: 14 } as const;
 const SET_FLAG = { timeout: 0x10, dynamic: 0x20 } as const;
 const TABLE = `inet ${POLICY_TABLE}`;
-/** Keeps a message within the buffer of MessageWriter. */
-const ELEMENTS_PER_MESSAGE = 32;
 
 /** Encodes a change as the requests of one transaction, and yields between steps. */
 export function* encodeChange(change: TableChange): Generator<void, Request[]> {
@@ -99,34 +94,30 @@ function encodeSetRemoval(name: string): Request {
 }
 
 function encodeElements({ set: { name, kind }, removed, added }: ElementChanges): Request[] {
-  const changes = [
-    { do: "delete", set: name, elements: removed.map((key) => ({ key })) },
-    { do: "create", set: name, elements: kind === "map" ? [] : added.map(([key]) => ({ key })) },
-  ] as const;
-  const tried = (change: { do: string }) => `${change.do} elements of set ${name} in table ${TABLE}`;
-  const requests = buildElementRequests(familyNumber("inet"), POLICY_TABLE, changes, tried);
-  if (kind !== "map") return requests;
-  for (let start = 0; start < added.length; start += ELEMENTS_PER_MESSAGE)
-    requests.push(encodeVerdicts(name, added.slice(start, start + ELEMENTS_PER_MESSAGE)));
-  return requests;
+  const encodeAll = <T>(
+    action: "create" | "delete",
+    all: readonly T[],
+    write: (to: MessageWriter, each: T) => void,
+  ) => {
+    const target = { do: action, family: familyNumber("inet"), table: POLICY_TABLE, set: name };
+    const tried = () => `${action} elements of set ${name} in table ${TABLE}`;
+    return encodeElementLists(target, all, write).map((message) => ({ message, tried }));
+  };
+  return [
+    ...encodeAll("delete", removed, writeKey),
+    ...encodeAll("create", added, (writer, [key, target]) => {
+      writeKey(writer, key);
+      if (kind === "map") writer.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target));
+    }),
+  ];
 }
 
-/** {@link buildElementRequests} cannot encode verdicts. */
-function encodeVerdicts(map: string, elements: ElementChanges["added"]): Request {
-  const writeList: Write = (list) => {
-    for (const [key, target] of elements) {
-      list.nest(LIST_ELEMENT, (element) => {
-        element.nest(1 | NESTED, (value) => value.attribute(1, fromHex(key)));
-        element.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target));
-      });
-    }
-  };
-  const attributes: Write[] = [textAttribute(2, map), (writer) => writer.nest(3 | NESTED, writeList)];
-  return request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to ${map}`, attributes);
+function writeKey(writer: MessageWriter, key: string): void {
+  writer.nest(1 | NESTED, (value) => value.attributeHex(1, key));
 }
 
 function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {
-  const writer = new MessageWriter(SUBSYSTEM | type, NLM_F_REQUEST | flags).u8(familyNumber("inet")).u8(0).u16(0);
+  const writer = startMessage(type, familyNumber("inet"), flags);
   for (const write of [textAttribute(1, POLICY_TABLE), ...attributes]) write(writer);
   return { message: writer.finish(), tried: () => `${action} in table ${TABLE}` };
 }

@@ -1,4 +1,5 @@
-import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "../../kernel/nft/expression.ts";
+import { NESTED } from "../../kernel/attribute.ts";
+import { expression, integerExpression, REG_1, u32, type Write } from "../../kernel/nft/expression.ts";
 import { verdict } from "../../kernel/nft/rule.ts";
 import { compileLoads, type Selector } from "../../kernel/nft/selector.ts";
 import type { Family } from "../../lib/address.ts";
