@@ -73,6 +73,8 @@ export interface EstablishedSocket {
   readonly isSending: boolean;
   /** Only {@link SocketDiag.established} sets it, and only if the socket's counters reveal it. */
   readonly role?: TcpRole;
+  /** True if another reading may reveal the role. */
+  readonly isRoleUnclear?: true;
 }
 
 /** A listening TCP socket or an unconnected UDP socket. */
@@ -161,7 +163,8 @@ export class SocketDiag {
       (message, protocol) => {
         const info = readAttributes(message.payload, MESSAGE_BYTES).get(INET_DIAG_INFO);
         const role = info && deduceRole(info, readU32(message.payload, BACKLOG_AT));
-        return { ...decodeEstablishedSocket(message, protocol), ...(role && { role }) };
+        const socket = decodeEstablishedSocket(message, protocol);
+        return role === "unclear" ? { ...socket, isRoleUnclear: true } : { ...socket, ...(role && { role }) };
       },
     );
   }

@@ -10,6 +10,7 @@ import type { Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import type { Log } from "../lib/log.ts";
 import { memoLast, type Revised } from "../lib/memo.ts";
 import { runSteps, type Steps } from "../lib/steps.ts";
 import { isStorageError } from "../lib/storage.ts";
@@ -133,8 +134,8 @@ export class OverlayReconciler {
   }
 
   /** Protects the isolation table of the previous agent until the first pass. */
-  reclaimTable(): void {
-    this.#table.reclaim();
+  reclaimTable(log: Log): void {
+    this.#table.reclaim(log);
   }
 
   /** Turns a protected isolation table into a plain one. Call this before the process exits. */

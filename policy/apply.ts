@@ -3,6 +3,7 @@ import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
 import type { ProtectedTable } from "../kernel/nft/protected-table.ts";
 import type { Clock } from "../lib/clock.ts";
+import type { Log } from "../lib/log.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import type { Workload } from "./model.ts";
 import { type CompilerInput, TableCompiler } from "./table/compiler.ts";
@@ -40,8 +41,8 @@ export class PolicyTable {
   }
 
   /** Protects the table of the previous agent until the first {@link apply}. */
-  reclaim(): void {
-    this.#table.reclaim();
+  reclaim(log: Log): void {
+    this.#table.reclaim(log);
   }
 
   /** Calls must not overlap. If a call fails, the kernel keeps its previous table and the next call rebuilds it. */
@@ -81,7 +82,6 @@ export class PolicyTable {
   /** Leaves an ordinary table in the kernel, because nft 1.0.6 cannot load its own listing of a protected one. */
   release(): void {
     this.#isApplied = false;
-    this.close();
     this.#table.release();
   }
 

@@ -13,6 +13,8 @@ const FIRST_EPHEMERAL_PORT = 32_768;
 /** One reading in three reveals the role of a socket that sends at full speed. */
 const ROLE_READINGS = 10;
 
+type Protocols = readonly EstablishedSocket["protocol"][];
+
 export interface SocketConnection extends OpenConnection {
   /** False if the client is on another host, or has connected to another address, such as a virtual IP. */
   readonly isClientSeen: boolean;
@@ -24,7 +26,10 @@ export interface SocketConnection extends OpenConnection {
  * Lists the connections that have a socket in a container in one of `subnets`. A UDP socket connects without its peer's
  * consent, so a flow counts only if its client has one. A refused sender could otherwise pass as a server that replies.
  */
-export function* listConnections(subnets: readonly Prefix[]): Generator<void, SocketConnection[]> {
+export function* listConnections(
+  subnets: readonly Prefix[],
+  protocols?: Protocols,
+): Generator<void, SocketConnection[]> {
   if (subnets.length === 0) return [];
   const isLocal = (ip: Ip): boolean => subnets.some((subnet) => isContainer(subnet, ip));
   const sockets = new Map<string, EstablishedSocket>();
@@ -32,7 +37,7 @@ export function* listConnections(subnets: readonly Prefix[]): Generator<void, So
   const namespaces = openAllNetns();
   try {
     for (const netns of namespaces) {
-      for (const socket of yield* readSockets(netns, isLocal)) {
+      for (const socket of yield* readSockets(netns, isLocal, protocols)) {
         const { protocol, local, peer } = socket;
         const key = [socketKey(socket), socketKey({ protocol, local: peer, peer: local })].sort().join();
         sockets.set(socketKey(socket), socket);
@@ -54,17 +59,23 @@ export function* listConnections(subnets: readonly Prefix[]): Generator<void, So
 }
 
 /** A socket on a listening port has the role of a server. A TCP server can also have closed its listener. */
-function* readSockets(netns: OpenNetns, isLocal: (ip: Ip) => boolean): Generator<void, EstablishedSocket[]> {
+function* readSockets(
+  netns: OpenNetns,
+  isLocal: (ip: Ip) => boolean,
+  protocols?: Protocols,
+): Generator<void, EstablishedSocket[]> {
   using diag = inNetns(netns, () => SocketDiag.open());
-  const open = diag.established().filter(({ local, peer }) => isLocal(local.ip) && local.ip.value !== peer.ip.value);
+  const open = diag
+    .established(protocols)
+    .filter(({ local, peer }) => isLocal(local.ip) && local.ip.value !== peer.ip.value);
   if (open.length === 0) return [];
   const listening = new Set(diag.listening().map(({ protocol, port }) => `${protocol} ${port}`));
   const decided: EstablishedSocket[] = [];
   const undecided = new Map<string, EstablishedSocket>();
   for (const socket of open) {
     if (listening.has(`${socket.protocol} ${socket.local.port}`)) decided.push({ ...socket, role: "server" });
-    else if (socket.protocol === "udp" || socket.role !== undefined) decided.push(socket);
-    else undecided.set(socketKey(socket), socket);
+    else if (socket.isRoleUnclear) undecided.set(socketKey(socket), socket);
+    else decided.push(socket);
   }
   for (let reading = 1; reading < ROLE_READINGS && undecided.size > 0; reading++) {
     yield;

@@ -47,8 +47,7 @@ export class FlushedFlows {
   }
 
   async restoreFromSockets(): Promise<void> {
-    const connections = await runSliced(listConnections(this.#subnets), this.#clock);
-    const sockets = connections.filter(({ protocol }) => protocol === "udp");
+    const sockets = await runSliced(listConnections(this.#subnets, ["udp"]), this.#clock);
     const evident = sockets.filter((each) => hasEvidentClient(each, this.#overlays));
     await runSliced(correctEntries(this.#kernel, evident, this.#overlays), this.#clock);
     this.#decided = new Set(evident.map(connectionKey));
@@ -61,11 +60,11 @@ export class FlushedFlows {
   }
 
   /** Lists the entries that look reversed, and that neither a socket nor another node confirms. */
-  async listDoubtful(isCandidate: (flow: Tuple) => boolean): Promise<Tuple[]> {
-    const list = () => this.#listWithoutNat((flow) => this.#isDoubtful(flow) && isCandidate(flow));
-    if ((await list()).length === 0) return [];
+  async listDoubtful(undecided: readonly Tuple[], isCandidate: (flow: Tuple) => boolean): Promise<Tuple[]> {
+    const matches = (flow: Tuple): boolean => this.#isDoubtful(flow) && isCandidate(flow);
+    if (!undecided.some(matches)) return [];
     await this.restoreFromSockets();
-    return list();
+    return this.#listWithoutNat(matches);
   }
 
   /** Returns true if another node's entry decides a flow. If that node is not intact, the ports must agree with it. */

@@ -1,4 +1,5 @@
-import { tryOr } from "../../lib/error.ts";
+import { messageOf, tryOr } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { ChainLedger, type LedgerStore } from "./chain-ledger.ts";
 import { ContentWatcher } from "./content-watcher.ts";
@@ -160,14 +161,19 @@ export class ManagedTable {
    */
   release(): void {
     if (this.#writer.isProtected()) this.unprotect();
+    else this.close();
   }
 
   /**
    * Protects the table of a previous process until its wanted contents are known. Never throws: the first write
    * replaces a table that cannot be copied, and reports any lasting error.
    */
-  reclaim(): void {
-    if (this.#protects() && !this.#writer.isProtected() && this.exists()) tryOr(() => this.#writer.claim(), undefined);
+  reclaim(log: Log): void {
+    try {
+      if (this.#protects() && !this.#writer.isProtected() && this.exists()) this.#writer.claim();
+    } catch (error) {
+      log.warn("table is unprotected until its first update", { table: this.#name, problem: messageOf(error) });
+    }
   }
 
   /** Also ends the protection that a dead process has left behind. */

@@ -61,15 +61,18 @@ export function createProtectedTable(
     retire(table);
     nftables.run([`delete table ${family} ${table}`]);
   };
+  /** The kernel cannot add flags to an existing table. The copy enforces the rules while the table is recreated. */
+  const recreateBehindCopy = (flags: number, requests: readonly Request[], commands: readonly string[] = []): void => {
+    if (exists(nftables, family, name)) retire(name);
+    recreate(name, flags, requests);
+    isOwner = flags === PROTECTED;
+    if (commands.length > 0) nftables.run(commands);
+    discard(copy);
+  };
   const replaceRaw = (requests: readonly Request[], flags: number): void => {
     const redirect = (table: string): Request[] => requests.map((request) => redirectRequest(request, table));
-    if (exists(nftables, family, name)) {
-      recreate(copy, 0, redirect(copy));
-      retire(name);
-    }
-    recreate(name, flags, redirect(name));
-    isOwner = flags === PROTECTED;
-    discard(copy);
+    if (exists(nftables, family, name)) recreate(copy, 0, redirect(copy));
+    recreateBehindCopy(flags, redirect(name));
   };
   /** Returns false if the table's protection differs, because the kernel can neither set nor clear `persist`. */
   const takeOver = (flags: number): boolean => {
@@ -102,17 +105,14 @@ export function createProtectedTable(
         isOwner = false;
         return;
       }
-      // The flags cannot be added to an existing table, and libnftables cannot set them. A temporary copy therefore
-      // enforces the new rules while the table is recreated and filled in two transactions.
       const reference = new RegExp(`^(\\S+ \\S+ ${family}) ${name} `);
       nftables.run([
         ...(exists(nftables, family, copy) ? [`delete table ${family} ${copy}`] : []),
         `add table ${family} ${copy}`,
         ...contents.map((command) => command.replace(reference, `$1 ${copy} `)),
       ]);
-      recreate(name, PROTECTED, []);
-      isOwner = true;
-      nftables.run([...contents, `add table ${family} ${copy}`, `delete table ${family} ${copy}`]);
+      // libnftables cannot set the flags, so the contents follow in a second transaction.
+      recreateBehindCopy(PROTECTED, [], contents);
     },
     replaceRaw: (requests) => replaceRaw(requests, wantedFlags()),
     claim: () => convert(wantedFlags()),

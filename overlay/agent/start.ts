@@ -141,9 +141,9 @@ export class RunningOverlay implements RunningFeature {
         nameservers: services().nameservers,
         mesosAgent: services().mesosAgent,
       }),
-      protectsTable: () => config.protect_tables === "on",
+      protectsTable: () => config.protect_tables === "on" && !isDcosMode(config),
     });
-    if (!isDcosMode(config)) this.#reconciler.reclaimTable();
+    this.#reconciler.reclaimTable(dependencies.log);
     this.#stopPolling = every(clock, [config.kernel_poll_ms, WATCHFUL_REST_MS], () => this.#pollKernel());
     this.stateChanged();
   }

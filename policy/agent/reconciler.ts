@@ -99,7 +99,7 @@ export class PolicyReconciler {
       clock,
       isProtectionEnabled: () => config.protect_tables === "on",
     });
-    this.#table.reclaim();
+    this.#table.reclaim(context.log);
     const listWorkloads = () => this.#lease.index.all();
     this.#connections = new ConnectionTracker(context, this.#source.self.id, listWorkloads, options.flushes);
     this.#firstTable = new FirstTableGate(this.#source.self.id, clock);

@@ -9,6 +9,7 @@ import { hasProtectedTables } from "../support/kernel-release.ts";
 import { NamespaceLab } from "../support/namespace-lab.ts";
 import type { Namespace } from "../support/namespaces.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
+import { silentLog } from "../unit/cluster/allocation/fixture.ts";
 
 const contents = (chain: string) => [`add chain inet t ${chain}`, `add rule inet t ${chain} drop`];
 
@@ -21,6 +22,8 @@ describe("a protected table", () => {
   const shell = (script: string) => host.kernel.enter(() => Bun.spawnSync(["sh", "-ec", script]));
   const tables = () => shell("nft list tables").stdout.toString().trim();
   const chains = () => host.kernel.nftables.chains("inet", "t");
+  const warnings: string[] = [];
+  const log = { ...silentLog, warn: (event: string) => void warnings.push(event) };
   const restart = () => {
     agent.close();
     agent = host.kernel.within(host.netns);
@@ -28,6 +31,7 @@ describe("a protected table", () => {
 
   beforeEach(function () {
     needsRoot.call(this);
+    warnings.length = 0;
     const namespaces = new NamespaceLab();
     host = namespaces.open("host");
     agent = host.kernel.within(host.netns);
@@ -72,15 +76,32 @@ describe("a protected table", () => {
     expect(chains()).to.deep.equal(["raw"]);
   });
 
-  it("is recreated to change its protection, while a copy enforces the rules", () => {
-    restart();
-    const table = open(false);
+  /** Returns the number of rules in the table and in its copy after each transaction. */
+  function recordSteps(action: () => void): (number | undefined)[][] {
     const steps: (number | undefined)[][] = [];
     const countRules = (name: string) => host.kernel.nftables.outline("inet", name)?.chains[0]?.rules.length;
     const unsubscribe = onForwardingChange(() => steps.push([countRules("t"), countRules("t_next")]));
-    table.claim();
+    action();
     unsubscribe();
-    expect(steps).to.deep.equal([
+    return steps;
+  }
+
+  it("is replaced behind a copy, and no table is deleted while it has rules", () => {
+    const table = open();
+    table.claim();
+    expect(recordSteps(() => table.replace(contents("second")))).to.deep.equal([
+      [1, 1],
+      [0, 1],
+      [undefined, 1],
+      [1, 1],
+      [1, 0],
+      [1, undefined],
+    ]);
+  });
+
+  it("is recreated to change its protection, while a copy enforces the rules", () => {
+    restart();
+    expect(recordSteps(() => open(false).claim())).to.deep.equal([
       [1, 1],
       [0, 1],
       [1, 1],
@@ -130,13 +151,25 @@ describe("a protected table", () => {
     const before = list();
     expect(before).to.include("10.1.19.135 : goto second");
     const managed = new ManagedTable(agent.nftables, "t", { protects: () => true });
-    managed.reclaim();
+    managed.reclaim(log);
+    expect(warnings).to.deep.equal([]);
     shell("nft flush ruleset");
     expect(list()).to.equal(before);
     managed.release();
     expect(list()).to.equal(before);
     shell("nft flush ruleset");
     expect(tables()).to.equal("");
+  });
+
+  it("stays in effect and is logged as unprotected if it cannot be copied", () => {
+    open().remove();
+    shell("nft 'add table inet t; add quota inet t q 1 mbytes; add chain inet t c; add rule inet t c quota name q'");
+    const managed = new ManagedTable(agent.nftables, "t", { protects: () => true });
+    managed.reclaim(log);
+    expect(warnings).to.deep.equal(["table is unprotected until its first update"]);
+    expect([managed.isProtected(), tables(), chains()]).to.deep.equal([false, "table inet t", ["c"]]);
+    managed.put(contents("next"));
+    expect([managed.isProtected(), tables(), chains()]).to.deep.equal([true, "table inet t", ["next"]]);
   });
 
   it("is a plain table after its release, which earlier releases and saved rulesets can replace", () => {

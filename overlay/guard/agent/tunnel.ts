@@ -68,7 +68,7 @@ export class TunnelGuard {
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
     const protects = () => this.#hasTenants !== false && config.protect_tables === "on";
     this.#table = new ManagedTable(kernel.nftables, TUNNEL_TABLE, { protects });
-    this.#table.reclaim();
+    this.#table.reclaim(dependencies.log);
     this.#listHostAddresses = createHostAddressLister(kernel);
     this.announceSources(kernel.addresses());
     this.#loop = startLoop({

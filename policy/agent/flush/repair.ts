@@ -102,8 +102,9 @@ export class FlushRepair {
     const { answers, failures } = await this.#query(ids);
     await this.#restore(flows, answers, findPeer);
     for (const [id, answer] of answers) if (answer.isIntact && answer.flows.length < MAX_FLOWS) this.#trusted.add(id);
+    const mayBeOld = (flow: Tuple): boolean => this.#isWatching && !this.#trusted.has(findOtherEnd(flow));
     if (deletes) await this.#doubts.delete(flows, undecided);
-    else await this.#doubts.review(flows, (flow) => this.#isWatching && !this.#trusted.has(findOtherEnd(flow)));
+    else await this.#doubts.review(flows, undecided, mayBeOld);
 
     // A pass that throws is repeated with the same nodes.
     for (const [id, { isIntact }] of answers)
