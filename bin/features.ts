@@ -1,6 +1,5 @@
 import { apiFeature } from "../agent/api/feature.ts";
 import { clusterFeature } from "../agent/cluster/feature.ts";
-import { natFeature } from "../agent/cluster/nat-feature.ts";
 import { buildSchema, listKeys } from "../agent/config/schema.ts";
 import { definitionFeature } from "../agent/definition/feature.ts";
 import { errorsFeature } from "../agent/errors/feature.ts";
@@ -45,6 +44,7 @@ import { networkFeature } from "../overlay/agent/networks/feature.ts";
 import { trackingFeature } from "../overlay/agent/tracking/feature.ts";
 import { directFeature, staleDirectRoutesFeature } from "../overlay/direct/agent/feature.ts";
 import { encryptionFeature } from "../overlay/encryption/agent/feature.ts";
+import { natFeature } from "../overlay/encryption/agent/nat/feature.ts";
 import { bootBarrierFeature } from "../overlay/encryption/agent/wireguard/boot-barrier.ts";
 import { wireguardFeature } from "../overlay/encryption/agent/wireguard/feature.ts";
 import { flowCacheFeature } from "../overlay/flow-cache/agent/feature.ts";

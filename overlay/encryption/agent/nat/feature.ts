@@ -1,10 +1,10 @@
-import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
-import { describeOwnNat, isValidPublicAddress } from "../../cluster/nat/support.ts";
-import { tryParseIp } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
-import { isDcosMode } from "../config/dcos-mode.ts";
-import type { CheckContext, Feature } from "../feature.ts";
-import { clusterFeature } from "./feature.ts";
+import { clusterFeature } from "../../../../agent/cluster/feature.ts";
+import { isDcosMode } from "../../../../agent/config/dcos-mode.ts";
+import type { CheckContext, Feature } from "../../../../agent/feature.ts";
+import { ENCRYPTION_KEY, encryptionKind } from "../../../../cluster/definition/kinds/encryption.ts";
+import { describeOwnNat, isValidPublicAddress } from "../../../../cluster/nat/support.ts";
+import { tryParseIp } from "../../../../lib/address.ts";
+import { NetError } from "../../../../lib/error.ts";
 
 const OPERATION = "connect through NAT";
 const MODE_PROBLEM =
@@ -28,7 +28,7 @@ export const natFeature: Feature = {
     context.own(definition.subscribe(encryptionKind, checkMode));
     return { stateChanged: checkMode };
   },
-  rollback: async (context) => (await import("./nat-rollback.ts")).listRollbackEffects(context),
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };
 
 function checkSettings({ config, isStatic }: CheckContext): void {

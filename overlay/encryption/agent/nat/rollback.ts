@@ -1,9 +1,9 @@
-import { hasLeft } from "../../cluster/definition/contacts.ts";
-import { describeOwnNat, listNatNodes } from "../../cluster/nat/support.ts";
-import { loadSavedView } from "../../cluster/saved-cluster.ts";
-import { tryOr } from "../../lib/error.ts";
-import { formatList } from "../../lib/log.ts";
-import type { RollbackContext, RollbackEffect } from "../rollback/effects.ts";
+import type { RollbackContext, RollbackEffect } from "../../../../agent/rollback/effects.ts";
+import { hasLeft } from "../../../../cluster/definition/contacts.ts";
+import { describeOwnNat, listNatNodes } from "../../../../cluster/nat/support.ts";
+import { loadSavedView } from "../../../../cluster/saved-cluster.ts";
+import { tryOr } from "../../../../lib/error.ts";
+import { formatList } from "../../../../lib/log.ts";
 
 export function listRollbackEffects({ config, files, definition }: RollbackContext): RollbackEffect[] {
   if (describeOwnNat(config) !== undefined)
