@@ -11,7 +11,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { messageOf, NetError } from "../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../lib/error.ts";
+import { asRecord } from "../lib/object.ts";
 import { readText } from "../lib/text-file.ts";
 import { isOwnResolvConf, parseResolvConf, type ResolvConf } from "./resolv-conf.ts";
 
@@ -141,8 +142,11 @@ export class ResolvConfFile {
   #readBackup(): ResolvConfBackup | undefined {
     const { path, backup } = this.#paths;
     const text = readText(backup);
-    const before = text === undefined ? undefined : (JSON.parse(text) as ResolvConfBackup);
-    return before?.path === path ? before : undefined;
+    if (text === undefined) return undefined;
+    const before = tryOr((): unknown => JSON.parse(text), undefined);
+    if (isBackup(before)) return before.path === path ? before : undefined;
+    const remedy = `delete the file, and recreate ${path} or start the program that manages it`;
+    throw new NetError("invalid", { tried: `read ${backup}`, said: "the file is damaged", remedy });
   }
 
   /** Returns false for a symlink that the operator created, which must be preserved. */
@@ -161,6 +165,14 @@ export class ResolvConfFile {
       throw new NetError("io", { tried: `${verb} ${path}`, said: messageOf(cause), remedy, cause });
     }
   }
+}
+
+/** A schema library would add to the memory of the DNS process. */
+function isBackup(value: unknown): value is ResolvConfBackup {
+  const { path, kind, text, mode, target } = asRecord(value);
+  if (typeof path !== "string") return false;
+  if (kind === "file") return typeof text === "string" && typeof mode === "number";
+  return kind === "link" ? typeof target === "string" : kind === "nothing";
 }
 
 /** Replaces the systemd-resolved stub with its upstream servers so that they are queried directly. */

@@ -24,7 +24,7 @@ import { NetError } from "../../lib/error.ts";
 import { isRemoved } from "../membership/existing.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { stopService } from "../membership/service.ts";
-import { readMembership, removeAll, restoreMembership } from "../membership/settings-file.ts";
+import { removeAll, restoreMembership } from "../membership/settings-file.ts";
 import { createCleanupLog } from "./cleanup.ts";
 
 interface Options {
@@ -54,7 +54,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const { kernel, files } = app;
   const { config } = app.settings();
   rejectInDcosMode(config, tried);
-  const membership = readMembership(files, config) ?? (await restoreMembership(files, config, findConfigFile(app)));
+  const membership = await restoreMembership(files, config, findConfigFile(app));
   if (membership === undefined) throw noMembershipError(config, tried);
   const { cleanHost } = await import("../../containers/cleanup/clean-host.ts");
   const options = {

@@ -1,4 +1,5 @@
 import { statSync } from "node:fs";
+import * as v from "valibot";
 import type { Config } from "../../agent/config/config.ts";
 import type { Key } from "../../agent/config/schema.ts";
 import { membershipCopyPath, membershipPath } from "../../agent/host/membership-files.ts";
@@ -7,6 +8,7 @@ import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { formatJson } from "../../lib/json-file.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { SCHEMA } from "../features.ts";
 
 export type Settings = Readonly<Partial<Record<Key, string | number>>>;
@@ -75,30 +77,36 @@ function trimContent(content: string | Uint8Array): string {
     .trimEnd();
 }
 
-/** Records the changes made by `init` or `join`, so that `leave` can undo them. */
-export interface Membership {
-  readonly version: 1;
-  readonly configFile: string;
-  readonly settings: Settings;
-  readonly files: readonly string[];
-  /** Absent in the records of releases before 0.3.0. */
-  readonly setup?: SetupRecord;
-}
-
 /** Describes the command that set up this host, so that repeating the command is safe. */
-export interface SetupRecord {
-  readonly command: "init" | "join";
+const setupSchema = v.looseObject({
+  command: v.picklist(["init", "join"]),
   /** False until the agent has become healthy and all checks have passed. */
-  readonly isComplete: boolean;
+  isComplete: v.boolean(),
   /** The sorted subnets of `init --avoid`. */
-  readonly avoid?: readonly string[];
+  avoid: v.optional(v.pipe(v.array(v.string()), v.readonly())),
   /** Set by `init --private-ranges`. */
-  readonly privateRanges?: true;
+  privateRanges: v.optional(v.literal(true)),
   /** The values of `init --ttl`, in milliseconds, and `init --uses`. */
-  readonly ttl?: number;
-  readonly uses?: number | undefined;
+  ttl: v.optional(v.number()),
+  uses: v.optional(v.number()),
   /** The `host:port` argument of `join`, and the ID of the node that responded. */
-  readonly through?: { readonly seed: string; readonly node: string };
+  through: v.optional(v.looseObject({ seed: v.string(), node: v.string() })),
+});
+export type SetupRecord = v.InferOutput<typeof setupSchema>;
+
+/** Records the changes made by `init` or `join`, so that `leave` can undo them. */
+const membershipSchema = v.looseObject({
+  version: v.literal(1),
+  configFile: v.string(),
+  settings: v.record(v.string(), v.union([v.string(), v.number()])) as v.GenericSchema<unknown, Settings>,
+  files: v.array(v.string()),
+  /** Absent in the records of releases before 0.3.0. */
+  setup: v.optional(setupSchema),
+});
+export type Membership = v.InferOutput<typeof membershipSchema>;
+
+function openRecord(files: Files, path: string): StateFile<Membership> {
+  return new StateFile(files, path, { schema: membershipSchema, layout: "indented" });
 }
 
 /**
@@ -126,7 +134,7 @@ export async function writeAll(
     files: [...new Set([...inherited, ...created, copy])],
   };
   files.makeDirectory(config.state_dir, 0o700);
-  await replaceDurably(files, membershipPath(config.state_dir), formatJson({ ...changes, ...(setup && { setup }) }));
+  await openRecord(files, membershipPath(config.state_dir)).writeDurably({ ...changes, ...(setup && { setup }) });
   for (const { path, content, mode } of [{ path: copy, content: formatJson(changes), mode: 0o600 }, ...missing]) {
     files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
     await replaceDurably(files, path, content, mode);
@@ -138,28 +146,35 @@ export async function markComplete(files: Files, config: Config): Promise<void> 
   const membership = readMembership(files, config);
   if (membership?.setup?.isComplete !== false) return;
   const setup = { ...membership.setup, isComplete: true };
-  await replaceDurably(files, membershipPath(config.state_dir), formatJson({ ...membership, setup }));
+  await openRecord(files, membershipPath(config.state_dir)).writeDurably({ ...membership, setup });
 }
 
 /** Reads the record saved by {@link writeAll}. Returns undefined if this host was set up manually. */
 export function readMembership(files: Files, config: Config): Membership | undefined {
-  const bytes = files.read(membershipPath(config.state_dir));
-  return bytes && (JSON.parse(new TextDecoder().decode(bytes)) as Membership);
+  return openRecord(files, membershipPath(config.state_dir)).read("run `dcos-net leave`, which uses the record's copy");
 }
 
-/** Restores a lost record from its copy. Returns undefined if there is no copy or the host is in no cluster. */
+/**
+ * Reads the record, and restores it from its copy if it is lost or damaged. Returns undefined if there is no copy or
+ * the host is in no cluster.
+ */
 export async function restoreMembership(
   files: Files,
   config: Config,
   configFile: string,
 ): Promise<Membership | undefined> {
-  const copy = config.cluster_secret_file === "" ? undefined : files.read(membershipCopyPath(configFile));
-  if (copy === undefined) return undefined;
+  const record = openRecord(files, membershipPath(config.state_dir));
+  const intact = record.readOr(() => undefined);
+  if (intact !== undefined) return intact;
+  const remedy = "delete the file and run the command again, which then lists the manual steps";
+  const copy =
+    config.cluster_secret_file === "" ? undefined : openRecord(files, membershipCopyPath(configFile)).read(remedy);
+  if (copy === undefined) return record.read(remedy);
   files.makeDirectory(config.state_dir, 0o700);
   // Cleanup queries Docker only if this directory exists, and Docker still has the driver's networks.
   if (config.docker === "on") files.makeDirectory(config.docker_dir, 0o700);
-  await replaceDurably(files, membershipPath(config.state_dir), copy);
-  return readMembership(files, config);
+  await record.writeDurably(copy);
+  return copy;
 }
 
 /** Undoes {@link writeAll}, keeping modified settings and preexisting files. Returns a description of each removal. */

@@ -160,6 +160,17 @@ describe("the host's resolv.conf", () => {
     expect(content()).to.include("198.51.100.1");
   });
 
+  it("is unchanged if the backup is damaged, and the error names the backup", () => {
+    writeFileSync(path, FOREIGN);
+    file.apply(own());
+    const backup = join(directory, "state", "before");
+    for (const damaged of ["", "null", JSON.stringify({ path, kind: "link" })]) {
+      writeFileSync(backup, damaged);
+      expect(() => file.restore()).to.throw(`cannot read ${backup}: the file is damaged`);
+      expect(content()).to.include("198.51.100.1");
+    }
+  });
+
   it("is unchanged after a failed write", () => {
     rmSync(join(directory, "etc"), { recursive: true });
     expect(() => file.apply(own()))

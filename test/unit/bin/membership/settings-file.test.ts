@@ -70,4 +70,17 @@ describe("settings written by join", () => {
     removeAll(linuxFiles, restored);
     expect(readdirSync(dir)).to.deep.equal(["state"]);
   });
+
+  for (const content of ["", '{"version":1,"configFi', "null", '{"version":1,"files":"/etc"}']) {
+    it(`names a record with the content '${content}' as damaged, and restores it from its copy`, async () => {
+      const settings = { cluster_secret_file: join(dir, "secret") };
+      const member = { ...config(), ...settings };
+      await writeAll(linuxFiles, member, planSettings(linuxFiles, path, settings, {}), []);
+      const [recorded, record] = [readMembership(linuxFiles, member), join(dir, "state", "membership.json")];
+      linuxFiles.replace(record, content);
+      expect(() => readMembership(linuxFiles, member)).to.throw(new RegExp(`${record}.*dcos-net leave`, "s"));
+      expect(await restoreMembership(linuxFiles, member, path)).to.deep.equal(recorded);
+      expect(readMembership(linuxFiles, member)).to.deep.equal(recorded);
+    });
+  }
 });
