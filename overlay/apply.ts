@@ -357,7 +357,7 @@ export class OverlayReconciler {
 
   #isolate(plan: Plan, desired: DesiredState): void {
     if (desired.isolation.length === 0) this.#options.serviceSets?.clear();
-    if (plan.isolation.length === 0) return;
+    if (!plan.isolation) return;
     // The table cannot tell whether the service sets differ.
     this.#table.invalidate();
     this.#table.put(desired.isolation, this.#fillServiceSets);
@@ -368,7 +368,7 @@ export class OverlayReconciler {
 
   #updateMetrics(cluster: Cluster, desired: DesiredState, plan: Plan, failures: readonly FailedStep[]): void {
     const { metrics } = this.#options;
-    const isolation = plan.isolation.length > 0 ? 1 : 0;
+    const isolation = plan.isolation ? 1 : 0;
     const steps = isolation + plan.links.length + plan.sysctls.length + plan.local.length + plan.peers.length;
     const changes = steps - failures.length;
     metrics.changes += changes;
@@ -395,7 +395,7 @@ function withoutRemovals(plan: Plan, desired: DesiredState, { links }: HostNetwo
     desired.encryption?.mode === "required" && links.some(({ name, kind }) => name === dev && kind === "vxlan");
   const retained = (operations: readonly Operation[]) =>
     operations.filter((step) => (step.do === "link.delete" ? isForbidden(step.dev) : !step.do.endsWith(".delete")));
-  const isolation = desired.isolation.length > 0 ? plan.isolation : [];
+  const isolation = desired.isolation.length > 0 && plan.isolation;
   return { ...plan, isolation, links: retained(plan.links), local: retained(plan.local), peers: retained(plan.peers) };
 }
 

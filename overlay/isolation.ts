@@ -83,7 +83,6 @@ export function buildIsolationCommands(
   const executors = buildMesosAgentRules(mesosAgent);
   const tunnelNames = tunnels.map((name) => `"${name}"`);
   return [
-    ...buildIsolationRemoval(),
     `add table inet ${ISOLATION_TABLE}`,
     addSet("tunnels", "ifname", false, tunnelNames),
     addSet("bridges", "ifname", false, overlays.flatMap(listBridges)),
@@ -97,14 +96,6 @@ export function buildIsolationCommands(
     ...addChain("send_reset", RESET_RULES),
     ...specific,
   ];
-}
-
-/**
- * Returns commands that remove the table. The commands add the table first, because deleting a missing table is an
- * error.
- */
-export function buildIsolationRemoval(): string[] {
-  return [`add table inet ${ISOLATION_TABLE}`, `delete table inet ${ISOLATION_TABLE}`];
 }
 
 /** Accepts the connections to an open Mesos agent, and records those to a closed one for `status`. */

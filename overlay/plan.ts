@@ -18,7 +18,6 @@ import { isCanaryLink } from "../lib/canary.ts";
 import { runSteps, type Steps } from "../lib/steps.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
-import { buildIsolationRemoval } from "./isolation.ts";
 import { planPorts } from "./ports.ts";
 import {
   DCOS_ROUTE_PROTOCOL,
@@ -58,8 +57,8 @@ export interface KernelState {
 
 /** Steps in execution order. Empty if the kernel is in sync. */
 export interface Plan {
-  /** One nftables transaction. Runs first so that isolated containers are never exposed. */
-  readonly isolation: readonly string[];
+  /** True if the isolation table must be written or removed. This runs first, so that no container is exposed. */
+  readonly isolation: boolean;
   readonly links: readonly Operation[];
   /** Applied after the link operations, because some sysctls belong to a link. */
   readonly sysctls: readonly Sysctl[];
@@ -92,7 +91,7 @@ export function planOverlay(desired: DesiredState, observed: KernelState): Plan 
     ...planRules(desired, observed),
   ];
   return {
-    isolation: planIsolation(desired, observed),
+    isolation: observed.isolation !== (desired.isolation.length > 0 ? "fits" : "absent"),
     links: links.operations,
     sysctls: planSysctls(desired, observed, links.replaced),
     local,
@@ -113,7 +112,7 @@ export function* planPeers(desired: DesiredState, observed: PeerState): Steps<Op
 }
 
 export function isEmpty(plan: Plan): boolean {
-  return plan.isolation.length + plan.links.length + plan.sysctls.length + plan.local.length + plan.peers.length === 0;
+  return !plan.isolation && plan.links.length + plan.sysctls.length + plan.local.length + plan.peers.length === 0;
 }
 
 interface LinkPlan {
@@ -421,9 +420,4 @@ function sameRoute(wanted: Route, found: Route, { scope }: DesiredState): boolea
   const hasProtocol = found.protocol === wanted.protocol || (scope.isShared && found.protocol === DCOS_ROUTE_PROTOCOL);
   const isSame = wanted.dev === found.dev && hasProtocol && found.mtu === wanted.mtu;
   return isSame && sameIp(wanted.gateway, found.gateway);
-}
-
-function planIsolation(desired: DesiredState, observed: KernelState): readonly string[] {
-  if (desired.isolation.length > 0) return observed.isolation === "fits" ? [] : desired.isolation;
-  return observed.isolation === "absent" ? [] : buildIsolationRemoval();
 }

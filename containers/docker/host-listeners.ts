@@ -2,13 +2,13 @@ import type { Config } from "../../agent/config/config.ts";
 import { listListeningSockets } from "../../agent/host/socket-table.ts";
 import type { HostListener } from "../../cnm-driver/host-port-choice.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { equalIp, tryParseIp } from "../../lib/address.ts";
-import { splitWords } from "../../lib/words.ts";
+import { equalIp } from "../../lib/address.ts";
+import { listDnsAddresses } from "../../overlay/agent/name-servers.ts";
 
 /** Lists the host's listening sockets. NAT does not see the DNS server's untracked queries (dns/notrack.ts). */
 export function listHostListeners(kernel: Kernel, config: Config): HostListener[] {
   const isUntracked = config.dns === "on" && config.dns_notrack === "on";
-  const addresses = isUntracked ? splitWords(config.dns_addresses).flatMap((text) => tryParseIp(text) ?? []) : [];
+  const addresses = isUntracked ? listDnsAddresses(config) : [];
   return kernel.enter(listListeningSockets).map((socket) => ({
     ...socket,
     bypassesNat: socket.port === config.dns_port && addresses.some((ip) => equalIp(ip, socket.ip)),

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { readTableOutline } from "../../agent/cleanup/feature-tables.ts";
+import { listTable } from "../../agent/cleanup/feature-tables.ts";
 import { cleanUp, formatCleanupSteps, type ManagedResource } from "../../agent/cleanup/resource.ts";
 import { discardSavedView } from "../../agent/cluster/saved-view.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
@@ -109,14 +109,9 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   for (const feature of host.features.toReversed().filter(({ name }) => isRemoved(name)))
     resources.push(...((await feature.resources?.(agentHost, log)) ?? []));
   if (journal.mode === "full") {
-    const tables = OTHER_TABLES.filter((name) => readTableOutline(kernel, "inet", name) !== undefined);
     resources.push(
       ...vipResources(agentHost).filter(({ dataplane }) => dataplane !== "ipvs"),
-      ...tables.map((name) => ({
-        since: "eb7dac5" as const,
-        what: `table inet ${name}`,
-        remove: () => kernel.nftables.run([`delete table inet ${name}`]),
-      })),
+      ...OTHER_TABLES.flatMap((name) => listTable(agentHost, name, { since: "eb7dac5" })),
       ...tableResources(agentHost),
     );
   }

@@ -1,11 +1,12 @@
 import type { NetError } from "../../lib/error.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 
 /** Maximum number of tracked problems. The oldest problem is evicted first and may then be reported again. */
 const LIMIT = 1024;
 
 /** Reports each problem once, unless its message changes or it recurs after being resolved. */
 export class Problems {
-  readonly #reported = new Map<string, NetError>();
+  readonly #reported = new ProblemRegistry<NetError>(({ message }) => message);
   readonly #onProblem: (error: NetError) => void;
   readonly #onResolved: (rest: NetError | undefined) => void;
 
@@ -17,24 +18,23 @@ export class Problems {
 
   /** Records a problem. The problem replaces any earlier problem with the same subject. */
   note(subject: string, error: NetError): void {
-    if (this.#reported.get(subject)?.message === error.message) return;
-    const [first] = this.#reported.keys();
-    if (this.#reported.size >= LIMIT && first !== undefined) this.#reported.delete(first);
-    this.#reported.set(subject, error);
+    if (!this.#reported.note(error, subject)) return;
+    const { operations } = this.#reported;
+    if (operations.size > LIMIT) this.#reported.clear(operations.keys().next().value);
     this.#onProblem(error);
   }
 
   clear(subject: string): void {
-    if (this.#reported.delete(subject)) this.#onResolved([...this.#reported.values()].at(-1));
+    if (this.#reported.clear(subject)) this.#onResolved(this.#reported.list().at(-1));
   }
 
   clearAll(): void {
-    for (const subject of this.#reported.keys()) this.clear(subject);
+    this.retain(new Set());
   }
 
   /** Clears the problems of all other subjects. */
   retain(subjects: ReadonlySet<string>): void {
-    for (const subject of this.#reported.keys()) if (!subjects.has(subject)) this.clear(subject);
+    for (const subject of this.#reported.operations.keys()) if (!subjects.has(subject)) this.clear(subject);
   }
 
   /** Records the error, or clears the subject's problem if `error` is undefined. */

@@ -5,6 +5,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import type { Services } from "../../lib/services.ts";
 import { ACME_PREFIX } from "../tls/choice.ts";
 import type { FileProblem } from "../tls/identities.ts";
@@ -63,7 +64,7 @@ export class RunningCertificates {
    * The problems that have been logged. A problem is logged only once a scan finds the files unchanged, because a
    * partly written file looks invalid.
    */
-  #loggedProblems: readonly string[] = [];
+  readonly #loggedProblems = new ProblemRegistry<FileProblem>(({ file, problem }) => `${file} ${problem}`);
 
   constructor(options: CertificateOptions) {
     const { clock, files, stateDir, haproxy, log, directory, acmeDirectory } = options;
@@ -191,13 +192,9 @@ export class RunningCertificates {
   }
 
   #logProblems(): void {
-    const problems = this.#listFileProblems();
-    const texts = problems.map(({ file, problem }) => `${file} ${problem}`);
-    for (const [index, { file, problem, remedy, isNotice }] of problems.entries()) {
-      if (this.#loggedProblems.includes(texts[index] ?? "")) continue;
+    for (const { file, problem, remedy, isNotice } of this.#loggedProblems.replace(this.#listFileProblems()).added) {
       if (isNotice === true) this.#options.log.info("certificate file skipped", { file, problem, remedy });
       else this.#options.log.warn("certificate with a problem", { file, problem, remedy });
     }
-    this.#loggedProblems = texts;
   }
 }

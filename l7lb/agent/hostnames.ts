@@ -7,6 +7,7 @@ import { readMember } from "../../lib/lenient-json.ts";
 import { objectAsMap } from "../../lib/schema.ts";
 import { StateFile } from "../../lib/state-file.ts";
 import { splitWords } from "../../lib/words.ts";
+import { listDnsAddresses } from "../../overlay/agent/name-servers.ts";
 import { endpointOf } from "../pool.ts";
 
 const QUERY_TIMEOUT_MS = 2000;
@@ -18,7 +19,7 @@ const CLUSTER_NAME = /\.(?:(?:this)?dcos\.directory|mesos|zk)\.?$/i;
  * this node's DNS server, because the host's resolver need not be configured for them.
  */
 export async function lookupServerName(config: Config, host: string): Promise<string[]> {
-  const [ip] = [...splitWords(config.dns_addresses), ...splitWords(config.dns_listen)];
+  const [ip] = [...listDnsAddresses(config).map(formatIp), ...splitWords(config.dns_listen)];
   const isLocal = config.dns === "on" && ip !== undefined && CLUSTER_NAME.test(host);
   const found = await (isLocal ? queryServer(endpointOf({ ip, port: config.dns_port }), host) : queryHost(host));
   const addresses = found.flatMap((address) => tryParseIp(address) ?? []);

@@ -46,7 +46,7 @@ export class RunningLabelPool {
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(dependencies: LabelPoolDependencies) {
-    const { config, files, log, source, standalone } = dependencies;
+    const { source, standalone } = dependencies;
     this.#dependencies = dependencies;
     this.#table = createLabelTable({
       ...dependencies,
@@ -55,8 +55,7 @@ export class RunningLabelPool {
       isMarathonCurrent: () => this.#marathon?.isCurrent ?? true,
     });
     const { publisher } = source.facts;
-    const tasks =
-      standalone && new MarathonTasks({ config, files, log, publisher, onStale: () => this.rereadMarathon() });
+    const tasks = standalone && new MarathonTasks({ ...dependencies, publisher, onStale: () => this.rereadMarathon() });
     this.#marathonTasks = tasks;
     this.#marathon = startMarathonClient({
       ...dependencies,

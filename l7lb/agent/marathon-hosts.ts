@@ -1,6 +1,5 @@
 import { tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
-import { asRecord } from "../../lib/object.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 
 /** Maximum wait for a new hostname. A slower lookup continues in the background. */
@@ -12,8 +11,9 @@ export interface HostAddressesOptions {
   readonly clock: Clock;
   /** Rejects if the hostname does not resolve. */
   readonly lookup: (host: string) => Promise<string>;
-  readonly saved: () => Uint8Array | undefined;
-  readonly save: (text: string) => void;
+  /** The addresses from the previous run, by hostname. */
+  readonly saved: Readonly<Record<string, unknown>>;
+  readonly save: (addresses: Record<string, string>) => void;
   /** Called when a background lookup finds a new address. */
   readonly onChange: () => void;
 }
@@ -28,13 +28,8 @@ export class HostAddresses {
 
   constructor(options: HostAddressesOptions) {
     this.#options = options;
-    try {
-      const saved = asRecord(JSON.parse(new TextDecoder().decode(options.saved())));
-      for (const [host, address] of Object.entries(saved))
-        if (typeof address === "string" && tryParseIp(address) !== undefined) this.#addresses.set(host, address);
-    } catch {
-      // Without a valid file, every hostname is new.
-    }
+    for (const [host, address] of Object.entries(options.saved))
+      if (typeof address === "string" && tryParseIp(address) !== undefined) this.#addresses.set(host, address);
   }
 
   addressOf(host: string): string | undefined {
@@ -75,7 +70,7 @@ export class HostAddresses {
     );
     if (address === undefined || address === this.#addresses.get(host)) return;
     this.#addresses.set(host, address);
-    save(JSON.stringify(Object.fromEntries(this.#addresses)));
+    save(Object.fromEntries(this.#addresses));
     if (!this.#isWaiting) onChange();
   }
 }

@@ -4,14 +4,16 @@ import type { LocalFacts } from "../../cluster/local-facts.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
-import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { readArray, readString } from "../../lib/lenient-json.ts";
 import type { Log } from "../../lib/log.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
+import { jsonObject } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import type { PoolProblem } from "../report.ts";
 import { HostAddresses } from "./marathon-hosts.ts";
 
-export interface MarathonTasksDependencies extends Pick<FeatureContext, "config" | "files" | "log"> {
+export interface MarathonTasksDependencies extends Pick<FeatureContext, "config" | "files" | "log" | "clock"> {
   readonly publisher: LocalFacts["publisher"];
   /** Called when the address of a Mesos agent changes, so that the tasks must be published again. */
   readonly onStale: () => void;
@@ -23,21 +25,22 @@ export class MarathonTasks {
   readonly #sink: PublishingSink;
   readonly #hosts: HostAddresses;
   #hostByTask = new Map<string, string>();
-  #problems: readonly PoolProblem[] = [];
+  readonly #problems = new ProblemRegistry<PoolProblem>(({ object, problem }) => `${object} ${problem}`);
 
-  constructor({ config, files, log, publisher, onStale }: MarathonTasksDependencies) {
+  constructor({ config, files, log, clock, publisher, onStale }: MarathonTasksDependencies) {
     this.#log = log;
     this.#sink = createPublishingSink(publisher, (error) => log.warn("task left out", { problem: error.message }));
     const directory = `${config.state_dir}/l7`;
+    const file = new StateFile(files, `${directory}/marathon-hosts.json`, { schema: jsonObject });
     this.#hosts = new HostAddresses({
-      clock: systemClock,
+      clock,
       lookup: lookUpHost,
       onChange: onStale,
-      saved: () => files.read(`${directory}/marathon-hosts.json`),
-      save(text) {
+      saved: file.tryRead() ?? {},
+      save(addresses) {
         try {
           files.makeDirectory(directory, 0o755);
-          files.replace(`${directory}/marathon-hosts.json`, text, 0o600);
+          file.write(addresses);
         } catch (error) {
           log.warn("agent addresses not saved", { problem: messageOf(error) });
         }
@@ -47,7 +50,7 @@ export class MarathonTasks {
 
   /** The tasks that cannot be served. */
   get problems(): readonly PoolProblem[] {
-    return this.#problems;
+    return this.#problems.list();
   }
 
   /** Returns the hostname of a task's Mesos agent, as Marathon reports it. */
@@ -70,7 +73,8 @@ export class MarathonTasks {
         readArray(app, "tasks").flatMap((task) => this.#convert(app, task, problems)),
       );
       this.#sink.replace(tasks);
-      this.#report(problems);
+      for (const { object: id, problem } of this.#problems.replace(problems).added)
+        this.#log.warn("application left out", { id, problem });
     };
   }
 
@@ -95,14 +99,6 @@ export class MarathonTasks {
       problems.push({ object, problem, remedy: "correct the application's ports and networks" });
       return [];
     }
-  }
-
-  #report(problems: readonly PoolProblem[]): void {
-    const keyOf = ({ object, problem }: PoolProblem): string => `${object} ${problem}`;
-    const known = new Set(this.#problems.map(keyOf));
-    this.#problems = [...new Map(problems.map((problem) => [keyOf(problem), problem])).values()];
-    for (const each of this.#problems)
-      if (!known.has(keyOf(each))) this.#log.warn("application left out", { id: each.object, problem: each.problem });
   }
 }
 

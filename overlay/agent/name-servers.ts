@@ -1,9 +1,14 @@
 import type { Config } from "../../agent/config/config.ts";
-import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { equalIp, formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { splitWords } from "../../lib/words.ts";
 
 /** resolv.conf cannot name another port. */
 const DNS_PORT = 53;
+
+/** Skips invalid entries. The DNS feature rejects them, and they must not stop other features while it is off. */
+export function listDnsAddresses(config: Pick<Config, "dns_addresses">): Ip[] {
+  return listAddresses(config.dns_addresses);
+}
 
 /** Lists the canonical addresses of this node's DNS server that a container's resolv.conf can use. */
 export function listUsableNameServers(
@@ -11,12 +16,9 @@ export function listUsableNameServers(
 ): string[] {
   if (config.dns !== "on" || config.dns_port !== DNS_PORT) return [];
   const excluded = listAddresses(config.dns_listen_exclude);
-  return listAddresses(config.dns_addresses).filter((address) => !excluded.includes(address));
+  return listDnsAddresses(config).flatMap((ip) => (excluded.some((each) => equalIp(each, ip)) ? [] : formatIp(ip)));
 }
 
-/** The agent reports invalid addresses. */
-function listAddresses(text: string): string[] {
-  return splitWords(text)
-    .flatMap((word) => tryParseIp(word) ?? [])
-    .map(formatIp);
+function listAddresses(text: string): Ip[] {
+  return splitWords(text).flatMap((word) => tryParseIp(word) ?? []);
 }

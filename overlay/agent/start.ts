@@ -381,7 +381,7 @@ function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number
 /** Returns a short description of each change that a pass made. */
 function describeChanges({ plan, filesWritten, filesRemoved }: OverlayReport): string[] {
   return [
-    ...(plan.isolation.length > 0 ? ["isolation table"] : []),
+    ...(plan.isolation ? ["isolation table"] : []),
     ...[...plan.links, ...plan.local, ...plan.peers].map(describeOperation),
     ...plan.sysctls.map(describeSysctl),
     ...filesWritten.map((path) => `write ${path}`),

@@ -159,7 +159,7 @@ function describeOverlay(overlay: Overlay, self: ClusterNode) {
 /** Describes the operations needed to bring the kernel in sync. */
 function describePendingChanges({ isolation, links, sysctls, local, peers }: Plan): string[] {
   return [
-    ...(isolation.length > 0 ? ["set up the isolation table"] : []),
+    ...(isolation ? ["set up the isolation table"] : []),
     ...[...links, ...local, ...peers].map(describeOperation),
     ...sysctls.map(({ path, value }) => `set sysctl ${path}=${value}`),
   ];

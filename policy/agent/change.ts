@@ -2,7 +2,7 @@ import type { Config } from "../../agent/config/config.ts";
 import { requireSynced } from "../../cluster/change-support.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { formatIp, parseIp } from "../../lib/address.ts";
+import { formatIp } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
@@ -10,7 +10,7 @@ import { truncateList } from "../../lib/log.ts";
 import { DEFAULT_MESOS_AGENT_PORT, findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import type { Services } from "../../lib/services.ts";
 import { runSliced } from "../../lib/time-slice.ts";
-import { splitWords } from "../../lib/words.ts";
+import { listDnsAddresses } from "../../overlay/agent/name-servers.ts";
 import type { ChangedPolicy, PolicyChangeBody, PolicyRequest, PolicyReview } from "../api/policies.ts";
 import { diffPolicy, unknownPolicyError } from "../change.ts";
 import { parsePolicy } from "../document.ts";
@@ -193,7 +193,7 @@ export function toTopology(cluster: Cluster | undefined, config: ChangeContext["
     networks: overlays.flatMap(({ name, v4, v6 }) =>
       [v4, v6].flatMap((range) => (range ? { name, prefix: range.subnet } : [])),
     ),
-    dns: splitWords(config.dns_addresses).map((address) => formatIp(parseIp(address))),
+    dns: listDnsAddresses(config).map(formatIp),
     nodeAddresses: {
       client: nodes.map(({ vtep }) => formatIp(vtep.ip.ip)),
       server: nodes.map(({ address }) => formatIp(address)),

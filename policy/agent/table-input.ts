@@ -5,7 +5,7 @@ import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
 import { findMesosAgentPort, type MesosAgentSettings } from "../../lib/mesos-agent-port.ts";
-import { splitWords } from "../../lib/words.ts";
+import { listDnsAddresses } from "../../overlay/agent/name-servers.ts";
 import { placeCanary } from "../../overlay/canary.ts";
 import { selectRanges } from "../../overlay/direct/ranges.ts";
 import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
@@ -33,7 +33,7 @@ export function describeTopology(
     networks: describeNetworks(cluster),
     tunnels: listTunnelDevices(cluster.vni),
     hasIpvs,
-    dns: splitWords(config.dns_addresses).map(parseIp),
+    dns: listDnsAddresses(config),
     mesosAgent: findMesosAgentPort(config),
     canary: [canary?.v4, canary?.v6, ...direct.map(({ probe }) => probe)].filter((ip) => ip !== undefined),
   };

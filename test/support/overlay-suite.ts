@@ -146,7 +146,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     reconcile(cluster);
     const { plan } = newReconciler(host.kernel, directory).reconciler.reconcile(cluster, "n1");
     // A new process has no saved listing of the isolation table, so it replaces the table once, atomically.
-    expect({ ...plan, isolation: [] }).to.deep.equal({ ...plan, ...NOTHING });
+    expect({ ...plan, isolation: false }).to.deep.equal({ ...plan, ...NOTHING });
   });
 
   for (const [what, damage] of DAMAGES) {
@@ -451,7 +451,7 @@ function masterOf(kernel: Kernel, dev: string): string | undefined {
   return kernel.links().find((link) => link.index === index)?.name;
 }
 
-const NOTHING = { isolation: [], links: [], sysctls: [], local: [], peers: [] };
+const NOTHING = { isolation: false, links: [], sysctls: [], local: [], peers: [] };
 
 function prepare(kernel: Kernel): void {
   kernel.apply([

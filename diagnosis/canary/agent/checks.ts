@@ -8,7 +8,7 @@ import type { Service } from "../../../l4lb/service.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
 import { CANARY_VIP } from "../../../lib/dcos-names.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";
-import { splitWords } from "../../../lib/words.ts";
+import { listDnsAddresses } from "../../../overlay/agent/name-servers.ts";
 import { type CanaryPlacement, isOpenOverlay } from "../../../overlay/canary.ts";
 import { POLICY_STATE } from "../../../policy/api/policies.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
@@ -104,8 +104,8 @@ export class CanaryChecks {
     if (dns === undefined) return "dns is off";
     const { listening } = dns.report();
     if (listening.length === 0) return "the DNS server has not reported its addresses";
-    const endpoint = splitWords(config.dns_addresses)
-      .map((address) => ({ ip: parseIp(address), port: config.dns_port }))
+    const endpoint = listDnsAddresses(config)
+      .map((ip) => ({ ip, port: config.dns_port }))
       .find((each) => each.ip.family === 4 && listening.includes(formatEndpoint(each)));
     if (endpoint === undefined) return "the DNS server does not listen on an IPv4 address of dns_addresses";
     const isDefault = /^198\.51\.100\.[1-3]:53$/.test(formatEndpoint(endpoint));

@@ -4,7 +4,7 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { isReachable } from "../../../facts/reachable.ts";
 import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
-import { splitWords } from "../../../lib/words.ts";
+import { listDnsAddresses } from "../../../overlay/agent/name-servers.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
 import type { NamedNamespace } from "./containers.ts";
@@ -77,10 +77,7 @@ export class RunningEvidence implements RunningFeature {
           isDcosMode: isDcosMode(config),
         });
         const findNode = (node: string) => this.#findNode(node);
-        const dnsServers = splitWords(config.dns_addresses).map((each) => ({
-          address: formatIp(parseIp(each)),
-          port: config.dns_port,
-        }));
+        const dnsServers = listDnsAddresses(config).map((ip) => ({ address: formatIp(ip), port: config.dns_port }));
         const coordinator = new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, dnsServers, findNode });
         return { sessions, coordinator };
       },

@@ -4,7 +4,7 @@ import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { L7_STATE } from "../../../l7lb/agent/state.ts";
 import { contains, formatIp, parseIp } from "../../../lib/address.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
-import { splitWords } from "../../../lib/words.ts";
+import { listDnsAddresses } from "../../../overlay/agent/name-servers.ts";
 import { createLocator, type Locator } from "../../../policy/agent/locator.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
 import { type ClientFailure, type ClientObservations, MAX_CLIENT_NOTICES } from "../../rules/clients.ts";
@@ -58,7 +58,7 @@ export class TrafficRecorder {
     const locator = createLocator(source, config);
     const now = (): number => clock.monotonic();
     const nodeAt = (address: string): string | undefined => locator.nodeAt(address)?.node;
-    const dnsAddresses = new Set(splitWords(config.dns_addresses).map((address) => formatIp(parseIp(address))));
+    const dnsAddresses = new Set(listDnsAddresses(config).map(formatIp));
     this.#context = context;
     this.#failures = failures;
     this.#locator = locator;

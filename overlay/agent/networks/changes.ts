@@ -9,13 +9,13 @@ import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../.
 import type { UsedRange } from "../../../cluster/networks/free-range.ts";
 import { parseVipSettings, vipRanges } from "../../../cluster/networks/vip-pools.ts";
 import { ignoresOverlay, publishedContainers } from "../../../cluster/published-containers.ts";
-import { type Family, formatPrefix, hostPrefix, parseIp, parsePrefix, tryParseIp } from "../../../lib/address.ts";
+import { type Family, formatIp, formatPrefix, hostPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { formatCount } from "../../../lib/count.ts";
 import { NetError } from "../../../lib/error.ts";
 import { formatList } from "../../../lib/log.ts";
 import { pollUntil } from "../../../lib/poll.ts";
-import { splitWords } from "../../../lib/words.ts";
 import type { EnsureRequest, NetworkRequest, NetworkResult } from "../../api/networks.ts";
+import { listDnsAddresses } from "../name-servers.ts";
 import { requireMatchingNetwork } from "./ensure.ts";
 import { COUNT_CONTAINERS, LIST_USED_RANGES } from "./methods.ts";
 import { changesAccess, planOverlay, type WriteRequest } from "./plan.ts";
@@ -347,7 +347,7 @@ export class NetworkChanges {
   #listReservedRanges({ records }: Registry): UsedRange[] {
     const { config, source } = this.#options;
     const addresses = [
-      ...splitWords(config.dns_addresses).map((text) => ({ ip: tryParseIp(text), by: `the DNS address ${text}` })),
+      ...listDnsAddresses(config).map((ip) => ({ ip, by: `the DNS address ${formatIp(ip)}` })),
       ...[...records.values()].flatMap(({ id, address, address6 }) =>
         [address, address6].map((ip) => ({ ip, by: `the address of node ${nodeName(source, id)}` })),
       ),

@@ -8,6 +8,14 @@ describe("ProblemRegistry", () => {
     expect(reported).to.deep.equal([true, false, true, false, true]);
   });
 
+  it("compares a complete list with the previous one", () => {
+    const problems = new ProblemRegistry<{ text: string }>(({ text }) => text);
+    const [a, b, c] = [{ text: "a" }, { text: "b" }, { text: "c" }];
+    expect(problems.replace([a, b, { ...a }])).to.deep.equal({ added: [a, b], resolved: [] });
+    expect(problems.replace([{ ...b }, c])).to.deep.equal({ added: [c], resolved: [a] });
+    expect(problems.list()).to.deep.equal([b, c]);
+  });
+
   it("tracks each operation separately", () => {
     const problems = new ProblemRegistry();
     expect(problems.note("denied", "read")).to.equal(true);

@@ -1,7 +1,8 @@
 import { expect } from "chai";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
+import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
 import { parsePrefix } from "../../../lib/address.ts";
-import { buildIsolationCommands, buildIsolationRemoval, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
+import { buildIsolationCommands, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
 function overlay(index: number, isolated: boolean): Overlay {
@@ -52,12 +53,12 @@ describe("isolation", () => {
   it("replaces or removes the table whether or not it exists", () => {
     const { nftables } = openFake();
     const commands = buildIsolationCommands([overlay(1, true)], TUNNELS, []);
-    nftables.run(commands);
+    const put = (contents: readonly string[]) => new ManagedTable(nftables, ISOLATION_TABLE).put(contents);
+    put(commands);
     const first = nftables.table("inet", ISOLATION_TABLE);
-    nftables.run(commands);
+    put(commands);
     expect(nftables.table("inet", ISOLATION_TABLE)).to.equal(first);
-    nftables.run(buildIsolationRemoval());
+    expect([put([]), put([])]).to.deep.equal(["removed", "unchanged"]);
     expect(nftables.table("inet", ISOLATION_TABLE)).to.equal(undefined);
-    nftables.run(buildIsolationRemoval());
   });
 });

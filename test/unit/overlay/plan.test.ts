@@ -256,14 +256,9 @@ describe("the overlay plan", () => {
     const isolated = tableFor(1, { overlays });
     const planned = (isolation: KernelState["isolation"], desired: DesiredState) =>
       planOverlay(desired, { ...settled(desired), isolation }).isolation;
-    expect(planned("fits", isolated)).to.deep.equal([]);
-    expect(planned("differs", isolated)).to.deep.equal(isolated.isolation);
-    expect(planned("absent", isolated)).to.deep.equal(isolated.isolation);
-    expect(planned("absent", DESIRED)).to.deep.equal([]);
-    expect(planned("differs", DESIRED)).to.deep.equal([
-      "add table inet dcos_overlay",
-      "delete table inet dcos_overlay",
-    ]);
+    const states = ["fits", "differs", "absent"] as const;
+    expect(states.map((state) => planned(state, isolated))).to.deep.equal([false, true, true]);
+    expect([planned("absent", DESIRED), planned("differs", DESIRED)]).to.deep.equal([false, true]);
   });
 
   it("takes everything down when no overlay is left", () => {

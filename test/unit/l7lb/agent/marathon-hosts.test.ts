@@ -2,13 +2,13 @@ import { expect } from "chai";
 import { HostAddresses } from "../../../../l7lb/agent/marathon-hosts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
-function create(lookup: () => Promise<string>, saved?: string) {
+function create(lookup: () => Promise<string>, saved: Record<string, string> = {}) {
   const [clock, state] = [fakeClock(), { saved, changes: 0 }];
   const hosts = new HostAddresses({
     clock,
     lookup,
-    saved: () => (saved === undefined ? undefined : new TextEncoder().encode(saved)),
-    save: (text) => void Object.assign(state, { saved: text }),
+    saved,
+    save: (addresses) => void Object.assign(state, { saved: addresses }),
     onChange: () => void Object.assign(state, { changes: state.changes + 1 }),
   });
   return { hosts, clock, state };
