@@ -160,9 +160,16 @@ function hasStructure({ table, outline }: TableState, shared: readonly FirewallC
   const present = new Map(outline.chains.map((chain) => [chain.name, chain]));
   return [...table.chains, ...shared].every((chain) => {
     const found = present.get(chain.name);
-    const isIntact = found?.rules.length === chain.rules.length && !found.dropping && !found.isAltered;
-    return isIntact && present.has(chainMarker(chain));
+    if (found === undefined || found.dropping || found.isAltered || !present.has(chainMarker(chain))) return false;
+    // `isAltered` applies only to a chain with the same comments as before.
+    const comments = chain.rules.map(findComment);
+    return found.rules.length === comments.length && found.rules.every((comment, index) => comment === comments[index]);
   });
+}
+
+/** Only a rule that was adopted from the kernel can have a comment. */
+function findComment(rule: string): string | undefined {
+  return / comment "([^"]*)"$/.exec(rule)?.[1];
 }
 
 function ownedElements(comment: string, { elements }: FirewallRecord): OwnedElement[] {

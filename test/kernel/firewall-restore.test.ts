@@ -39,6 +39,7 @@ const DAMAGE = [
   "delete element ip dcos_host_ports ports { tcp . 8001 }",
   "add table ip dcos_masquerade { flags dormant; }",
   "insert rule ip dcos_masquerade postrouting accept",
+  "replace rule ip dcos_masquerade postrouting handle HANDLE accept comment mine",
 ];
 
 describe("restoring container firewall rules", () => {
@@ -124,7 +125,8 @@ describe("restoring container firewall rules", () => {
       await agent.settle();
       expect([agent.logged, net.host.nftables.generation()]).to.deep.equal([[], generation]);
       for (const command of DAMAGE) {
-        nft(command);
+        const [first] = net.host.nftables.rules("ip", "dcos_masquerade", "postrouting");
+        nft(command.replace("HANDLE", `${first?.handle}`));
         await agent.settle();
         expect(agent.problems(), command).to.equal("");
         expect(snapshot(), command).to.deep.equal(expected);

@@ -55,6 +55,10 @@ export const RULESET_DAMAGE: Readonly<Record<string, (ruleset: Ruleset) => strin
       ({ table, chain, handle, comment }) =>
         `replace rule ${table} ${chain} handle ${handle} meta mark 7 accept ${comment}`,
     ),
+  "the replacement of a rule and its comment": (ruleset) =>
+    ruleset.forEachTable(
+      ({ table, chain, handle }) => `replace rule ${table} ${chain} handle ${handle} meta mark 7 accept comment mine`,
+    ),
   "the insertion of a rule": (ruleset) =>
     ruleset.forEachTable(({ table, chain }) => `insert rule ${table} ${chain} accept`),
   deactivation: (ruleset) => ruleset.forEachTable(({ table }) => `add table ${table} { flags dormant; }`),
