@@ -6,7 +6,7 @@ import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import { MAIN_TABLE } from "../kernel/object-keys.ts";
 import { readRouteVersion } from "../kernel/route-version.ts";
-import type { Prefix } from "../lib/address.ts";
+import { formatPrefix, type Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -278,7 +278,9 @@ export class OverlayReconciler {
     const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
     const requests = this.#options.guards?.() ?? [];
     const isolation = this.#options.isolation?.();
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation]);
+    // A pass that changes something without a new desired state counts as a repair.
+    const settings = [this.#options.protectsTable?.(), this.#options.services?.().ranges.map(formatPrefix)];
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation, settings]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
       const allocated = this.#desiredCache?.desired.allocated ?? this.#options.allocated ?? [];
       const state = yield* computeDesiredStateInSteps({ ...input, allocated, isolation, narrow, scope, encryption });

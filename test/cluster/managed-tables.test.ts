@@ -11,7 +11,7 @@ import { attachContainer, enforcePolicies, type LabContainer, waitForRevision } 
 import type { Conversation } from "../support/policy-traffic.ts";
 import { getTraffic } from "../support/policy-traffic.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
-import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const VIP = { address: "198.18.5.5", port: 80 };
 const POLICY = { name: "web", tasks: { name: "web" }, ingress: [{ from: [{ name: "friend" }] }] };
@@ -144,6 +144,18 @@ describeLab("the nftables tables of an agent", function () {
     await lab.restart(1, { protect_tables: "off" });
     await waitForRevision(lab);
     await waitForTables(["dcos_traffic", "dcos_tunnel"]);
+  });
+
+  it("do not count a change of their protection as a repair", async function () {
+    if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
+    const countRepairs = () => lab.log(1).split('"event":"foreign change repaired"').length;
+    const before = countRepairs();
+    const isOwned = () => /dcos_overlay +\{.*\n\tflags owner/.test(ruleset.save());
+    for (const mode of ["on", "off"]) {
+      await lab.reload(1, { protect_tables: mode });
+      await until(() => isOwned() === (mode === "on"), `protect_tables ${mode}`);
+    }
+    expect(countRepairs()).to.equal(before);
   });
 
   describe("after a reload of an outdated ruleset", () => {
