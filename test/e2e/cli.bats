@@ -24,6 +24,12 @@ as_root() {
   [ "$(id -u)" -eq 0 ] || skip "needs root"
 }
 
+# Keeps all files of an agent in the test's directory. The argument holds further settings.
+write_agent_config() {
+  jq -n --arg dir "$PWD" --argjson more "${1:-null}" '{nodes_file: "\($dir)/nodes.json", node: "a",
+    run_dir: "\($dir)/run", state_dir: "\($dir)/state", cni_dir: "\($dir)/cni", data_dir: "\($dir)/leases"} + $more' >config.json
+}
+
 @test "help goes to standard output with status 0, and usage errors to standard error with status 2" {
   run --separate-stderr "$PROGRAM" --help
   [ "$status" -eq 0 ]
@@ -160,8 +166,7 @@ as_root() {
 @test "an agent exits on SIGTERM and leaves its kernel state in place" {
   as_root
   echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}, {"name": "b", "address": "10.0.0.2"}]}' >nodes.json
-  printf '{"nodes_file": "%s/nodes.json", "node": "a", "run_dir": "%s/run", "cni_dir": "%s/cni"}' \
-    "$PWD" "$PWD" "$PWD" >config.json
+  write_agent_config
   # The namespace is destroyed when the shell exits.
   run timeout 180 unshare --net sh -euc '
     "$1" --config config.json agent >agent.log &
@@ -183,8 +188,7 @@ as_root() {
 @test "an agent reloads its nodes file on SIGHUP" {
   as_root
   echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}' >nodes.json
-  printf '{"nodes_file": "%s/nodes.json", "node": "a", "run_dir": "%s/run", "cni_dir": "%s/cni", "nodes_poll_ms": 60000}' \
-    "$PWD" "$PWD" "$PWD" >config.json
+  write_agent_config '{"nodes_poll_ms": 60000}'
   run timeout 180 unshare --net sh -euc '
     status() { "$1" --config config.json status --json; }
     "$1" --config config.json agent >agent.log &
@@ -200,7 +204,7 @@ as_root() {
 
 @test "an agent without a valid nodes file reports the reason and exits" {
   as_root
-  run timeout 180 "$PROGRAM" agent --nodes "$PWD/none.json" --node a --run-dir "$PWD/run"
+  DCOS_NET_STATE_DIR=$PWD/state run timeout 180 "$PROGRAM" agent --nodes "$PWD/none.json" --node a --run-dir "$PWD/run"
   [ "$status" -eq 1 ]
   [[ "$output" == *"the file does not exist"* ]]
 }
