@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import type { Cancel } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
@@ -23,9 +22,9 @@ import type { RollbackContext, RollbackEffect } from "./rollback/effects.ts";
 import type { AgentStatus } from "./status/status-file.ts";
 
 /**
- * One part of the agent, such as DNS or the overlay. The agent loads every feature definition, so a definition imports
- * its implementation dynamically. A disabled feature then uses almost no memory. Routes, metrics and findings stay
- * registered while a feature is disabled, so that every node has the same API.
+ * One part of the agent. The agent loads every feature definition, so a definition imports its implementation
+ * dynamically. A disabled feature then uses almost no memory. Routes, metrics and findings stay registered while a
+ * feature is disabled, so that every node has the same API.
  */
 export interface Feature<Running extends RunningFeature = RunningFeature> extends ApiExtension {
   /** The name in logs and findings. */
@@ -78,7 +77,7 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
 }
 
 export interface StatusSection {
-  /** Returns the feature's fields in the status file, even while the feature is disabled. */
+  /** Returns the feature's fields in the status file, even while it is disabled. All `warnings` are concatenated. */
   read(context: Pick<FeatureContext, "config" | "state">): Partial<AgentStatus>;
   /** Returns the lines for `dcos-net status`. `isInactive` means that the agent has ended or hangs. */
   format?(status: AgentStatus, view: { readonly now: number; readonly isInactive: boolean }): readonly string[];
@@ -92,8 +91,14 @@ export interface FeatureCommands {
   readonly EXAMPLES: Examples;
 }
 
+/** The value of each announcement, by the name of the hook that receives it. Extended by declaration merging. */
+// biome-ignore lint/suspicious/noEmptyInterface: a type alias cannot be merged
+export interface Announcements {}
+
+export type AnnouncementHooks = { [Name in keyof Announcements]?: (value: Announcements[Name]) => void };
+
 /** A started feature. `stop` is called in reverse start order, and all other hooks in start order. */
-export interface RunningFeature {
+export interface RunningFeature extends AnnouncementHooks {
   /** The state that the feature exposes to routes, metrics, findings and the web UI. See `StateSlot`. */
   readonly state?: SlotValues;
   /** Returns false if one of the `tables` must not exist. By default, a running feature maintains all of them. */
@@ -107,8 +112,8 @@ export interface RunningFeature {
    * restart. Must be idempotent.
    */
   reload?(config: Config): void;
-  /** Called after each successful overlay reconciliation. */
-  overlayApplied?(overlay: AppliedOverlay): void;
+  /** Called for every announcement, after the feature's own hook for it. */
+  announced?(): void;
   /** Called when any feature reports a change of its state. */
   stateChanged?(): void;
   /**
@@ -147,7 +152,8 @@ export interface FeatureContext extends AgentEnvironment {
   demand<Running extends RunningFeature>(feature: Feature<Running>): Promise<Running>;
   /** Ends these subscriptions when the feature begins to stop, or fails to start. */
   own(...cancels: readonly Cancel[]): void;
-  notifyOverlayApplied(overlay: AppliedOverlay): void;
+  /** Calls the hook `name` of all running features. A feature that starts later receives the latest value. */
+  announce<Name extends keyof Announcements>(name: Name, value: Announcements[Name]): void;
   notifyStateChanged(): void;
   /** Reloads, starts and stops the features according to the current settings. */
   notifySettingsChanged(): void;

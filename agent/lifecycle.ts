@@ -1,10 +1,17 @@
-import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { createApiState } from "./api-state.ts";
 import { checkFeatures } from "./check.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { isDcosMode } from "./config/dcos-mode.ts";
-import type { AgentEnvironment, Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
+import type {
+  AgentEnvironment,
+  AnnouncementHooks,
+  Announcements,
+  Feature,
+  FeatureContext,
+  RunningFeature,
+  StopReason,
+} from "./feature.ts";
 import { FeatureRunner } from "./feature-runner.ts";
 import { TableInventory } from "./table-inventory.ts";
 import { startTableSweeper } from "./table-sweeper.ts";
@@ -19,7 +26,8 @@ export class Lifecycle {
   #stopSweeper: Cancel | undefined;
   #recordTables: (() => void) | undefined;
   #reloading: Promise<void> = Promise.resolve();
-  #overlay: AppliedOverlay | undefined;
+  /** Delivers the latest value of each announcement. */
+  readonly #deliveries = new Map<keyof Announcements, (running: RunningFeature) => void>();
 
   constructor(features: readonly Feature[], environment: AgentEnvironment) {
     this.#context = {
@@ -32,10 +40,7 @@ export class Lifecycle {
         await this.#runners.get(feature)?.demand();
         return this.#get(feature);
       },
-      notifyOverlayApplied: (overlay) => {
-        this.#overlay = overlay;
-        for (const running of this.#listRunning()) running.overlayApplied?.(overlay);
-      },
+      announce: (name, value) => this.#announce(name, value),
       notifySettingsChanged: () => this.#reloadFeatures(),
       notifyStateChanged: () => {
         for (const running of this.#listRunning()) running.stateChanged?.();
@@ -134,9 +139,19 @@ export class Lifecycle {
     this.#context.notifyStateChanged();
   }
 
+  #announce<Name extends keyof Announcements>(name: Name, value: Announcements[Name]): void {
+    const deliver = (running: RunningFeature): void => {
+      const hooks: AnnouncementHooks = running;
+      hooks[name]?.(value);
+      running.announced?.();
+    };
+    this.#deliveries.set(name, deliver);
+    for (const running of this.#listRunning()) deliver(running);
+  }
+
   /** Tells a feature what happened before it started. */
   #catchUp(running: RunningFeature): void {
-    if (this.#overlay !== undefined) running.overlayApplied?.(this.#overlay);
+    for (const deliver of this.#deliveries.values()) deliver(running);
     if (!this.#isReady) return;
     running.ready?.();
     this.#context.notifyStateChanged();

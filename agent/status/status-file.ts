@@ -29,11 +29,6 @@ export interface AgentStatus {
   readonly uptime?: number;
   /** Set while the agent's checks run less often, and until they have caught up afterward. See wake.ts. */
   readonly isResting?: true;
-  /** The end of the last successful reconciliation pass. */
-  readonly lastSuccess?: string;
-  /** The error message if the last pass failed. */
-  readonly failure?: string;
-  readonly failuresInARow: number;
   /** Set if this node has no assignment yet, or if the nodes file is invalid and the previous version is in use. */
   readonly clusterProblem?: string;
   /** The membership summary. Absent in a static cluster. */
@@ -44,18 +39,11 @@ export interface AgentStatus {
   readonly findings?: readonly Finding[];
   /** Messages about conflicts and about parts of the cluster definition that this node cannot apply. */
   readonly warnings: readonly string[];
-  readonly mtu?: { readonly bytes: number; readonly reason: string };
-  readonly overlays: readonly string[];
-  readonly counts: {
-    readonly peers: number;
-    readonly passes: number;
-    /** The number of kernel objects and CNI files created, updated or removed. */
-    readonly changes: number;
-    /** The number of changes that corrected drift. */
-    readonly repairs: number;
-  };
-  /** The last repairs, newest first. */
-  readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
+}
+
+export interface Repair {
+  readonly at: string;
+  readonly objects: readonly string[];
 }
 
 export function statusPath(runDir: string): string {
@@ -79,7 +67,7 @@ export function readStatus(files: Files, runDir: string): AgentStatus | undefine
   }
 }
 
-export function formatRepairs(repaired: AgentStatus["repaired"], now: number): string[] {
+export function formatRepairs(repaired: readonly Repair[], now: number): string[] {
   return repaired
     .slice(0, REPAIRS_SHOWN)
     .map(({ at, objects }) => `repaired        ${formatAge(now - Date.parse(at))} ago: ${objects.join("; ")}`);

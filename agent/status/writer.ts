@@ -10,7 +10,6 @@ import { buildSettingsStatus } from "../config/settings-status.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { identifyProcess, type ProcessId } from "../host/process.ts";
 import { FINDINGS_STATE } from "../http/state.ts";
-import { StateSlot } from "../http/state-slot.ts";
 import { type AgentStatus, writeStatus } from "./status-file.ts";
 
 /** Interval between checks for changes that no feature has reported. */
@@ -20,13 +19,7 @@ const HEARTBEAT_MS = 5000;
 /** Changes within this interval share one write. */
 const DEBOUNCE_MS = 250;
 
-export type ReconciliationStatus = Pick<
-  AgentStatus,
-  "lastSuccess" | "failure" | "failuresInARow" | "warnings" | "mtu" | "overlays" | "counts" | "repaired"
->;
-
-/** The result of applying the cluster's networks to this node. */
-export const RECONCILIATION_STATUS = new StateSlot<ReconciliationStatus>("overlay");
+type FeatureFields = Omit<AgentStatus, "version" | "writtenAt" | "process" | "node" | "origin" | "startedAt">;
 
 export interface StatusOptions
   extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings" | "features"> {
@@ -60,7 +53,7 @@ export class StatusWriter implements RunningFeature {
     this.#write();
   }
 
-  overlayApplied(): void {
+  announced(): void {
     this.#write();
   }
 
@@ -106,23 +99,21 @@ export class StatusWriter implements RunningFeature {
 
   #buildStatus(): Omit<AgentStatus, "version" | "writtenAt"> {
     const { source, state, features } = this.#options;
-    const reconciliation = RECONCILIATION_STATUS.get(state);
     const clusterProblem = source.problem();
     const cluster = source.summary();
-    const sections: object = Object.assign({}, ...features.map((feature) => feature.status?.read(this.#options)));
+    const sections = features.flatMap((feature) => feature.status?.read(this.#options) ?? []);
     return {
       process: this.#process,
       node: source.self.id,
       origin: source.origin,
       startedAt: this.#startedAt,
       ...(this.#isResting && { isResting: true }),
-      ...reconciliation,
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),
-      ...sections,
+      ...(Object.assign({}, ...sections) as FeatureFields),
       settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),
-      warnings: [...reconciliation.warnings, ...listSourceProblems(source)],
+      warnings: [...sections.flatMap(({ warnings = [] }) => warnings), ...listSourceProblems(source)],
     };
   }
 

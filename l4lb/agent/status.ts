@@ -1,5 +1,5 @@
 import { formatCount } from "../../agent/cli/output.ts";
-import { formatRepairs } from "../../agent/status/status-file.ts";
+import { formatRepairs, type Repair } from "../../agent/status/status-file.ts";
 import type { VipState } from "../report.ts";
 
 export interface VipStatus {
@@ -13,7 +13,7 @@ export interface VipStatus {
   readonly changes: number;
   readonly repairs: number;
   /** The last repairs, newest first. */
-  readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
+  readonly repaired: readonly Repair[];
 }
 
 const MAX_PROBLEMS = 20;

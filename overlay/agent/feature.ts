@@ -2,6 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { SETTING_CHECKS } from "../../agent/settings/checks.ts";
+import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import { MIN_MTU } from "../../cluster/networks/mtu.ts";
 import { wireguardFeature } from "../encryption/agent/wireguard/feature.ts";
 import { ISOLATION_TABLE } from "../filter-commands.ts";
@@ -12,6 +13,14 @@ import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
 import { overlayRoutes } from "./routes.ts";
 import { OVERLAY_SETTINGS } from "./settings.ts";
 import type { RunningOverlay } from "./start.ts";
+import { RECONCILIATION_STATUS } from "./status.ts";
+
+declare module "../../agent/feature.ts" {
+  interface Announcements {
+    /** Follows each successful reconciliation pass. */
+    overlayApplied: AppliedOverlay;
+  }
+}
 
 /** The tunnel, bridges, routes and CNI configuration files. */
 export const overlayFeature: Feature<RunningOverlay> = {
@@ -41,6 +50,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
   },
   tables: [ISOLATION_TABLE],
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),
+  status: { read: ({ state }) => RECONCILIATION_STATUS.get(state) },
   routes: overlayRoutes,
   metrics: [...OVERLAY_METRICS, ...LEADER_METRICS],
   extensions: [SETTING_CHECKS.add(() => import("./setting-checks.ts"))],

@@ -3,8 +3,7 @@ import { DirectoryChanges } from "../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import { type ErrorSummary, summarizeError } from "../../agent/health/error-summary.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
-import type { AgentStatus } from "../../agent/status/status-file.ts";
-import { RECONCILIATION_STATUS, type ReconciliationStatus } from "../../agent/status/writer.ts";
+import type { Repair } from "../../agent/status/status-file.ts";
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
@@ -26,6 +25,7 @@ import type { ServiceSets } from "../service-sets.ts";
 import { ContainerMtus } from "./container-mtu.ts";
 import { followContainerServices } from "./container-services.ts";
 import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
+import { RECONCILIATION_STATUS, type ReconciliationStatus } from "./status.ts";
 
 /**
  * Minimum time between reconciliation passes. Passes need a rate limit, because links and routes change constantly on a
@@ -58,15 +58,7 @@ const OUTDATED_CNI_IMPACT = "new containers on this node may fail to start, or g
 export interface OverlayOptions
   extends Pick<
     FeatureContext,
-    | "config"
-    | "kernel"
-    | "files"
-    | "log"
-    | "clock"
-    | "random"
-    | "retries"
-    | "notifyOverlayApplied"
-    | "notifyStateChanged"
+    "config" | "kernel" | "files" | "log" | "clock" | "random" | "retries" | "announce" | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
   readonly wireguard?: () => Pick<EncryptedTunnel, "routing" | "preserveConnections"> | undefined;
@@ -103,7 +95,7 @@ export class RunningOverlay implements RunningFeature {
   #lastSeenCluster: KnownCluster | undefined;
   #lastSeenRouting: EncryptedRouting | undefined;
   #lastSeenGuards: readonly GuardRequest[] | undefined;
-  #repaired: AgentStatus["repaired"] = [];
+  #repaired: readonly Repair[] = [];
   readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
   readonly #cniChanges: DirectoryChanges;
@@ -297,7 +289,7 @@ export class RunningOverlay implements RunningFeature {
     source.recordPass({ cluster, failure: undefined });
     const { networks, encryption, allocated, claimed } = report.desired;
     this.#saveAllocated(allocated);
-    this.#dependencies.notifyOverlayApplied({
+    this.#dependencies.announce("overlayApplied", {
       cluster,
       node: source.self.id,
       networks,

@@ -1,4 +1,5 @@
 import { StateSlot } from "../../agent/http/state-slot.ts";
+import type { Repair } from "../../agent/status/status-file.ts";
 import type { LoopStatus } from "../../lib/loop.ts";
 import type { NetworksState } from "../api/networks.ts";
 import type { OverlayMetrics } from "../metric.ts";
@@ -16,7 +17,7 @@ export interface OwnOverlayState {
   /** Conflicts, and parts of the overlay definition that this node cannot apply. */
   readonly warnings: readonly string[];
   /** Recent drift repairs, newest first. */
-  readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
+  readonly repaired: readonly Repair[];
   /** The path of each repaired sysctl, keyed by its entry in `repaired`. */
   readonly repairedSysctls?: ReadonlyMap<string, string>;
 }

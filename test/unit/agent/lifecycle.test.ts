@@ -275,9 +275,24 @@ describe("the feature lifecycle", () => {
     expect(await context.demand(lazy).catch(String)).to.include("the agent is stopping");
   });
 
+  it("replays only the latest announcement to a feature that a setting turns on", async () => {
+    const start = async (context: FeatureContext) => ({
+      ready() {
+        for (const node of ["n1", "n2"]) context.announce("overlayApplied", { node } as AppliedOverlay);
+      },
+      announced: () => void calls.push("announced"),
+    });
+    const late: Feature = { ...feature("late"), isEnabled: (config) => config.canary === "off" };
+    const { lifecycle, turn } = setUp({ name: "source", since: "0.3.0", start }, late);
+    await lifecycle.start();
+    await turn("off");
+    const notifications = calls.filter((call) => /^(overlay|announced)/.test(call));
+    expect(notifications).to.deep.equal(["announced", "announced", "overlay late n2"]);
+  });
+
   it("replays the overlay to features that start later, and does not notify stopped features", async () => {
     const start = async (context: FeatureContext) => {
-      context.notifyOverlayApplied({ node: "n1" } as AppliedOverlay);
+      context.announce("overlayApplied", { node: "n1" } as AppliedOverlay);
       return { stop: context.notifyStateChanged };
     };
     const { lifecycle } = setUp(feature("a"), { name: "overlay", since: "0.3.0", start }, feature("b"));
