@@ -1,12 +1,12 @@
 import { Command, CommanderError } from "commander";
 import { createApp, EXIT } from "../agent/cli/app.ts";
 import { UsageError } from "../agent/cli/checked.ts";
-import { formatFailure, toErrorJson } from "../agent/cli/failure.ts";
 import { guardOutput, hasLostOutput, terminal } from "../agent/cli/output.ts";
-import { wantsJson, withSuggestion } from "../agent/cli/usage.ts";
 import type { App } from "../agent/feature.ts";
 import { VERSION } from "../lib/version.ts";
+import { formatFailure, toErrorJson } from "./failure.ts";
 import { FEATURES } from "./features.ts";
+import { wantsJson, withSuggestion } from "./usage.ts";
 
 /** Creates the root command with the global options, but without subcommands. */
 export function createProgram(app: App, args: readonly string[]): Command {

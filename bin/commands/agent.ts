@@ -1,7 +1,6 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { createDaemonLog } from "../../agent/cli/daemon.ts";
-import { formatFailure } from "../../agent/cli/failure.ts";
 import { requireValid, type Settings } from "../../agent/config/config.ts";
 import { readClusterValues } from "../../agent/config/effective-settings.ts";
 import { ROLES, type Role } from "../../agent/config/node.ts";
@@ -16,6 +15,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { Rest } from "../../lib/rest.ts";
 import { Retries } from "../../lib/retries.ts";
+import { formatFailure } from "../failure.ts";
 
 /** EX_CONFIG in sysexits.h. systemd does not restart the agent after this status (`RestartPreventExitStatus`). */
 const EXIT_INVALID_SETTINGS = 78;

@@ -1,6 +1,6 @@
 import { CommanderError } from "commander";
-import { messageOf, NetError } from "../../lib/error.ts";
-import { isStorageError } from "../../lib/storage.ts";
+import { messageOf, NetError } from "../lib/error.ts";
+import { isStorageError } from "../lib/storage.ts";
 import { withSuggestion } from "./usage.ts";
 
 /** Formats an expected failure as one message, and a bug as a stack trace for the bug report. */

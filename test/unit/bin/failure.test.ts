@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { formatFailure } from "../../../../agent/cli/failure.ts";
-import { NetError } from "../../../../lib/error.ts";
+import { formatFailure } from "../../../bin/failure.ts";
+import { NetError } from "../../../lib/error.ts";
 
 describe("a failed command", () => {
   const details = { tried: "write /var/lib/dcos-net/tokens", said: "ENOSPC" };
