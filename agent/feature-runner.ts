@@ -3,7 +3,7 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { removeUnused } from "./cleanup/resource.ts";
 import { isDcosMode } from "./config/dcos-mode.ts";
-import { keepsResources } from "./config/node.ts";
+import { keepsResources } from "./config/keep-disabled.ts";
 import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { createFeatureClock } from "./feature-clock.ts";
 

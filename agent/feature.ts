@@ -57,6 +57,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
    * removes the feature's unused `resources`. If the hook throws, `status` reports the error and the agent retries.
    */
   disable?(context: FeatureContext): Promise<void>;
+  /** Set if 0.1.0 left the resources of the disabled feature in place. `keep_disabled` preserves that behavior. */
+  readonly canKeepResources?: boolean;
   /**
    * The feature's nftables tables, as `NAME` in the inet family and otherwise as `FAMILY NAME`. The agent keeps them
    * absent while the feature does not use them.

@@ -3,7 +3,14 @@ import { choice, integer, list, optionalPath, path, since, text } from "./kinds.
 /** Node discovery, authentication and subnet allocation settings. */
 export const CLUSTER_SETTINGS = {
   ...since("eb7dac5", {
-    nodes_file: path("/etc/dcos-net/nodes.json", "File that defines the nodes and overlays of a static cluster."),
+    nodes_file: path("/etc/dcos-net/nodes.json", {
+      doc: "File that defines the nodes and overlays of a static cluster.",
+      file: {
+        keys: ["nodes"],
+        what: "a nodes file",
+        remedy: "use it with the nodes_file setting or `dcos-net agent --nodes`",
+      },
+    }),
     nodes_poll_ms: integer(1000, "ms", 100, 60_000, "Interval between checks for changes to the nodes file."),
     cluster_secret_file: optionalPath({
       doc: "Cluster secret file: at least 16 bytes, readable only by root. If set, gossip replaces nodes_file.",
@@ -28,6 +35,7 @@ export const CLUSTER_SETTINGS = {
     gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
     overlay_network_file: optionalPath({
       doc: "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
+      file: { keys: ["overlays"], what: "a list of overlays" },
       reload: "live",
     }),
     overlay_subnets: choice(

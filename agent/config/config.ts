@@ -70,7 +70,7 @@ export function readConfigFromEnv(schema: Schema, env: ConfigSources["env"]): Co
 
 /** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
 export function inspectConfig(schema: Schema, { text, file, env }: ConfigSources): Settings {
-  const { given, positionOf, problems, warnings = [] } = openFile(text, file);
+  const { given, positionOf, problems, warnings = [] } = openFile(schema, text, file);
   for (const key of Object.keys(given)) {
     if (!isKey(schema, key))
       problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`);
@@ -123,17 +123,17 @@ interface OpenedFile {
   readonly warnings?: readonly string[];
 }
 
-function openFile(content: ConfigSources["text"], file: string): OpenedFile {
+function openFile(schema: Schema, content: ConfigSources["text"], file: string): OpenedFile {
   const invalidFile = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
   if (content === undefined) return { given: {}, positionOf: () => file, problems: [] };
   try {
     const syntax = syntaxForPath(file);
     const { value, positionOf } = readDocument(content, syntax);
-    if (syntax === "yaml" && value === null) return openFile(undefined, file);
+    if (syntax === "yaml" && value === null) return openFile(schema, undefined, file);
     if (!isObject(value))
       return invalidFile(`${file}: must be a ${syntax === "yaml" ? "YAML mapping" : "JSON object"}`);
-    const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
-    if (other !== undefined) return invalidFile(`${file}: this is ${other[1]}`);
+    const other = describeOtherFile(schema, value);
+    if (other !== undefined) return invalidFile(`${file}: this is ${other}`);
     const formatKeyPosition = (key: string): string => `${file}, ${formatTextPosition(positionOf(key))}`;
     return { given: value, positionOf: formatKeyPosition, problems: [], warnings: findDuplicateKeys(content, file) };
   } catch (error) {
@@ -142,12 +142,12 @@ function openFile(content: ConfigSources["text"], file: string): OpenedFile {
   }
 }
 
-/** Files that users may confuse with the configuration file, each recognized by a characteristic key. */
-const OTHER_FILES: readonly (readonly [key: string, what: string])[] = [
-  ["nodes", "a nodes file: use it with the nodes_file setting or `dcos-net agent --nodes`"],
-  ["overlays", "a list of overlays: use it with the overlay_network_file setting"],
-  ["cniVersion", "a CNI configuration: move it to cni_dir"],
-  ["tasks", "a task file: move it to task_dir"],
-  ["masters", "a Mesos-DNS configuration: use it with the mesos_dns_file setting"],
-  ["resolvers", "a Mesos-DNS configuration: use it with the mesos_dns_file setting"],
-];
+/** Describes a document that belongs in the file or directory of a setting. */
+function describeOtherFile(schema: Schema, document: object): string | undefined {
+  for (const key of listKeys(schema)) {
+    const { file } = schema[key];
+    if (file?.keys.some((each) => Object.hasOwn(document, each)))
+      return `${file.what}: ${file.remedy ?? `use it with the ${key} setting`}`;
+  }
+  return undefined;
+}

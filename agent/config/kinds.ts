@@ -29,6 +29,8 @@ interface SettingTraits {
   readonly managed?: { readonly by: string; readonly remedy: string };
   /** Set if the default could break a host that worked with an earlier release. */
   readonly inherited?: InheritedValue;
+  /** Recognizes the setting's file by any of its top-level keys, if a user passes it as the configuration file. */
+  readonly file?: { readonly keys: readonly string[]; readonly what: string; readonly remedy?: string };
   /** The values that the DC/OS mode supports. The first one replaces an unsupported default. */
   readonly inDcosMode?: { readonly values: readonly [SettingValue, ...SettingValue[]]; readonly reason: string };
 }

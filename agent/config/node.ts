@@ -1,18 +1,10 @@
 import type { Level } from "../../lib/log.ts";
-import { splitWords } from "../../lib/words.ts";
-import { choice, integer, list, listOf, path, since, text } from "./kinds.ts";
+import { choice, integer, list, path, since, text } from "./kinds.ts";
 
 /** A master can become the leader and allocate subnets. An agent runs containers. */
 export type Role = "master" | "agent";
 export const ROLES: readonly Role[] = ["master", "agent"];
 const LEVELS: readonly Level[] = ["debug", "info", "warn", "error"];
-
-const KEEPABLE_FEATURES: readonly string[] = ["dns", "docker", "host_firewall", "l7"];
-
-/** Returns true if the agent must leave a feature's resources in place while the feature is off. */
-export function keepsResources(config: { readonly keep_disabled: string }, feature: string): boolean {
-  return splitWords(config.keep_disabled).includes(feature);
-}
 
 export const NODE_SETTINGS = {
   ...since("eb7dac5", {
@@ -39,10 +31,10 @@ export const NODE_SETTINGS = {
       doc: "Directory for dcos-net lab clusters, which do not survive a reboot.",
       reload: "live",
     }),
-    cni_dir: path(
-      "/etc/cni/net.d",
-      "Directory for generated CNI files: <overlay>.conf for Mesos and <overlay>-net.conflist for other runtimes.",
-    ),
+    cni_dir: path("/etc/cni/net.d", {
+      doc: "Directory for generated CNI files: <overlay>.conf for Mesos and <overlay>-net.conflist for other runtimes.",
+      file: { keys: ["cniVersion"], what: "a CNI configuration", remedy: "move it to cni_dir" },
+    }),
     data_dir: path(
       "/var/lib/cni/networks",
       "Directory for address leases, compatible with the reference host-local plugin.",
@@ -74,16 +66,5 @@ export const NODE_SETTINGS = {
       reload: "live",
       inherited: { value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },
     }),
-    keep_disabled: listOf(
-      `entries from ${KEEPABLE_FEATURES.join(", ")}`,
-      new RegExp(`^(?:${KEEPABLE_FEATURES.join("|")})$`),
-      {
-        doc: "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
-        inherited: {
-          value: "dns,docker,host_firewall,l7",
-          keeps: "the rules, links and processes of these features stay if they are off",
-        },
-      },
-    ),
   }),
 };

@@ -1,6 +1,7 @@
 import { findClosestMatch } from "../../lib/nearest.ts";
 import { CLUSTER_SETTINGS } from "./cluster.ts";
 import { MIGRATION_SETTINGS } from "./dcos.ts";
+import { declareKeepSettings, type KeepSettings } from "./keep-disabled.ts";
 import type { Setting, SettingGroup } from "./kinds.ts";
 import { NODE_SETTINGS } from "./node.ts";
 import { TASKS_SETTINGS } from "./tasks.ts";
@@ -8,13 +9,21 @@ import { TASKS_SETTINGS } from "./tasks.ts";
 export const CORE_SETTINGS = { ...NODE_SETTINGS, ...CLUSTER_SETTINGS, ...TASKS_SETTINGS, ...MIGRATION_SETTINGS };
 
 /** The definitions of all settings. Each feature adds the types of its `settings` by declaration merging. */
-export interface Schema extends Readonly<typeof CORE_SETTINGS> {}
+export interface Schema extends Readonly<typeof CORE_SETTINGS>, KeepSettings {}
 
 export type Key = keyof Schema;
 
+/** The part of a feature that determines the schema. */
+interface SettingsOwner {
+  readonly name?: string;
+  readonly settings?: SettingGroup;
+  readonly canKeepResources?: boolean;
+}
+
 /** Combines the settings of the agent and its features. */
-export function buildSchema(features: readonly { readonly settings?: SettingGroup }[]): Schema {
-  const entries = [CORE_SETTINGS, ...features.map(({ settings = {} }) => settings)].flatMap(Object.entries);
+export function buildSchema(features: readonly SettingsOwner[]): Schema {
+  const keep = declareKeepSettings(features.flatMap(({ name, canKeepResources }) => (canKeepResources && name) || []));
+  const entries = [CORE_SETTINGS, keep, ...features.map(({ settings = {} }) => settings)].flatMap(Object.entries);
   const seen = new Set<string>();
   for (const [key] of entries) {
     if (seen.has(key)) throw new Error(`the setting ${key} is declared twice`);

@@ -4,7 +4,10 @@ import { choice, list, optionalPath, path, since, text } from "./kinds.ts";
 /** Task source settings. */
 export const TASKS_SETTINGS = {
   ...since("eb7dac5", {
-    task_dir: optionalPath("Optional directory of YAML and JSON task files."),
+    task_dir: optionalPath({
+      doc: "Optional directory of YAML and JSON task files.",
+      file: { keys: ["tasks"], what: "a task file", remedy: "move it to task_dir" },
+    }),
     mesos_agent: text("", "URL of this node's Mesos agent, if any, such as http://10.0.0.5:5051."),
     mesos_master: list(
       "",

@@ -1,6 +1,6 @@
 import { removeUnused } from "../../agent/cleanup/resource.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import { keepsResources } from "../../agent/config/node.ts";
+import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -33,5 +33,6 @@ export const dockerFeature: Feature<DockerService> = {
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
     releaseOwnership(context);
   },
+  canKeepResources: true,
   resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),
 };

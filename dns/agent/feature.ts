@@ -36,6 +36,7 @@ export const dnsFeature: Feature<RunningDns> = {
     return new RunningDns({ ...context, source: context.get(clusterFeature).source });
   },
   tables: [NOTRACK_TABLE],
+  canKeepResources: true,
   resources: async (host) => (await import("./resources.ts")).dnsResources(host),
   routes: dnsRoutes,
   metrics: DNS_METRICS,

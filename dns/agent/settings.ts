@@ -46,7 +46,10 @@ export const DNS_SETTINGS = {
       "off",
       "Masters only. Serve Mesos-DNS records generated from the state of mesos_master.",
     ),
-    mesos_dns_file: optionalPath("Mesos-DNS configuration file for mesos_dns. If empty, the DC/OS defaults apply."),
+    mesos_dns_file: optionalPath({
+      doc: "Mesos-DNS configuration file for mesos_dns. If empty, the DC/OS defaults apply.",
+      file: { keys: ["masters", "resolvers"], what: "a Mesos-DNS configuration" },
+    }),
     dns_notrack: choice(["on", "off"], "on", {
       doc: "Exempt queries to dns_addresses from connection tracking.",
       inDcosMode: { values: ["off"], reason: "the feature needs nftables" },

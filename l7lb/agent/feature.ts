@@ -1,5 +1,5 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { keepsResources } from "../../agent/config/node.ts";
+import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bindingsFeature } from "../../l4lb/agent/bindings/feature.ts";
 import { L7_CONNECTIONS, SHARED_CLAIMS } from "../../l4lb/agent/state.ts";
@@ -39,6 +39,7 @@ export const l7lbFeature: Feature = {
     context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);
     await removeObsoleteBalancers(context, context.log, () => keepsResources(context.config, "l7"));
   },
+  canKeepResources: true,
   resources: async (host) => balancerResources(host),
   routes: l7Routes,
   metrics: [...TLS_METRICS, ...L7_METRICS],

@@ -1,4 +1,4 @@
-import { keepsResources } from "../../agent/config/node.ts";
+import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";

@@ -32,6 +32,7 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
       stop: () => firewall.stop().finally(() => changes.close()),
     };
   },
+  canKeepResources: true,
   resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };
