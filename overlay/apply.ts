@@ -6,7 +6,7 @@ import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import { MAIN_TABLE } from "../kernel/object-keys.ts";
 import { readRouteVersion } from "../kernel/route-version.ts";
-import { formatPrefix, type Prefix } from "../lib/address.ts";
+import type { Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -70,6 +70,8 @@ export interface OverlayOptions {
 /** The result of one reconciliation pass. */
 export interface OverlayReport {
   readonly desired: DesiredState;
+  /** True if the last successful pass had the same desired state and settings, so that any change repairs drift. */
+  readonly hasSameInputs: boolean;
   /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
   /** The links, addresses and routes before the pass. The managed routes may be missing. */
@@ -112,11 +114,8 @@ export class OverlayReconciler {
         readonly desired: DesiredState;
       }
     | undefined;
-  /**
-   * The desired state of the last successful pass. If the desired state has not changed since, any kernel change that a
-   * pass makes is counted as a drift repair.
-   */
-  #lastApplied: DesiredState | undefined;
+  /** The inputs of the last successful pass. */
+  #appliedInputs: readonly unknown[] = [];
   readonly #table: ManagedTable;
   readonly #cniFiles = memoLast(generateCniFiles);
   /** The inputs of the last drift check that found the CNI files in sync. */
@@ -214,14 +213,17 @@ export class OverlayReconciler {
       intended,
       failedSteps.filter((step) => !unsaved.includes(step)),
     );
-    this.#updateMetrics(cluster, desired, plan, failures);
+    const inputs = [desired, this.#options.services?.(), this.#options.protectsTable?.()];
+    const hasSameInputs = inputs.every((input, index) => input === this.#appliedInputs[index]);
+    this.#updateMetrics(cluster, desired, plan, failures, hasSameInputs);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length + plan.routeConflicts.length;
     if (failures.length > 0) throw summarizeFailures(failures);
-    this.#lastApplied = desired;
+    this.#appliedInputs = inputs;
     const saved = unsaved.length === 0 ? files : undefined;
     return {
       desired,
+      hasSameInputs,
       plan,
       routes: hostNetwork.routes,
       links: hostNetwork.links,
@@ -278,9 +280,7 @@ export class OverlayReconciler {
     const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
     const requests = this.#options.guards?.() ?? [];
     const isolation = this.#options.isolation?.();
-    // A pass that changes something without a new desired state counts as a repair.
-    const settings = [this.#options.protectsTable?.(), this.#options.services?.().ranges.map(formatPrefix)];
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation, settings]);
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
       const allocated = this.#desiredCache?.desired.allocated ?? this.#options.allocated ?? [];
       const state = yield* computeDesiredStateInSteps({ ...input, allocated, isolation, narrow, scope, encryption });
@@ -368,7 +368,13 @@ export class OverlayReconciler {
   readonly #fillServiceSets = (): string[] =>
     this.#options.serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) ?? [];
 
-  #updateMetrics(cluster: Cluster, desired: DesiredState, plan: Plan, failures: readonly FailedStep[]): void {
+  #updateMetrics(
+    cluster: Cluster,
+    desired: DesiredState,
+    plan: Plan,
+    failures: readonly FailedStep[],
+    isRepair: boolean,
+  ): void {
     const { metrics } = this.#options;
     const isolation = plan.isolation ? 1 : 0;
     const steps = isolation + plan.links.length + plan.sysctls.length + plan.local.length + plan.peers.length;
@@ -376,7 +382,7 @@ export class OverlayReconciler {
     metrics.changes += changes;
     metrics.refusals += failures.length;
     if (steps === 0) metrics.quietPasses += 1;
-    if (this.#lastApplied === desired) metrics.repairs += changes;
+    if (isRepair) metrics.repairs += changes;
     metrics.peers = cluster.nodes.length - 1;
     metrics.overlays = desired.networks.length;
     metrics.mtu = desired.mtu.mtu;

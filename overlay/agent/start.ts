@@ -268,8 +268,7 @@ export class RunningOverlay implements RunningFeature {
     const objects = describeChanges(report);
     if (objects.length > 0)
       log.info("overlay changed", { count: objects.length, objects: truncateList(objects, MAX_LISTED_OBJECTS) });
-    // The desired state is unchanged since the last successful pass, so any change is a drift repair.
-    const isUnchanged = this.#appliedCluster === known && this.#report?.desired === report.desired;
+    const isUnchanged = this.#appliedCluster === known && report.hasSameInputs;
     if (isUnchanged && objects.length > countRestoredPathMtus(report)) {
       const repair = { at: this.#now(), objects: truncateList(objects, MAX_LISTED_OBJECTS) };
       for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
