@@ -60,11 +60,12 @@ export class FlushedFlows {
   }
 
   /** Lists the entries that look reversed, and that neither a socket nor another node confirms. */
-  async listDoubtful(undecided: readonly Tuple[], isCandidate: (flow: Tuple) => boolean): Promise<Tuple[]> {
-    const matches = (flow: Tuple): boolean => this.#isDoubtful(flow) && isCandidate(flow);
-    if (!undecided.some(matches)) return [];
+  async listDoubtful(isCandidate: (flow: Tuple) => boolean): Promise<Tuple[]> {
+    // The pass's first list lacks the entries that appeared while the other nodes were queried.
+    const list = () => this.#listWithoutNat((flow) => this.#isDoubtful(flow) && isCandidate(flow));
+    if ((await list()).length === 0) return [];
     await this.restoreFromSockets();
-    return this.#listWithoutNat(matches);
+    return list();
   }
 
   /** Returns true if another node's entry decides a flow. If that node is not intact, the ports must agree with it. */

@@ -26,8 +26,8 @@ export class Doubts {
   }
 
   /** Finds the entries that have returned or stayed, and the new ones whose flows may be older than the flush. */
-  async review(flows: FlushedFlows, undecided: readonly Tuple[], mayBeOld: (flow: Tuple) => boolean): Promise<void> {
-    this.#flows = await flows.listDoubtful(undecided, (flow) => this.includes(flow) || mayBeOld(flow));
+  async review(flows: FlushedFlows, mayBeOld: (flow: Tuple) => boolean): Promise<void> {
+    this.#flows = await flows.listDoubtful((flow) => this.includes(flow) || mayBeOld(flow));
     this.#keys = new Set(this.#flows.map(tupleKey));
   }
 

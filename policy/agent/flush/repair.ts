@@ -104,7 +104,7 @@ export class FlushRepair {
     for (const [id, answer] of answers) if (answer.isIntact && answer.flows.length < MAX_FLOWS) this.#trusted.add(id);
     const mayBeOld = (flow: Tuple): boolean => this.#isWatching && !this.#trusted.has(findOtherEnd(flow));
     if (deletes) await this.#doubts.delete(flows, undecided);
-    else await this.#doubts.review(flows, undecided, mayBeOld);
+    else await this.#doubts.review(flows, mayBeOld);
 
     // A pass that throws is repeated with the same nodes.
     for (const [id, { isIntact }] of answers)
