@@ -94,14 +94,6 @@ export class MessageWriter {
     return this.skip(written + 1);
   }
 
-  /** Writes the bytes that hexadecimal `digits` stand for. */
-  attributeHex(type: number, digits: string): this {
-    this.open(type, digits.length / 2);
-    for (let index = 0; index < digits.length; index += 2)
-      view.setUint8(this.length + index / 2, (hexDigitAt(digits, index) << 4) | hexDigitAt(digits, index + 1));
-    return this.skip(digits.length / 2);
-  }
-
   /** Nests the attributes that `fill` writes. Does not set {@link NESTED}, because `ip` omits it for link info. */
   nest(type: number, fill: (writer: this) => void): this {
     const start = this.length;
@@ -130,12 +122,6 @@ export class MessageWriter {
     while (this.length % 4 !== 0) scratch[this.length++] = 0;
     return this;
   }
-}
-
-/** For the short keys of set elements, this is faster than a call of the native decoder. */
-function hexDigitAt(digits: string, index: number): number {
-  const code = digits.charCodeAt(index);
-  return (code & 0xf) + (code >> 6) * 9;
 }
 
 /** The attributes of one nesting level, by type. As in the kernel's parser, the last duplicate wins. */

@@ -1,7 +1,6 @@
 import { formatIp } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
-import type { MessageWriter } from "./attribute.ts";
-import { NESTED } from "./attribute.ts";
+import { type MessageWriter, NESTED } from "./attribute.ts";
 import { notifyForwardingChange } from "./changes.ts";
 import { startRequest } from "./conntrack-entry.ts";
 import { IPCTNL_MSG_CT_DELETE, IPCTNL_MSG_CT_NEW, type Tuple, writeTuple } from "./conntrack-linux.ts";

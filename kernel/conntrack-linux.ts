@@ -1,5 +1,6 @@
 import { ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
+import { AF } from "./address.ts";
 import { type Attributes, MessageWriter, NESTED, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import { notifyForwardingChange } from "./changes.ts";
 import type { Conntrack, Flow, FlowDestination, FlowEnds } from "./conntrack.ts";
@@ -42,8 +43,6 @@ const CTA_PROTO_SRC_PORT = 2;
 const CTA_PROTO_DST_PORT = 3;
 /** struct nfgenmsg: family, version, resource id. */
 const FAMILY_HEADER = 4;
-/** Unlike rtnetlink, conntrack requires this flag on nested attributes (linux/netlink.h). */
-const AF = { 4: 2, 6: 10 } as const;
 
 type DumpFilter = FlowDestination | Pick<Flow, "protocol">;
 

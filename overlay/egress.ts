@@ -48,9 +48,6 @@ export function buildEgressCommands({ cluster, node, claimed, routes }: EgressIn
   const table = `inet ${EGRESS_TABLE}`;
   const toTunnel = listTunnelDevices(cluster.vni).map((name) => `oifname "${name}" goto tunnel`);
   return [
-    `add table ${table}`,
-    `delete table ${table}`,
-    `add table ${table}`,
     `add chain ${table} tunnel`,
     ...tunneled.map((rule) => `add rule ${table} tunnel ${rule}`),
     `add chain ${table} postrouting { type nat hook postrouting priority ${PRIORITY} ; }`,

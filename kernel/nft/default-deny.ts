@@ -1,6 +1,6 @@
 import { type Attributes, forEachAttribute, readAttributes } from "../attribute.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
-import { ALL_FAMILIES, FAMILY_HEADER, MESSAGE, numberAt, startMessage, textAt } from "./message.ts";
+import { ALL_FAMILIES, FAMILY, FAMILY_HEADER, MESSAGE, numberAt, startMessage, textAt } from "./message.ts";
 
 /** Constants from linux/netfilter/nf_tables.h. */
 const TABLE = { name: 1, flags: 2 } as const;
@@ -13,7 +13,7 @@ const IMMEDIATE_DATA = 2;
 const DATA_VERDICT = 2;
 const VERDICT_CODE = 1;
 const DROP = 0;
-const FAMILIES: Readonly<Record<number, string>> = { 1: "inet", 2: "ip", 10: "ip6" };
+const FAMILIES = ["inet", "ip", "ip6"];
 const HOOKS: Readonly<Record<number, DefaultDenyChain["hook"]>> = { 1: "input", 2: "forward" };
 /** Expressions that let every packet continue. A `limit` is a condition, so it is not one of them. */
 const NEUTRAL_EXPRESSIONS = new Set(["counter", "log"]);
@@ -54,7 +54,7 @@ export function readDormantTables(): ReadonlySet<string> {
 function dump<T>(socket: Netlink, type: number, decode: (object: Attributes, family: string) => T | undefined): T[] {
   const message = startMessage(type, ALL_FAMILIES).finish();
   return socket.dump({ message, tried: () => "list all nftables" }, ({ payload }) => {
-    const family = FAMILIES[payload[0] ?? 0];
+    const family = FAMILIES.find((name) => FAMILY[name] === payload[0]);
     return family === undefined ? undefined : decode(readAttributes(payload, FAMILY_HEADER), family);
   });
 }

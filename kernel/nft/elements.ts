@@ -71,8 +71,9 @@ export function encodeElementLists<T>(
 }
 
 function writeElement(writer: MessageWriter, { key, data, comment }: NftRawElement): void {
-  writer.nest(ELEMENT_KEY | NESTED, (value) => value.attributeHex(DATA_VALUE, key));
-  if (data !== undefined) writer.nest(ELEMENT_DATA | NESTED, (value) => value.attributeHex(DATA_VALUE, data));
+  writer.nest(ELEMENT_KEY | NESTED, (value) => value.attribute(DATA_VALUE, Uint8Array.fromHex(key)));
+  if (data !== undefined)
+    writer.nest(ELEMENT_DATA | NESTED, (value) => value.attribute(DATA_VALUE, Uint8Array.fromHex(data)));
   if (comment !== undefined) writer.attribute(ELEMENT_USERDATA, encodeComment(comment));
 }
 

@@ -34,6 +34,10 @@ export const ALL_FAMILIES = 0;
 /** Length of struct nfgenmsg, which precedes the attributes. */
 export const FAMILY_HEADER = 4;
 
+export function familyName(number: number): string | undefined {
+  return Object.keys(FAMILY).find((name) => FAMILY[name] === number);
+}
+
 export function familyNumber(family: string): number {
   const number = FAMILY[family];
   if (number === undefined) throw new Error(`unknown nftables family ${family}`);

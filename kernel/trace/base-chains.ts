@@ -1,9 +1,9 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { forEachAttribute, readAttributes, readU8 } from "../attribute.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
-import { ALL_FAMILIES, FAMILY_HEADER, MESSAGE, startMessage } from "../nft/message.ts";
+import { ALL_FAMILIES, FAMILY_HEADER, familyName, MESSAGE, startMessage } from "../nft/message.ts";
 import { isOwnTable } from "./events.ts";
-import { FAMILIES, readText } from "./message.ts";
+import { readText } from "./message.ts";
 
 /** Constants from linux/netfilter/nf_tables.h. */
 const CHAIN = { table: 1, hook: 4, type: 7 } as const;
@@ -34,7 +34,7 @@ export function summarizeRuleset(): RulesetSummary {
     const single = readText(hook, HOOK_DEVICE);
     if (single !== undefined) devices.add(single);
     forEachAttribute(hook.get(HOOK_DEVICES) ?? new Uint8Array(), 0, (_, name) => devices.add(fromCString(name)));
-    if (!isOwnTable(readText(chain, CHAIN.table) ?? "")) foreignFamilies.add(FAMILIES[readU8(payload)] ?? "unknown");
+    if (!isOwnTable(readText(chain, CHAIN.table) ?? "")) foreignFamilies.add(familyName(readU8(payload)) ?? "unknown");
     hasNat ||= readText(chain, CHAIN.type) === "nat";
   });
   return { devices: [...devices].slice(0, MAX_DEVICES), foreignFamilies, hasNat };

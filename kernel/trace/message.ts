@@ -1,7 +1,7 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { type Attributes, readAttributes, readU8, readU16Network } from "../attribute.ts";
 import type { Message } from "../netlink.ts";
-import { MESSAGE } from "../nft/message.ts";
+import { FAMILY_HEADER, familyName, MESSAGE } from "../nft/message.ts";
 
 /** Constants from linux/netfilter/nf_tables.h and linux/netfilter.h. */
 const TRACE = {
@@ -29,14 +29,6 @@ const VERDICTS: Readonly<Record<number, TraceMessage["verdict"]>> = {
   2: "steal",
   3: "queue",
   255: "continue",
-};
-export const FAMILIES: Readonly<Record<number, string>> = {
-  1: "inet",
-  2: "ip",
-  3: "arp",
-  5: "netdev",
-  7: "bridge",
-  10: "ip6",
 };
 
 /** The kernel's report of a matching rule, a chain's policy or the end of a chain. */
@@ -67,14 +59,14 @@ export interface TraceHeaders {
 /** Returns undefined for a message of another type. */
 export function decodeTraceMessage({ type, payload }: Message): TraceMessage | undefined {
   if (type !== MESSAGE.trace) return undefined;
-  const attributes = readAttributes(payload, 4);
+  const attributes = readAttributes(payload, FAMILY_HEADER);
   const kind = readNumber(attributes, TRACE.type);
   const verdict = readAttributes(attributes.get(TRACE.verdict) ?? new Uint8Array());
   const code = kind === TYPE_RULE ? readNumber(verdict, VERDICT_CODE) : readNumber(attributes, TRACE.policy);
   const network = attributes.get(TRACE.network);
   return {
     traceId: readNumber(attributes, TRACE.id) ?? 0,
-    family: FAMILIES[readU8(payload)] ?? "unknown",
+    family: familyName(readU8(payload)) ?? "unknown",
     table: readText(attributes, TRACE.table) ?? "",
     chain: readText(attributes, TRACE.chain) ?? "",
     isPolicy: kind === TYPE_POLICY,

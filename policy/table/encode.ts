@@ -113,7 +113,7 @@ function encodeElements({ set: { name, kind }, removed, added }: ElementChanges)
 }
 
 function writeKey(writer: MessageWriter, key: string): void {
-  writer.nest(1 | NESTED, (value) => value.attributeHex(1, key));
+  writer.nest(1 | NESTED, (value) => value.attribute(1, Uint8Array.fromHex(key)));
 }
 
 function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {
