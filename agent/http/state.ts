@@ -52,7 +52,7 @@ export interface ApiState extends Pick<ClusterSource, "members" | "master" | "go
 }
 
 /** The source of `ApiState.findings`. */
-export const FINDINGS_STATE = new StateSlot<Pick<ApiState, "findings"> & { expire?(): void }>("diagnosis");
+export const FINDINGS_STATE = new StateSlot<Pick<ApiState, "findings"> & { expire?(): void }>("findings");
 
 export interface SelfState extends Pick<OwnNode, "id" | "name" | "role" | "startedAt"> {
   /** The underlay address in canonical form, without a port. */

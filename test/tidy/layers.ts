@@ -85,6 +85,24 @@ export function checkAgentSettings(files: readonly SourceFile[]): string[] {
   );
 }
 
+/** These feature names are also words of the cluster model. */
+const MODEL_WORDS = ["network", "drain"];
+
+/** Finds a feature's name in a string, and a feature's announcement. Neither needs an import. */
+export function checkAgentNames(files: readonly SourceFile[]): string[] {
+  const { agent = [], others = [] } = Object.groupBy(files.filter(isShipped), ({ path }) =>
+    path.startsWith("agent/") ? "agent" : "others",
+  );
+  const capture = (text: string, pattern: RegExp) => Array.from(text.matchAll(pattern), ([, found = ""]) => found);
+  const names = others.flatMap(({ text }) => capture(text, /: Feature\b.* = \{\s+name: "([^"]+)"/g));
+  const hooks = others.flatMap(({ text }) => capture(text, /\.announce\("(\w+)"/g));
+  const words = [...names.filter((name) => !MODEL_WORDS.includes(name)).map((name) => `"${name}"`), ...hooks];
+  return agent.flatMap(({ path, text }) => {
+    const code = withoutComments(text);
+    return words.filter((word) => code.includes(word)).map((word) => `${path} names ${word}`);
+  });
+}
+
 /** The standalone load balancer runs without an agent. */
 export function checkFeatureClocks(files: readonly SourceFile[]): string[] {
   return files

@@ -34,6 +34,16 @@ const CASES: readonly Case[] = [
     good: { "agent/a.ts": "config.role;\n", "agent/config/node.ts": "  role: choice(),\n" },
   },
   {
+    rule: "the agent names no feature",
+    bad: { "agent/a.ts": 'keep("dns");\n', "dns/agent/b.ts": 'const b: Feature = { name: "dns" };\n' },
+    good: { "agent/a.ts": 'keep("api");\n', "agent/api/b.ts": 'const b: Feature = { name: "api" };\n' },
+  },
+  {
+    rule: "the agent names no feature",
+    bad: { "agent/a.ts": "each.zoneLoaded();\n", "dns/agent/b.ts": 'context.announce("zoneLoaded", zone);\n' },
+    good: { "agent/a.ts": "each.announced();\n", "dns/agent/b.ts": 'context.announce("zoneLoaded", zone);\n' },
+  },
+  {
     rule: "features run periodic work on their own clock",
     bad: { "dns/agent/a.ts": "every(systemClock, 1000, run);\n" },
     good: { "dns/agent/a.ts": "every(clock, 1000, run);\n" },

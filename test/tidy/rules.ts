@@ -1,4 +1,11 @@
-import { checkAgentSettings, checkFeatureClocks, checkLayers, isApplication, isShipped } from "./layers.ts";
+import {
+  checkAgentNames,
+  checkAgentSettings,
+  checkFeatureClocks,
+  checkLayers,
+  isApplication,
+  isShipped,
+} from "./layers.ts";
 import { mustBeRepeatable, UNREPEATABLE } from "./repeatable.ts";
 import { type Import, importsOf, resolve, type SourceFile, topDirectory, withoutComments } from "./source.ts";
 
@@ -104,6 +111,7 @@ const isTypeScript = ({ path }: SourceFile): boolean => /\.tsx?$/.test(path);
 export const RULES: readonly Rule[] = [
   { name: "directories import only their allowed dependencies", check: checkLayers },
   { name: "the agent reads no setting of a feature", check: checkAgentSettings },
+  { name: "the agent names no feature", check: checkAgentNames },
   { name: "features run periodic work on their own clock", check: checkFeatureClocks },
   {
     name: "Node.js and npm imports outside application directories are allowlisted",

@@ -70,6 +70,24 @@ describe("overlay reconciler with kernel errors", () => {
     });
   }
 
+  it("tells a change of the service ranges from drift, without computing the desired state again", () => {
+    const kernel = openFake();
+    let services = { recordDirectory: directory, nameservers: [], ranges: [parsePrefix("11.0.0.0/8")] };
+    const reconciler = new OverlayReconciler({
+      kernel,
+      files: linuxFiles,
+      metrics: newOverlayMetrics(),
+      cni: undefined,
+      services: () => services,
+    });
+    const cluster = testCluster(3);
+    const { desired } = reconciler.reconcile(cluster, "n1");
+    services = { ...services, ranges: [parsePrefix("10.200.0.0/16")] };
+    expect(reconciler.reconcile(cluster, "n1")).to.include({ desired, hasSameInputs: false });
+    kernel.apply([{ do: "link.set", dev: "vtep1024", set: { up: false } }]);
+    expect(reconciler.reconcile(cluster, "n1")).to.include({ desired, hasSameInputs: true });
+  });
+
   it("forgets a conflicting route when its link, which has no address, is deleted", () => {
     const { kernel, reconciler } = setUp();
     const cluster = testCluster(3);
