@@ -6,7 +6,7 @@ import type { App } from "../agent/feature.ts";
 import { VERSION } from "../lib/version.ts";
 import { formatFailure, toErrorJson } from "./failure.ts";
 import { FEATURES } from "./features.ts";
-import { wantsJson, withSuggestion } from "./usage.ts";
+import { findUsageError, wantsJson, withSuggestion } from "./usage.ts";
 
 /** Creates the root command with the global options, but without subcommands. */
 export function createProgram(app: App, args: readonly string[]): Command {
@@ -32,6 +32,8 @@ export function createProgram(app: App, args: readonly string[]): Command {
 /** Runs one command line (without the program's name) and returns its exit status. */
 export async function runProgram(program: Command, args: readonly string[], app: App): Promise<number> {
   try {
+    const usageError = findUsageError(program, args);
+    if (usageError !== undefined) program.error(usageError);
     // Commander's `help` command ignores all words after the first.
     const words =
       args[0] === "help" && args.length > 2 && args.every((word) => !word.startsWith("-"))

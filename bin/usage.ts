@@ -1,3 +1,6 @@
+import type { Command } from "commander";
+import { findClosestMatch } from "../lib/nearest.ts";
+
 /**
  * Maps other tools' commands and common guesses to dcos-net commands. The first match wins. If the user types a generic
  * verb, as in `get pods`, the word after the verb is looked up instead.
@@ -22,6 +25,40 @@ const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])
   [["up", "down", "demo", "try"], "`dcos-net lab --help`"],
 ];
 const GENERIC_VERBS = new Set(["get", "list", "ls", "show", "describe", "inspect"]);
+const HELP_WORDS = ["help", "--help", "-h"];
+const VERSION_WORDS = ["--version", "-v"];
+
+/** Finds the mistakes that commander does not explain: help for an unknown command, and `--json` before the command. */
+export function findUsageError(program: Command, args: readonly string[]): string | undefined {
+  const words = argsBeforeSeparator(args).filter(
+    (word, index) => !/^--config(=|$)/.test(word) && args[index - 1] !== "--config",
+  );
+  if (words.some((word) => VERSION_WORDS.includes(word))) return undefined;
+  const wantsHelp = words.some((word) => HELP_WORDS.includes(word));
+  let group = program;
+  for (const word of words.filter((each) => !HELP_WORDS.includes(each))) {
+    if (group.commands.length === 0 || group.registeredArguments.length > 0) return undefined;
+    const next = group.commands.find((command) => command.name() === word || command.aliases().includes(word));
+    if (next === undefined) return wantsHelp ? describeUnknownCommand(group, word) : describeEarlyJson(group, word);
+    group = next;
+  }
+  return undefined;
+}
+
+function describeUnknownCommand(group: Command, word: string): string | undefined {
+  if (word.startsWith("-")) return undefined;
+  const visible = group.createHelp().visibleCommands(group);
+  const similar = findClosestMatch(
+    word,
+    visible.map((command) => command.name()),
+  );
+  return `error: unknown command '${word}'${similar === undefined ? "" : `\n(Did you mean ${similar}?)`}`;
+}
+
+function describeEarlyJson(group: Command, word: string): string | undefined {
+  if (!/^(--json$|--output\b|-o)/.test(word) || group.options.some(({ long }) => long === "--json")) return undefined;
+  return `error: unknown option '${word}' in this position; put it after a complete command`;
+}
 
 /** Detects `--json` or `-o json` before parsing, so that usage errors can be printed as JSON too. */
 export function wantsJson(args: readonly string[]): boolean {
@@ -49,8 +86,8 @@ export function withSuggestion(message: string, args: readonly string[]): string
   return suggestion === undefined ? message : `error: unknown command '${word}'\n(Did you mean ${suggestion}?)\n`;
 }
 
-/** Returns true if only global options precede `position`. */
+/** Returns true if only global options and `help` precede `position`. */
 function isFirstCommand(args: readonly string[], position: number): boolean {
   const before = args.slice(0, position);
-  return before.every((word, index) => word.startsWith("-") || before[index - 1] === "--config");
+  return before.every((word, index) => word.startsWith("-") || word === "help" || before[index - 1] === "--config");
 }

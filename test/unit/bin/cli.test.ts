@@ -66,6 +66,11 @@ describe("the command line", () => {
   for (const [args, message] of [
     [[], "Usage: dcos-net"],
     [["lab"], "Usage: dcos-net lab"],
+    [["help", "stauts"], "(Did you mean status?)"],
+    [["help", "ps"], "(Did you mean `dcos-net task ls`?)"],
+    [["--config", "a.json", "stauts", "--help"], "(Did you mean status?)"],
+    [["node", "lss", "-h"], "(Did you mean ls?)"],
+    [["node", "help", "lss"], "(Did you mean ls?)"],
     [["lab", "run", "--node", "1", "--name", "a"], "missing required argument 'command'"],
     [["lab", "run", "--name", "a", "--", "true"], "required option '--node <host>' not specified"],
     [["lab", "up", "--nodes", "many"], "expected an integer from 1 to 64"],
@@ -138,6 +143,8 @@ describe("the command line", () => {
     [["overlay", "explain", "9.0.0", "-o", "json"], "9.0.0"],
     [["get", "nodes", "--json"], "Did you mean `dcos-net node ls`?"],
     [["node", "--json"], "unknown option '--json'"],
+    [["--json", "status"], "put it after a complete command"],
+    [["node", "-o", "json", "ls"], "put it after a complete command"],
     [["config", "explain", "dokcer", "--json"], 'did you mean "docker"?'],
   ] as const) {
     it(`reports the error in \`${args.join(" ")}\` ${message === undefined ? "as text" : "in JSON"}, with status 2`, async () => {
