@@ -2,7 +2,7 @@ import type { Kernel, Operation, Route, Rule } from "../kernel/kernel.ts";
 import { contains, type Family, formatPrefix, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../lib/dcos-names.ts";
 import { FENCE_TABLE, prepareVipDevice } from "./dataplanes/vip-device.ts";
-import type { ServiceKey } from "./service.ts";
+import type { VipRow } from "./row.ts";
 
 // A packet that no data plane has translated would follow the default route in plaintext. The fence routes it to the
 // virtual IP device instead, which discards it. Unlike nftables rules, routes survive a ruleset flush. An unreachable
@@ -12,6 +12,11 @@ import type { ServiceKey } from "./service.ts";
 const PRIORITY = 173;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
 const RULE_PROTOCOL = 2;
+/**
+ * Marks the routes of literal addresses for the next run. It exceeds the default metrics, because a deletion without a
+ * metric removes the first route to the address.
+ */
+const LITERAL_METRIC = 2048;
 
 export interface Fence {
   readonly routes: readonly Route[];
@@ -20,24 +25,33 @@ export interface Fence {
 
 export interface FenceScope {
   readonly pools: readonly Prefix[];
-  /** False if the data plane keeps its own route to a service's address in the pools. */
-  readonly coversPools: boolean;
+  /** False if the data plane keeps its own route to a name's address. */
+  readonly coversNames: boolean;
   /** Addresses in the pools to cover although they have no service. */
   readonly unused: readonly Ip[];
   /** False if the kernel's rules cannot match a port. */
   readonly coversPorts: boolean;
 }
 
+/** An object has the same ID in every call. `route` is omitted for a rule. */
+type ObjectFilter = (id: string, route?: Route) => boolean;
+
 export const NO_FENCE: Fence = { routes: [], rules: [] };
 
 /** Outside the pools, an address can belong to a real host, so the fence covers only the ports of its services. */
-export function planFence(services: Iterable<ServiceKey>, scope: FenceScope): Fence {
-  const { pools, unused, coversPools, coversPorts } = scope;
+export function planFence(rows: Iterable<VipRow>, scope: FenceScope): Fence {
+  const { pools, unused, coversNames, coversPorts } = scope;
   const routes = new Map<string, Route>();
   const rules = new Map<string, Rule>();
   const findPool = (ip: Ip): Prefix | undefined => pools.find((range) => contains(range, ip));
-  const cover = (ip: Ip, selector: Pick<Rule, "to" | "toPort">): void => {
-    const route: Route = { dst: hostPrefix(ip), dev: VIP_DEVICE, table: FENCE_TABLE, protocol: VIP_ROUTE_PROTOCOL };
+  const cover = (ip: Ip, selector: Pick<Rule, "to" | "toPort">, isLiteral = false): void => {
+    const route: Route = {
+      dst: hostPrefix(ip),
+      dev: VIP_DEVICE,
+      table: FENCE_TABLE,
+      protocol: VIP_ROUTE_PROTOCOL,
+      ...(isLiteral && { priority: LITERAL_METRIC }),
+    };
     const rule: Rule = {
       ...selector,
       family: ip.family,
@@ -48,13 +62,19 @@ export function planFence(services: Iterable<ServiceKey>, scope: FenceScope): Fe
     routes.set(identifyRoute(route), route);
     rules.set(identifyRule(rule), rule);
   };
-  for (const { ip, protocol, port } of services) {
+  for (const { vip, service } of rows) {
+    const { ip, protocol, port } = service;
+    const isLiteral = vip.host.kind !== "name";
     const pool = findPool(ip);
-    if (pool !== undefined && coversPools) cover(ip, { to: pool });
-    if (pool === undefined && coversPorts) cover(ip, { to: hostPrefix(ip), toPort: { protocol, port } });
+    if (pool !== undefined && (coversNames || isLiteral)) cover(ip, { to: pool }, isLiteral);
+    if (pool === undefined && coversPorts) cover(ip, { to: hostPrefix(ip), toPort: { protocol, port } }, isLiteral);
   }
   for (const ip of unused) cover(ip, { to: findPool(ip) ?? hostPrefix(ip) });
   return { routes: [...routes.values()], rules: [...rules.values()] };
+}
+
+export function isLiteralRoute({ priority }: Route): boolean {
+  return priority === LITERAL_METRIC;
 }
 
 export function readFence(kernel: Kernel): Fence {
@@ -65,11 +85,8 @@ export function readFence(kernel: Kernel): Fence {
   };
 }
 
-/**
- * Adds the missing objects, and deletes each unwanted one if `mayRemove` accepts its ID, which is the same in every
- * call. Returns true if anything changed.
- */
-export function applyFence(kernel: Kernel, wanted: Fence, mayRemove: (id: string) => boolean): boolean {
+/** Adds the missing objects, and deletes the unwanted ones that `mayRemove` accepts. Returns true after a change. */
+export function applyFence(kernel: Kernel, wanted: Fence, mayRemove: ObjectFilter): boolean {
   if (wanted.routes.length > 0) prepareVipDevice(kernel);
   const present = readFence(kernel);
   const families = listFamilies(kernel);
@@ -93,15 +110,15 @@ function subtract(fence: Fence, other: Fence): Fence {
   return select(fence, (id) => !ids.has(id));
 }
 
-function select(fence: Fence, accepts: (id: string) => boolean): Fence {
+function select(fence: Fence, accepts: ObjectFilter): Fence {
   return {
-    routes: fence.routes.filter((route) => accepts(identifyRoute(route))),
+    routes: fence.routes.filter((route) => accepts(identifyRoute(route), route)),
     rules: fence.rules.filter((rule) => accepts(identifyRule(rule))),
   };
 }
 
-function identifyRoute({ dst, dev }: Route): string {
-  return `${formatPrefix(dst)} ${dev}`;
+function identifyRoute(route: Route): string {
+  return `${formatPrefix(route.dst)} ${route.dev} ${isLiteralRoute(route)}`;
 }
 
 function identifyRule({ family, to, toPort }: Rule): string {

@@ -16,6 +16,10 @@ export class NamedAddresses {
     this.#addresses = new Map(initial.map((ip) => [formatIp(ip), ip]));
   }
 
+  has(ip: Ip): boolean {
+    return this.#addresses.has(formatIp(ip));
+  }
+
   /** Records the current rows, and returns the remembered addresses that none of them has. */
   update(rows: readonly VipRow[], pools: readonly Prefix[]): Ip[] {
     const absent = new Map(this.#addresses);

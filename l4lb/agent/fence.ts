@@ -3,19 +3,19 @@ import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
 import { vipRanges } from "../../cluster/networks/vip-pools.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
-import type { Ip } from "../../lib/address.ts";
+import type { Kernel, Route } from "../../kernel/kernel.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
-import { memoUntilChange } from "../../lib/memo.ts";
+import { memoLast, memoUntilChange } from "../../lib/memo.ts";
 import { REST_MS } from "../../lib/rest.ts";
 import { runSteps } from "../../lib/steps.ts";
 import { PORT_RULES_SINCE } from "../dataplanes/ipvs-port-rules.ts";
 import { FENCE_TABLE, LINGER_MS, readVipRoutes, removeVipDevice } from "../dataplanes/vip-device.ts";
-import { applyFence, NO_FENCE, planFence, readFence } from "../fence.ts";
+import { applyFence, isLiteralRoute, NO_FENCE, planFence, readFence } from "../fence.ts";
 import { NamedAddresses } from "../named-addresses.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import type { Vips } from "../vips.ts";
@@ -69,13 +69,16 @@ export class FenceReconciler {
     const { clock, retries, vips, isEncryptionRequired } = this.#options;
     const isRequired = isEncryptionRequired();
     this.#isRequired = isRequired;
+    const isSettled = vips()?.isSettled === true;
     const now = clock.monotonic();
     if (this.#expiries.values().some((expiry) => expiry <= now)) this.#changes++;
     try {
-      this.#applyAfterChange(this.#changes, isRequired, vips()?.isSettled === true);
+      this.#applyAfterChange(this.#changes, isRequired, isSettled);
       retries.note(OPERATION, undefined);
       if (!isRequired) {
         this.stop();
+        // Without a fence, nothing marks the literal addresses among the data plane's routes.
+        if (isSettled) this.#named = new NamedAddresses([]);
         return;
       }
     } catch (error) {
@@ -101,20 +104,24 @@ export class FenceReconciler {
     const tables = vips.servedTables();
     const rows = tables.flatMap((table) => [...table.rows]);
     const pools = tables.flatMap(vipRanges);
-    const services = rows.map(({ service }) => service);
-    if (isSettled) this.#named ??= new NamedAddresses(readRoutedAddresses(kernel));
-    const fence = planFence(services, {
+    if (isSettled) this.#named ??= new NamedAddresses(readNamedAddresses(kernel));
+    const fence = planFence(rows, {
       pools,
       unused: this.#named?.update(rows, pools) ?? [],
       // IPVS deletes an address with its last service, before the next pass of the fence.
-      coversPools: vips.dataplane.kind !== "nftables",
+      coversNames: vips.dataplane.kind !== "nftables",
       coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),
     });
     const now = clock.monotonic();
     const expiries = new Map<string, number>();
-    const hasChanged = applyFence(kernel, fence, (id) => {
+    const readRouted = memoLast(() => new Set(runSteps(readVipRoutes(kernel)).map(formatIp)));
+    // The mark must outlast the data plane's route, or the next run would mistake the address for a name's.
+    const isNeededMark = (route: Route): boolean =>
+      isLiteralRoute(route) && !this.#named?.has(route.dst.ip) && readRouted().has(formatIp(route.dst.ip));
+    const hasChanged = applyFence(kernel, fence, (id, route) => {
       if (!isSettled) return false;
-      const expiry = this.#expiries.get(id) ?? now + LINGER_MS;
+      let expiry = this.#expiries.get(id) ?? now + LINGER_MS;
+      if (expiry <= now && route !== undefined && isNeededMark(route)) expiry = now + DRIFT_CHECK_MS;
       if (expiry > now) expiries.set(id, expiry);
       return expiry <= now;
     });
@@ -124,8 +131,11 @@ export class FenceReconciler {
 }
 
 /** Includes the addresses whose last task ended while the agent was stopped. */
-function readRoutedAddresses(kernel: Kernel): Ip[] {
-  return [...readFence(kernel).routes.map(({ dst }) => dst.ip), ...runSteps(readVipRoutes(kernel))];
+function readNamedAddresses(kernel: Kernel): Ip[] {
+  const { routes } = readFence(kernel);
+  const literal = new Set(routes.filter(isLiteralRoute).map(({ dst }) => formatIp(dst.ip)));
+  const routed = [...routes.map(({ dst }) => dst.ip), ...runSteps(readVipRoutes(kernel))];
+  return routed.filter((ip) => !literal.has(formatIp(ip)));
 }
 
 export function fenceResources(host: FenceHost): ManagedResource[] {

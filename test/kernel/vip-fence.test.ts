@@ -27,8 +27,8 @@ import { readConfig } from "../support/settings.ts";
 import { service } from "../support/vip-services.ts";
 
 const SERVICES = ["udp 10.1.2.3:53", "tcp [fd02::9]:80", "tcp 11.0.0.1:80", "tcp 10.77.0.1:80"];
-const POOL = "11.0.0.0-11.255.255.255";
-const LITERALS = /10\.1\.2\.3|fd02::9|10\.77\.0\.1|11\.9\.9\.9/;
+const INITIAL_STATE = { isRequired: true, isSettled: true, names: SERVICES, pools: ["11.0.0.0-11.255.255.255"] };
+const LITERALS = /10\.1\.2\.3|fd02::9|10\.77\.0\.1|11\.9\.9\.9|fd01:c::9/;
 const UPLINK = `
   ip link set lo up; ip link add name eth0 up type veth peer name switch; ip link set switch up
   ip address add 10.77.0.1/24 dev eth0; ip address add fd77::1/64 dev eth0 nodad
@@ -51,8 +51,8 @@ describe("the fence around virtual IPs", () => {
     rmSync(directory, { recursive: true });
   });
 
-  function start(kind: DataplaneKind, initial: { isRequired?: boolean; isSettled?: boolean; names?: string[] } = {}) {
-    const state = { isRequired: true, isSettled: true, names: SERVICES, pools: [POOL], ...initial };
+  function start(kind: DataplaneKind, initial: Partial<typeof INITIAL_STATE> = {}) {
+    const state = { ...structuredClone(INITIAL_STATE), ...initial };
     const { config } = readConfig({ text: "{}", file: "test", env: {} });
     const [clock, files] = [fakeClock(), new FakeDisk().files()];
     files.makeDirectory(config.state_dir);
@@ -76,6 +76,15 @@ describe("the fence around virtual IPs", () => {
     fence.followMode();
     expect(retries.list()).to.deep.equal([]);
     return { fence, state, clock, host };
+  }
+
+  function addDataplaneRoutes(...addresses: readonly string[]) {
+    prepareVipDevice(kernel);
+    changeVipRoutes(
+      kernel,
+      "add",
+      addresses.map((address) => parseIp(address)),
+    );
   }
 
   /** Returns the link through which the kernel would send each packet, given as `ADDRESS PROTOCOL PORT`. */
@@ -143,11 +152,53 @@ describe("the fence around virtual IPs", () => {
       await clock.advance(300_000);
       expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
     });
+
+    it(`releases a literal address in a pool whose last task ended during a restart (${kind})`, async () => {
+      start(kind, { names: ["tcp 11.9.9.9:80", "tcp [fd01:c::9]:80", "tcp 11.0.0.1:80"] }).fence.stop();
+      if (kind === "nftables") addDataplaneRoutes("11.9.9.9", "fd01:c::9", "11.0.0.1");
+      const { clock } = start(kind, { names: [] });
+      removeVipRoutes(kernel);
+      const packets = ["11.9.9.9 tcp 80", "fd01:c::9 tcp 80", "11.0.0.1 tcp 80"];
+      await clock.advance(59_000);
+      expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "minuteman"]);
+      await clock.advance(4000);
+      expect(await findLinks(...packets)).to.deep.equal(["eth0", "eth0", "minuteman"]);
+    });
   }
 
+  it("releases a literal address that the data plane still routed at a later restart", async () => {
+    addDataplaneRoutes("11.9.9.9");
+    const first = start("nftables", { names: ["tcp 11.9.9.9:80"] });
+    first.state.names = [];
+    first.fence.noteServices();
+    await first.clock.advance(300_000);
+    first.fence.stop();
+    const { clock } = start("nftables", { names: [] });
+    await clock.advance(70_000);
+    removeVipRoutes(kernel);
+    await clock.advance(7000);
+    expect(readFence(kernel)).to.deep.equal(NO_FENCE);
+  });
+
+  it("releases a literal address whose last task ended just before encryption was required", async () => {
+    addDataplaneRoutes("11.9.9.9");
+    const { fence, state, clock } = start("nftables", { isRequired: false, names: [] });
+    state.isRequired = true;
+    fence.followMode();
+    removeVipRoutes(kernel);
+    await clock.advance(63_000);
+    expect(await findLinks("11.9.9.9 tcp 80")).to.deep.equal(["eth0"]);
+  });
+
+  it("releases a literal address that a new pool includes after a restart", async () => {
+    start("socket", { names: ["udp 10.1.2.3:53"] }).fence.stop();
+    const { clock } = start("socket", { names: [], pools: ["10.1.0.0-10.1.255.255"] });
+    await clock.advance(63_000);
+    expect(readFence(kernel)).to.deep.equal(NO_FENCE);
+  });
+
   it("covers an address of the nftables data plane whose last task ended while the agent was stopped", async () => {
-    prepareVipDevice(kernel);
-    changeVipRoutes(kernel, "add", [parseIp("11.0.0.1")]);
+    addDataplaneRoutes("11.0.0.1");
     const { clock } = start("nftables", { names: [] });
     removeVipRoutes(kernel);
     await clock.advance(300_000);
