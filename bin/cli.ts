@@ -22,6 +22,7 @@ import { addTask } from "./commands/task.ts";
 import { addToken } from "./commands/token.ts";
 import { addVersion } from "./commands/version.ts";
 import { addExamples } from "./examples.ts";
+import { withoutConfigOption } from "./global-options.ts";
 import { groupCommands } from "./help-groups.ts";
 import { createProgram, runProcess } from "./program.ts";
 import { addCommonAliases } from "./verbs.ts";
@@ -74,7 +75,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   const examples = {};
   for (const feature of app.features) {
     // Loading commands takes most of the start-up time.
-    if (hasCommand(program, args.slice(args[0] === "--config" ? 2 : 0))) break;
+    if (hasCommand(program, withoutConfigOption(args))) break;
     const commands = feature.commands?.();
     commands?.addCommands(program, app);
     Object.assign(examples, commands?.EXAMPLES);
