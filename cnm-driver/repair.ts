@@ -2,6 +2,7 @@ import type { TableCache } from "../firewall/firewall.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
 import { formatPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
+import { sameItems } from "../lib/memo.ts";
 import type { Services } from "../lib/services.ts";
 import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
@@ -57,8 +58,7 @@ export class Repairer {
     const inputs = this.#readInputs(overlays);
     const previous = this.#syncedInputs;
     this.#syncedInputs = undefined;
-    if (previous?.length === inputs?.length && inputs?.every((input, index) => input === previous?.[index]))
-      this.#repairBridgesInTurn(overlays);
+    if (previous && inputs && sameItems(previous, inputs)) this.#repairBridgesInTurn(overlays);
     else this.#repairAll(overlays);
     this.#syncedInputs = inputs;
   }

@@ -1,4 +1,5 @@
 import type { NftOutline } from "../kernel/nft/nftables.ts";
+import { sameItems } from "../lib/memo.ts";
 import {
   chainMarker,
   elementIdentity,
@@ -162,8 +163,7 @@ function hasStructure({ table, outline }: TableState, shared: readonly FirewallC
     const found = present.get(chain.name);
     if (found === undefined || found.dropping || found.isAltered || !present.has(chainMarker(chain))) return false;
     // `isAltered` applies only to a chain with the same comments as before.
-    const comments = chain.rules.map(findComment);
-    return found.rules.length === comments.length && found.rules.every((comment, index) => comment === comments[index]);
+    return sameItems(found.rules, chain.rules.map(findComment));
   });
 }
 

@@ -29,11 +29,16 @@ export function memoByItems<A extends object, R extends object>(
   };
 }
 
+/** Compares two lists item by item, by identity. */
+export function sameItems(a: readonly unknown[], b: readonly unknown[]): boolean {
+  return a.length === b.length && a.every((item, index) => item === b[index]);
+}
+
 /** Memoizes the most recent call. Arguments are compared by identity and must be immutable. */
 export function memoLast<A extends readonly unknown[], R>(compute: (...args: A) => R): (...args: A) => R {
   let last: { readonly args: A; readonly result: R } | undefined;
   return (...args) => {
-    if (last === undefined || last.args.some((arg, index) => arg !== args[index])) {
+    if (last === undefined || !sameItems(last.args, args)) {
       last = { args, result: compute(...args) };
     }
     return last.result;

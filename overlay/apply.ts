@@ -11,7 +11,7 @@ import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { memoLast, type Revised } from "../lib/memo.ts";
+import { memoLast, type Revised, sameItems } from "../lib/memo.ts";
 import { runSteps, type Steps } from "../lib/steps.ts";
 import { isStorageError } from "../lib/storage.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
@@ -188,8 +188,7 @@ export class OverlayReconciler {
     if (this.#sysctlDrift.check(desired.sysctls)) return true;
     if (this.#isolationState(desired) !== (desired.isolation.length > 0 ? "fits" : "absent")) return true;
     const fileInputs = [this.#options.cni?.changes?.revision(), desired, this.#options.services?.()];
-    if (fileInputs[0] !== undefined && fileInputs.every((input, index) => input === this.#syncedFileInputs[index]))
-      return false;
+    if (fileInputs[0] !== undefined && sameItems(fileInputs, this.#syncedFileInputs)) return false;
     const files = this.#planFileChanges(desired);
     const hasDrift = files !== undefined && files.write.length + files.remove.length + files.superseded.length > 0;
     if (!hasDrift) this.#syncedFileInputs = fileInputs;
@@ -214,7 +213,7 @@ export class OverlayReconciler {
       failedSteps.filter((step) => !unsaved.includes(step)),
     );
     const inputs = [desired, this.#options.services?.(), this.#options.protectsTable?.()];
-    const hasSameInputs = inputs.every((input, index) => input === this.#appliedInputs[index]);
+    const hasSameInputs = sameItems(inputs, this.#appliedInputs);
     this.#updateMetrics(cluster, desired, plan, failures, hasSameInputs);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length + plan.routeConflicts.length;

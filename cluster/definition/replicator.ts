@@ -1,6 +1,7 @@
 import type { FactView } from "../../facts/view.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { sameItems } from "../../lib/memo.ts";
 import type { Services } from "../../lib/services.ts";
 import type { KnownMember } from "../member.ts";
 import type { NatPaths } from "../nat/paths.ts";
@@ -118,7 +119,7 @@ export class Replicator implements Replication {
   #refreshPeers(): void {
     const { definition, member, random } = this.#options;
     const inputs = [member.members(), member.view.snapshot().nodes] as const;
-    if (inputs.every((input, index) => input === this.#peerInputs[index])) return;
+    if (sameItems(inputs, this.#peerInputs)) return;
     const previous = this.#peers.live;
     this.#peerInputs = inputs;
     this.#peers = classifyPeers(definition.self, ...inputs);

@@ -6,7 +6,7 @@ import { collectBackends, type Member, type VipRow } from "../../l4lb/row.ts";
 import { backendName } from "../../l4lb/service.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
-import { memoWeak } from "../../lib/memo.ts";
+import { memoWeak, sameItems } from "../../lib/memo.ts";
 import {
   type Assessment,
   assessAs,
@@ -92,7 +92,7 @@ function getName(row: VipRow): string {
 
 function getGroup(first: VipRow, rows: readonly VipRow[]): Group {
   const known = groupsByRow.get(first);
-  if (known?.rows.length === rows.length && known.rows.every((row, index) => row === rows[index])) return known;
+  if (known !== undefined && sameItems(known.rows, rows)) return known;
   const { host, port, protocol } = first.vip;
   const group: Group = {
     name: vipName(first.vip),
