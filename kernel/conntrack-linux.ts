@@ -5,6 +5,7 @@ import { type Attributes, MessageWriter, NESTED, readAttributes, readU8, readU16
 import { notifyForwardingChange } from "./changes.ts";
 import type { Conntrack, Flow, FlowDestination, FlowEnds } from "./conntrack.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { FAMILY_HEADER } from "./nft/message.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
 const SUBSYSTEM = 1 << 8;
@@ -41,8 +42,6 @@ const CTA_IP_V6_DST = 4;
 const CTA_PROTO_NUM = 1;
 const CTA_PROTO_SRC_PORT = 2;
 const CTA_PROTO_DST_PORT = 3;
-/** struct nfgenmsg: family, version, resource id. */
-const FAMILY_HEADER = 4;
 
 type DumpFilter = FlowDestination | Pick<Flow, "protocol">;
 

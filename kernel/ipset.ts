@@ -3,6 +3,7 @@ import { hasErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { forEachAttribute, MessageWriter, NESTED, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { FAMILY_HEADER } from "./nft/message.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/ipset/ip_set.h. */
 const SUBSYSTEM = 6 << 8;
@@ -22,8 +23,6 @@ const ATTR_ADDRESS = { 4: 1, 6: 2 } as const;
 /** IPSET_FLAG_WITH_COUNTERS in network byte order. */
 const WITH_COUNTERS = Uint8Array.of(0, 0, 0, 8);
 const NETWORK_ORDER = 0x4000;
-/** struct nfgenmsg: family, version, resource ID. */
-const FAMILY_HEADER = 4;
 /** The only version on Linux 3.10. Later kernels still accept it. */
 const PROTOCOL = 6;
 const TYPE = "hash:ip,port";

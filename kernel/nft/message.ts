@@ -30,12 +30,13 @@ export const MESSAGE = {
 
 /** The NFPROTO_* value of each table family (linux/netfilter.h). */
 export const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
+const FAMILY_NAMES = new Map(Object.entries(FAMILY).map(([name, number]) => [number, name]));
 export const ALL_FAMILIES = 0;
 /** Length of struct nfgenmsg, which precedes the attributes. */
 export const FAMILY_HEADER = 4;
 
 export function familyName(number: number): string | undefined {
-  return Object.keys(FAMILY).find((name) => FAMILY[name] === number);
+  return FAMILY_NAMES.get(number);
 }
 
 export function familyNumber(family: string): number {
