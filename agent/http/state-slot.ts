@@ -5,8 +5,8 @@ export type SlotValues = { readonly [slot: symbol]: () => unknown; readonly [nam
 export class StateSlot<Value> {
   readonly #key: symbol;
 
-  constructor(feature: string) {
-    this.#key = Symbol(feature);
+  constructor(name: string) {
+    this.#key = Symbol(name);
   }
 
   /** Returns the `state` of a running feature. `read` must use memory only. */
@@ -22,7 +22,7 @@ export class StateSlot<Value> {
   /** Like `read`, for a feature that is always enabled. */
   get(state: object): Value {
     const value = this.read(state);
-    if (value === undefined) throw new Error(`feature ${this.#key.description} has not started`);
+    if (value === undefined) throw new Error(`no running feature provides the state "${this.#key.description}"`);
     return value;
   }
 }
