@@ -4,7 +4,6 @@ import { exitNow } from "../kernel/ffi.ts";
 import { linuxFiles, readAll, writeAll } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { systemClock } from "../lib/clock.ts";
-import { withoutConfigOption } from "./global-options.ts";
 
 const loadPlugins = () => require("../containers/plugins.ts") as typeof import("../containers/plugins.ts");
 
@@ -54,9 +53,10 @@ if (process.argv.includes("agent")) (await import("./runtime-settings.ts")).rest
 const { main } = await loadMain(process.argv.slice(2));
 await main();
 
-function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
+async function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
   if (name === SERVER_NAME) return import("../containers/cni-server/main.ts");
   if (args[0] === "dns" && args[1] === "process") return import("../dns/agent/process/main.ts");
+  const { withoutConfigOption } = await import("./global-options.ts");
   const isAgent = withoutConfigOption(args)[0] === "agent" && !args.includes("-h") && !args.includes("--help");
   return isAgent ? import("./agent-main.ts") : import("./cli.ts");
 }
