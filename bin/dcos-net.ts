@@ -32,7 +32,8 @@ function servePlugin(name: PluginName): never {
       clock: systemClock,
     },
   );
-  return exitNow(status);
+  // The build profiles a run without a command, and Bun writes the profile only during a normal exit.
+  return process.env["CNI_COMMAND"] === undefined ? process.exit(status) : exitNow(status);
 }
 
 /**

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { chmodSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { OPTIONS } from "./build-options.ts";
 import { compileRelay } from "./relay.ts";
@@ -15,21 +15,35 @@ const ENTRIES = ["bin/dcos-net.ts", "dns/fast/worker.ts", "kernel/conntrack-work
 export function compile(path: string, arch: string = process.arch, options: readonly string[] = []): string[] {
   const temporary = `${path}.${process.pid}.tmp`;
   const metafile = `${path}.${process.pid}.meta.tmp`;
+  const profile = `${path}.${process.pid}.order.tmp`;
   const commit = execFileSync(join(ROOT, "scripts/source-commit"), { encoding: "utf8" }).trim();
   const defines = [`--define=DCOS_NET_COMMIT="${commit}"`];
   const relay = compileRelay(arch);
   if (relay === undefined) console.log(`no C compiler for ${arch}: omitting the CNI relay, so plugin calls are slower`);
   else defines.push(`--define=DCOS_NET_RELAY="${relay.toBase64()}"`);
-  const outputs = [`--outfile=${temporary}`, `--metafile=${metafile}`];
   try {
-    const command = [process.execPath, "build", ...OPTIONS, ...defines, ...options, ...outputs, ...ENTRIES];
-    const { exitCode } = Bun.spawnSync(command, { cwd: ROOT, stdio: ["ignore", "inherit", "inherit"] });
-    if (exitCode !== 0) throw new Error(`bun build exited with status ${exitCode}`);
+    // This build is always native, because it has to run. One profile fits every architecture.
+    build(temporary, defines);
+    recordPluginProfile(temporary, profile);
+    build(temporary, [...defines, ...options, `--bytecode-order=${profile}`, `--metafile=${metafile}`]);
     chmodSync(temporary, 0o755);
     renameSync(temporary, path);
     const { inputs }: Bun.BuildMetafile = JSON.parse(readFileSync(metafile, "utf8"));
     return Object.keys(inputs).map((input) => join(ROOT, input));
   } finally {
-    for (const file of [temporary, metafile]) rmSync(file, { force: true });
+    for (const file of [temporary, metafile, profile]) rmSync(file, { force: true });
   }
+}
+
+function build(path: string, options: readonly string[]): void {
+  const command = [process.execPath, "build", ...OPTIONS, ...options, `--outfile=${path}`, ...ENTRIES];
+  const { exitCode } = Bun.spawnSync(command, { cwd: ROOT, stdio: ["ignore", "inherit", "inherit"] });
+  if (exitCode !== 0) throw new Error(`bun build exited with status ${exitCode}`);
+}
+
+/** Without CNI_COMMAND, a plugin loads its code and prints its description. It changes nothing on the host. */
+function recordPluginProfile(executable: string, profile: string): void {
+  const env = { BUN_BYTECODE_ORDER_OUT: profile };
+  const { success, stderr } = Bun.spawnSync([executable], { argv0: "dcos", env });
+  if (!success || !existsSync(profile)) throw new Error(`cannot record the bytecode profile: ${stderr.toString()}`);
 }
