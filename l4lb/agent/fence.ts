@@ -15,8 +15,9 @@ import { REST_MS } from "../../lib/rest.ts";
 import { runSteps } from "../../lib/steps.ts";
 import { PORT_RULES_SINCE } from "../dataplanes/ipvs-port-rules.ts";
 import { FENCE_TABLE, LINGER_MS, readVipRoutes, removeVipDevice } from "../dataplanes/vip-device.ts";
-import { applyFence, isLiteralRoute, NO_FENCE, planFence, readFence } from "../fence.ts";
+import { applyFence, type FenceScope, isLiteralRoute, NO_FENCE, planFence, readFence } from "../fence.ts";
 import { NamedAddresses } from "../named-addresses.ts";
+import type { VipRow } from "../row.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import type { Vips } from "../vips.ts";
 
@@ -24,6 +25,8 @@ const OPERATION = "route untranslated packets to virtual IPs away from the under
 const DRIFT_CHECK_MS = 2000;
 /** Each pass reads all services, so it covers a burst of new ones. */
 const BATCH_DELAY_MS = 200;
+/** Without a fence, no packet depends on the pass. */
+const UNFENCED_BATCH_DELAY_MS = 5000;
 
 type FenceHost = Pick<Host, "config" | "kernel" | "files">;
 
@@ -36,7 +39,7 @@ export interface FenceOptions extends FenceHost, Pick<FeatureContext, "clock" | 
 /** Keeps the fence of ../fence.ts in sync with the services while encryption is required. */
 export class FenceReconciler {
   readonly #options: FenceOptions;
-  readonly #pending = new Deferred(() => this.reconcile());
+  readonly #pending = new Deferred(() => (this.#isRequired ? this.reconcile() : this.#trackAddresses()));
   readonly #applyAfterChange: (changes: number, isRequired: boolean, isSettled: boolean) => void;
   /** Counts the reasons for a pass that the kernel does not announce. */
   #changes = 0;
@@ -61,7 +64,7 @@ export class FenceReconciler {
   /** Call this after a service was added or removed. */
   noteServices(): void {
     this.#changes++;
-    if (this.#isRequired) this.#pending.request(this.#options.clock, BATCH_DELAY_MS);
+    this.#pending.request(this.#options.clock, this.#isRequired ? BATCH_DELAY_MS : UNFENCED_BATCH_DELAY_MS);
   }
 
   /** Does not throw. A failure is reported and retried. */
@@ -69,6 +72,7 @@ export class FenceReconciler {
     const { clock, retries, vips, isEncryptionRequired } = this.#options;
     const isRequired = isEncryptionRequired();
     this.#isRequired = isRequired;
+    this.#pending.cancel();
     const isSettled = vips()?.isSettled === true;
     const now = clock.monotonic();
     if (this.#expiries.values().some((expiry) => expiry <= now)) this.#changes++;
@@ -77,8 +81,7 @@ export class FenceReconciler {
       retries.note(OPERATION, undefined);
       if (!isRequired) {
         this.stop();
-        // Without a fence, nothing marks the literal addresses among the data plane's routes.
-        if (isSettled) this.#named = new NamedAddresses([]);
+        this.#trackAddresses();
         return;
       }
     } catch (error) {
@@ -90,10 +93,21 @@ export class FenceReconciler {
   /** Leaves the fence in the kernel. */
   stop(): void {
     this.#expiries.clear();
-    this.#named = undefined;
     this.#pending.cancel();
     this.#cancelChecks?.();
     this.#cancelChecks = undefined;
+  }
+
+  /** Runs in every mode, because a name can lose its last task before encryption becomes required. */
+  #trackAddresses(): { readonly rows: readonly VipRow[] } & Pick<FenceScope, "pools" | "unused"> {
+    const vips = this.#options.vips();
+    const tables = vips?.servedTables() ?? [];
+    const rows = tables.flatMap((table) => [...table.rows]);
+    const pools = tables.flatMap(vipRanges);
+    // Without a fence, nothing marks the literal addresses among the data plane's routes.
+    if (vips?.isSettled)
+      this.#named ??= new NamedAddresses(this.#isRequired ? readNamedAddresses(this.#options.kernel) : []);
+    return { rows, pools, unused: this.#named?.update(rows, pools) ?? [] };
   }
 
   /** Until the services are settled, the previous run's fence may cover some that this run does not know yet. */
@@ -101,13 +115,10 @@ export class FenceReconciler {
     const { kernel, clock } = this.#options;
     const vips = this.#options.vips();
     if (vips === undefined) return;
-    const tables = vips.servedTables();
-    const rows = tables.flatMap((table) => [...table.rows]);
-    const pools = tables.flatMap(vipRanges);
-    if (isSettled) this.#named ??= new NamedAddresses(readNamedAddresses(kernel));
+    const { rows, pools, unused } = this.#trackAddresses();
     const fence = planFence(rows, {
       pools,
-      unused: this.#named?.update(rows, pools) ?? [],
+      unused,
       // IPVS deletes an address with its last service, before the next pass of the fence.
       coversNames: vips.dataplane.kind !== "nftables",
       coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),

@@ -153,6 +153,23 @@ describe("the fence around virtual IPs", () => {
       expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
     });
 
+    it(`covers a name whose last task ended before encryption was required (${kind})`, async () => {
+      const { fence, state, clock } = start(kind, { isRequired: false, names: ["udp 11.0.0.1:53"] });
+      for (const names of [["udp [fd01:c::1]:53", "udp 11.9.9.9:53"], []]) {
+        state.names = names;
+        fence.noteServices();
+        await clock.advance(10_000);
+      }
+      const packets = ["11.0.0.1 udp 53", "fd01:c::1 udp 53", "11.9.9.9 udp 53"];
+      for (const isRequired of [false, true, false, true]) {
+        state.isRequired = isRequired;
+        fence.followMode();
+        await clock.advance(300_000);
+        const link = isRequired ? "minuteman" : "eth0";
+        expect(await findLinks(...packets)).to.deep.equal([link, link, "eth0"]);
+      }
+    });
+
     it(`releases a literal address in a pool whose last task ended during a restart (${kind})`, async () => {
       start(kind, { names: ["tcp 11.9.9.9:80", "tcp [fd01:c::9]:80", "tcp 11.0.0.1:80"] }).fence.stop();
       if (kind === "nftables") addDataplaneRoutes("11.9.9.9", "fd01:c::9", "11.0.0.1");
