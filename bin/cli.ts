@@ -73,9 +73,10 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addCompletion(program, app);
   addVersion(program, app);
   const examples = {};
+  const commandArgs = withoutConfigOption(args);
   for (const feature of app.features) {
     // Loading commands takes most of the start-up time.
-    if (hasCommand(program, withoutConfigOption(args))) break;
+    if (hasCommand(program, commandArgs)) break;
     const commands = feature.commands?.();
     commands?.addCommands(program, app);
     Object.assign(examples, commands?.EXAMPLES);

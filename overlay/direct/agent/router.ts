@@ -18,6 +18,7 @@ import { hasErrno, messageOf, NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
 import { truncateList } from "../../../lib/log.ts";
+import { sameItems } from "../../../lib/memo.ts";
 import { TRAFFIC_SINK } from "../../agent/inputs.ts";
 import { encryptionFeature } from "../../encryption/agent/feature.ts";
 import type { Announcement, DirectPath } from "../paths.ts";
@@ -143,8 +144,7 @@ export class DirectRouter implements RunningFeature {
   /** A node that leaves or returns keeps its subnets, so the cluster does not change. */
   #haveDeparturesChanged(): boolean {
     if (this.#source.members() === this.#members) return false;
-    const nodes = this.#listNodes();
-    return nodes.length !== this.#nodes.length || nodes.some((node, index) => node !== this.#nodes[index]);
+    return !sameItems(this.#listNodes(), this.#nodes);
   }
 
   #computePlan(): DirectPlan {
