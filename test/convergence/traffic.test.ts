@@ -27,6 +27,11 @@ const model: Model = {
     "nft flush chain bridge dcos_traffic handshake",
     `nft 'add table ${TABLE} { flags dormant; }'`,
   ],
+  // The agent would report refused connections as `client-fails` once it has run long enough.
+  async setUp(host) {
+    const server = [process.execPath, `${import.meta.dir}/vip-backends.ts`, "9"];
+    await host.machine.start(["ip", "netns", "exec", "peer", ...server]);
+  },
   state: async (host) => [
     ...(await readNftables(host, (line) => COUNTER.test(line))),
     ...(await host.shell("ls /run/dcos-net | grep -x traffic-counters || true")),
@@ -34,7 +39,7 @@ const model: Model = {
   traffic: (host) =>
     host.shell(`count() { nft list set ${TABLE} edges4 2>/dev/null | grep -o ' 9 . 0x00000000 counter packets [0-9]*'; }
       before=$(count || true)
-      (exec 3<>/dev/tcp/${PEER.address}/9) 2>/dev/null || true
+      read -r _ </dev/tcp/${PEER.address}/9
       [ "$(count || true)" = "$before" ] && echo "not counted" || echo counted`),
   required: ({ traffic_counters: setting }) =>
     setting !== "off" ? [/^counted$/, /^traffic-counters$/] : [/^not counted$/],
