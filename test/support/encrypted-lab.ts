@@ -200,7 +200,8 @@ export class EncryptedLab {
       node,
       `
       for link in $(ip -brief link | cut -d ' ' -f 1 | cut -d @ -f 1 | grep -vx -e lo -e eth0); do
-        ip link delete $link
+        # The kernel deletes the canary link some time after the agent has died.
+        ip link delete $link || [ -z "$(ip link show $link)" ]
       done
       for family in -4 -6; do
         while ip $family rule delete table 42 2>/dev/null; do :; done
