@@ -40,7 +40,7 @@ const OUTSIDE_NETWORKS = {
 } as const;
 const OWN_ADDRESS = /(src|inet6|default via) ([\d.]+\.\d+|fd[\da-f:]+)/g;
 const STEPS = 6;
-const COMMANDS = ["up --detach --force-recreate", "restart", "stop", "start", "down"];
+const COMMANDS = ["up --detach --force-recreate", "restart --timeout 0", "stop", "start", "down"];
 const UP = "up --detach --remove-orphans";
 
 /** Returns edits of the file, each followed by `up`, and other commands. */

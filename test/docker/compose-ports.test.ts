@@ -189,7 +189,7 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
         await expectTakeover("web");
       }
       await lab.host.must(`docker network connect shop_front ${lab.idOf("api")}`);
-      await lab.compose("restart");
+      await lab.compose("restart --timeout 0");
       await expectPorts();
     });
 

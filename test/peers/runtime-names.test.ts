@@ -41,7 +41,7 @@ class Containers {
     const script = `mkdir -p /tmp/${name}; echo ${name} >/tmp/${name}/index.html; exec httpd -f -h /tmp/${name}`;
     const naming = `--name ${name} ${alias === undefined ? "" : this.#runtime.alias(alias)}`;
     await this.do(
-      `run --detach --stop-signal SIGKILL ${naming} ${options} ${this.#runtime.image(this.host)} sh -c '${script}'`,
+      `run --detach --stop-timeout 0 --stop-signal SIGKILL ${naming} ${options} ${this.#runtime.image(this.host)} sh -c '${script}'`,
     );
   }
 
@@ -165,12 +165,12 @@ for (const runtime of [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME]) {
 
     it("follow a restart and a stop", async () => {
       const before = await local.address("shop_web");
-      await local.do("restart shop_web");
+      await local.do("restart --time 0 shop_web");
       // Podman 5 allocates the addresses itself.
       if (runtime !== PODMAN_5) expect(await local.address("shop_web")).to.equal(before);
       await remote.expectAnswer("shop_db", "web", "shop_web");
       expect(await local.fetch("shop_web", "db")).to.equal("shop_db");
-      await local.do("stop shop_web");
+      await local.do("stop --time 0 shop_web");
       await remote.expectRecord("shop_db", "web", "");
       await local.do("start shop_web");
       await remote.expectRecord("shop_db", "web", await local.address("shop_web"));
@@ -239,7 +239,7 @@ for (const runtime of [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME]) {
       const config = "/etc/dcos-net/config.json";
       await hosts.a.must(`text=$(jq '.short_names = "off"' ${config}) && echo "$text" >${config}`);
       await hosts.a.must("systemctl restart dcos-net-agent");
-      await local.do("restart shop_web");
+      await local.do("restart --time 0 shop_web");
       expect(await local.do("exec shop_web cat /etc/resolv.conf")).not.to.contain(SHORT_NAME_DOMAIN);
       expect(await local.dig("shop_web", "nas.lan.test")).to.equal(LAN_ADDRESS);
       await local.expectRecord("late", "db", "");

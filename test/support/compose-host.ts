@@ -19,10 +19,7 @@ export function whoServer(name: string, listen = "80"): string {
     exec busybox httpd -f -p ${listen} -h /tmp/www`;
 }
 
-/**
- * A service that runs {@link whoServer} on port 80. It stops at once. Do not restart it with `--timeout 0`: Docker then
- * kills it twice, and can mark the new process as exited if the second signal finds no process.
- */
+/** A service that runs {@link whoServer} on port 80. */
 export function whoService(name: string, settings: object = {}, listen?: string): object {
   const command = ["sh", "-c", whoServer(name, listen).replaceAll("$", "$$$$")];
   return { image: "busybox", stop_signal: "SIGKILL", command, ...settings };
