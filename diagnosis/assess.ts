@@ -1,10 +1,10 @@
-import { uptime } from "node:os";
 import { diagnose } from "../agent/health/diagnose.ts";
 import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "../agent/health/finding.ts";
 import { readProcessState } from "../agent/host/process.ts";
-import type { AgentStatus } from "../agent/status/status-file.ts";
+import { type AgentStatus, statusAgeMs } from "../agent/status/status-file.ts";
 import { VIP_RULES, type VipObservations } from "../l4lb/agent/rules/vips.ts";
 import type { AgentObservation, Observations } from "./observations.ts";
+import { HANGS_AFTER_MS } from "./rules/agent.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "./table.ts";
 
 /** A node's health, with the most severe findings first. */
@@ -35,8 +35,11 @@ export function assessHealth(
   };
   const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
+  const { isAlive, silentMs = 0 } = observed.agent;
+  // A start ends by itself, so an old file says nothing about it. Another finding explains why the file is old.
+  const mayBeStarting = isAlive && silentMs < HANGS_AFTER_MS;
   const reported = (status?.findings ?? []).filter(
-    ({ kind, object }) => !known.has(`${kind} ${object}`) && (kind !== "starting" || observed.agent.isAlive),
+    ({ kind, object }) => !known.has(`${kind} ${object}`) && (kind !== "starting" || mayBeStarting),
   );
   // The findings of an agent that has ended or hangs may be outdated, so they must not determine the verdict.
   const rank = ({ kind }: Finding): number => (kind === "agent-ended" || kind === "agent-hung" ? 0 : 1);
@@ -52,13 +55,11 @@ export function assessHealth(
 
 function observeAgent(status: AgentStatus | undefined, runDir: string, now: number): AgentObservation {
   if (status === undefined) return { isAlive: false, runDir };
-  const { process: agentProcess, writtenAt, uptime: uptimeAtWrite } = status;
-  const state = readProcessState(agentProcess);
-  const silentMs = uptimeAtWrite === undefined ? now - Date.parse(writtenAt) : (uptime() - uptimeAtWrite) * 1000;
+  const state = readProcessState(status.process);
   return {
-    pid: agentProcess.pid,
+    pid: status.process.pid,
     isAlive: state !== undefined,
-    silentMs,
+    silentMs: statusAgeMs(status, now),
     runDir,
     ...(state !== undefined && { state }),
   };

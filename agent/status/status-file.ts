@@ -67,6 +67,10 @@ export function readStatus(files: Files, runDir: string): AgentStatus | undefine
   }
 }
 
+export function statusAgeMs({ writtenAt, uptime: uptimeAtWrite }: AgentStatus, now: number): number {
+  return uptimeAtWrite === undefined ? now - Date.parse(writtenAt) : (uptime() - uptimeAtWrite) * 1000;
+}
+
 export function formatRepairs(repaired: readonly Repair[], now: number): string[] {
   return repaired
     .slice(0, REPAIRS_SHOWN)

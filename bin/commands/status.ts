@@ -8,13 +8,14 @@ import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } f
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
 import { readProcessState } from "../../agent/host/process.ts";
 import { isRunDirLocked } from "../../agent/run-dir.ts";
-import { type AgentStatus, formatRepairs } from "../../agent/status/status-file.ts";
+import { type AgentStatus, formatRepairs, statusAgeMs } from "../../agent/status/status-file.ts";
 import { readCurrentStatus } from "../../agent/status/wake.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/agent/host.ts";
 import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../diagnosis/migrated-remedies.ts";
+import { HANGS_AFTER_MS } from "../../diagnosis/rules/agent.ts";
 import { findDnsProcess } from "../../dns/agent/process/registration.ts";
 import { type DnsProcessStatus, formatDnsProcess, readDnsProcessStatus } from "../../dns/agent/process/status.ts";
 import { FEATURES } from "../features.ts";
@@ -100,6 +101,7 @@ export function formatStatus(
   const { node, process: agentProcess, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
   return [
     ...lines,
+    ...(isInactive ? [] : warnIfOutdated(statusAgeMs(agent, now))),
     `node            ${node}, agent process ${agentProcess.pid}, started ${ago(startedAt)}`,
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
@@ -111,6 +113,12 @@ export function formatStatus(
     ...features.flatMap(({ status }) => status?.format?.(agent, { now, isInactive }) ?? []),
     ...formatRepairs(repaired, now),
   ];
+}
+
+/** An agent without disk space or file descriptors keeps working, but cannot update its status file. */
+function warnIfOutdated(ageMs: number): string[] {
+  if (ageMs < HANGS_AFTER_MS) return [];
+  return [`last report     ${formatAge(ageMs)} ago; the agent's findings and the following lines may be outdated`];
 }
 
 /** The line starts with "healthy" whenever the exit status is 0, because scripts may rely on that word. */

@@ -2,11 +2,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { diagnose } from "../../../../agent/health/diagnose.ts";
 import type { Finding } from "../../../../agent/health/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../../agent/host/process.ts";
 import { type AgentStatus, readStatus, statusPath, writeStatus } from "../../../../agent/status/status-file.ts";
 import { formatStatus } from "../../../../bin/commands/status.ts";
 import { assessHealth } from "../../../../diagnosis/assess.ts";
+import { NODE_RULES } from "../../../../diagnosis/rules/node.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { VERSION } from "../../../../lib/version.ts";
 
@@ -102,6 +104,31 @@ describe("the agent status", () => {
       kind: "agent-hung",
       remedy: `kill the process so that systemd restarts it: \`kill -KILL ${process.pid}\``,
     });
+  });
+
+  for (const [cause, host] of [
+    ["agent-hung", { unwritableDirectories: [] }],
+    ["disk", { unwritableDirectories: [{ path: "/run", mount: "/run", problem: "full" }] }],
+    ["descriptors", { unwritableDirectories: [], descriptors: { pid: 1, open: 64, limit: 64, hardLimit: 64 } }],
+  ] as const) {
+    it(`no longer says that the agent has just started once ${cause} has frozen the file`, () => {
+      const findings = diagnose({ isDnsStarting: true }, () => now, NODE_RULES);
+      const kindsAt = (at: number) =>
+        assessHealth(status({ findings }), "/run", at, { host }).findings.map(({ kind }) => kind);
+      expect(kindsAt(now)).to.include("starting");
+      expect(kindsAt(now + 60_000)).to.deep.equal([cause]);
+    });
+  }
+
+  it("is printed with its age if a running agent cannot update it", () => {
+    const host = { unwritableDirectories: [{ path: "/run", mount: "/run", problem: "full" }] } as const;
+    const agent = status({});
+    const warningsAt = (at: number) =>
+      formatStatus({ ...assessHealth(agent, "/run", at, { host }), agent }, at).filter((line) => /outdated/.test(line));
+    expect(warningsAt(now)).to.deep.equal([]);
+    expect(warningsAt(now + 59_000)).to.deep.equal([
+      "last report     60 s ago; the agent's findings and the following lines may be outdated",
+    ]);
   });
 
   it("includes the agent's findings, and stays ready if they do not affect membership", () => {
