@@ -10,10 +10,22 @@ export const MAX_UNUSED_ADDRESSES = 1024;
  */
 export class NamedAddresses {
   /** Least recently used first. */
-  #addresses: ReadonlyMap<string, Ip>;
+  #addresses = new Map<string, Ip>();
 
-  constructor(initial: readonly Ip[]) {
-    this.#addresses = new Map(initial.map((ip) => [formatIp(ip), ip]));
+  /** Adds the addresses of the previous run as the oldest. */
+  restore(addresses: readonly Ip[]): void {
+    this.#addresses = new Map([...addresses.map((ip) => [formatIp(ip), ip] as const), ...this.#addresses]);
+  }
+
+  /** Records a new row, which may be gone before the next `update`. */
+  add({ vip, service: { ip } }: VipRow): void {
+    const address = formatIp(ip);
+    this.#addresses.delete(address);
+    if (vip.host.kind === "name") this.#addresses.set(address, ip);
+  }
+
+  list(): string[] {
+    return [...this.#addresses.keys()];
   }
 
   has(ip: Ip): boolean {

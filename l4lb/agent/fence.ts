@@ -20,6 +20,7 @@ import { NamedAddresses } from "../named-addresses.ts";
 import type { VipRow } from "../row.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import type { Vips } from "../vips.ts";
+import { NamedAddressesFile } from "./named-addresses-file.ts";
 
 const OPERATION = "route untranslated packets to virtual IPs away from the underlay";
 const DRIFT_CHECK_MS = 2000;
@@ -45,7 +46,9 @@ export class FenceReconciler {
   #changes = 0;
   /** When to remove each object that no service needs, in monotonic time. */
   #expiries = new Map<string, number>();
-  #named: NamedAddresses | undefined;
+  readonly #named = new NamedAddresses();
+  /** Undefined until the services are settled. Before that, every saved address would count as unused. */
+  #file: NamedAddressesFile | undefined;
   /** Undefined at first, because the previous run may have left a fence. */
   #isRequired: boolean | undefined;
   #cancelChecks: Cancel | undefined;
@@ -62,7 +65,8 @@ export class FenceReconciler {
   }
 
   /** Call this after a service was added or removed. */
-  noteServices(): void {
+  noteServices(added: readonly VipRow[] = []): void {
+    for (const row of added) this.#named.add(row);
     this.#changes++;
     this.#pending.request(this.#options.clock, this.#isRequired ? BATCH_DELAY_MS : UNFENCED_BATCH_DELAY_MS);
   }
@@ -80,7 +84,7 @@ export class FenceReconciler {
       this.#applyAfterChange(this.#changes, isRequired, isSettled);
       retries.note(OPERATION, undefined);
       if (!isRequired) {
-        this.stop();
+        this.#cancelTimers();
         this.#trackAddresses();
         return;
       }
@@ -92,6 +96,11 @@ export class FenceReconciler {
 
   /** Leaves the fence in the kernel. */
   stop(): void {
+    this.#cancelTimers();
+    this.#saveAddresses();
+  }
+
+  #cancelTimers(): void {
     this.#expiries.clear();
     this.#pending.cancel();
     this.#cancelChecks?.();
@@ -104,10 +113,23 @@ export class FenceReconciler {
     const tables = vips?.servedTables() ?? [];
     const rows = tables.flatMap((table) => [...table.rows]);
     const pools = tables.flatMap(vipRanges);
+    if (vips?.isSettled && this.#file === undefined) this.#restoreAddresses();
+    const unused = this.#named.update(rows, pools);
+    this.#saveAddresses();
+    return { rows, pools, unused };
+  }
+
+  #restoreAddresses(): void {
     // Without a fence, nothing marks the literal addresses among the data plane's routes.
-    if (vips?.isSettled)
-      this.#named ??= new NamedAddresses(this.#isRequired ? readNamedAddresses(this.#options.kernel) : []);
-    return { rows, pools, unused: this.#named?.update(rows, pools) ?? [] };
+    const routed = this.#isRequired ? readNamedAddresses(this.#options.kernel) : [];
+    this.#file = new NamedAddressesFile(this.#options);
+    this.#named.restore([...this.#file.read(), ...routed]);
+  }
+
+  #saveAddresses(): void {
+    void this.#options.retries.attempt("save the addresses of virtual IP names", () =>
+      this.#file?.write(this.#named.list()),
+    );
   }
 
   /** Until the services are settled, the previous run's fence may cover some that this run does not know yet. */
@@ -128,7 +150,7 @@ export class FenceReconciler {
     const readRouted = memoLast(() => new Set(runSteps(readVipRoutes(kernel)).map(formatIp)));
     // The mark must outlast the data plane's route, or the next run would mistake the address for a name's.
     const isNeededMark = (route: Route): boolean =>
-      isLiteralRoute(route) && !this.#named?.has(route.dst.ip) && readRouted().has(formatIp(route.dst.ip));
+      isLiteralRoute(route) && !this.#named.has(route.dst.ip) && readRouted().has(formatIp(route.dst.ip));
     const hasChanged = applyFence(kernel, fence, (id, route) => {
       if (!isSettled) return false;
       let expiry = this.#expiries.get(id) ?? now + LINGER_MS;
@@ -141,7 +163,7 @@ export class FenceReconciler {
   }
 }
 
-/** Includes the addresses whose last task ended while the agent was stopped. */
+/** Finds the addresses that the previous run did not save, because it was an older release or its disk was full. */
 function readNamedAddresses(kernel: Kernel): Ip[] {
   const { routes } = readFence(kernel);
   const literal = new Set(routes.filter(isLiteralRoute).map(({ dst }) => formatIp(dst.ip)));

@@ -32,6 +32,7 @@ import { AddressMonitor, type AddressMonitorOptions } from "./address-monitor.ts
 import { listOverlayRanges } from "./bindings/reserved.ts";
 import { FenceReconciler, removeFence } from "./fence.ts";
 import type { IsolationServices } from "./isolation/services.ts";
+import { NamedAddressesFile } from "./named-addresses-file.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withSelfTest } from "./trial.ts";
@@ -60,6 +61,7 @@ type RemovalDependencies = Omit<
 export function removeVips(dependencies: RemovalDependencies): void {
   removeOtherDataplanes(dependencies, new UsedDataplanes(dependencies.files, dependencies.config.state_dir), undefined);
   removeFence(dependencies);
+  new NamedAddressesFile(dependencies).remove();
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
@@ -255,7 +257,7 @@ export class RunningVips implements VipState {
         this.fence.reconcile();
         return removeOtherDataplanes(this.#dependencies, this.#usedDataplanes, kind);
       },
-      onServicesChanged: () => this.fence.noteServices(),
+      onServicesChanged: (added) => this.fence.noteServices(added),
       onChange: () => this.#onChange(),
       clock,
       random: Math.random,

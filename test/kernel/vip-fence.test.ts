@@ -51,10 +51,11 @@ describe("the fence around virtual IPs", () => {
     rmSync(directory, { recursive: true });
   });
 
-  function start(kind: DataplaneKind, initial: Partial<typeof INITIAL_STATE> = {}) {
+  function start(kind: DataplaneKind, initial: Partial<typeof INITIAL_STATE> = {}, files = new FakeDisk().files()) {
     const state = { ...structuredClone(INITIAL_STATE), ...initial };
     const { config } = readConfig({ text: "{}", file: "test", env: {} });
-    const [clock, files] = [fakeClock(), new FakeDisk().files()];
+    const clock = fakeClock();
+    files.makeDirectory(config.run_dir);
     files.makeDirectory(config.state_dir);
     new UsedDataplanes(files, config.state_dir).add(kind);
     const host = { config, kernel, files };
@@ -75,7 +76,7 @@ describe("the fence around virtual IPs", () => {
     });
     fence.followMode();
     expect(retries.list()).to.deep.equal([]);
-    return { fence, state, clock, host };
+    return { fence, state, clock, host, toRow };
   }
 
   function addDataplaneRoutes(...addresses: readonly string[]) {
@@ -170,6 +171,23 @@ describe("the fence around virtual IPs", () => {
       }
     });
 
+    for (const event of ["no restart", "a restart", "a crash"]) {
+      it(`covers a name that existed only between two passes, after ${event} (${kind})`, async () => {
+        const idle = { isRequired: false, names: [] };
+        const first = start(kind, idle);
+        first.fence.noteServices(["udp 11.0.0.1:53", "udp [fd01:c::1]:53", "udp 11.9.9.9:53"].map(first.toRow));
+        if (event === "a restart") first.fence.stop();
+        if (event === "a crash") await first.clock.advance(5000);
+        const { fence, state, clock } = event === "no restart" ? first : start(kind, idle, first.host.files);
+        expect(readFence(kernel)).to.deep.equal(NO_FENCE);
+        state.isRequired = true;
+        fence.followMode();
+        await clock.advance(300_000);
+        const links = await findLinks("11.0.0.1 udp 53", "fd01:c::1 udp 53", "11.9.9.9 udp 53");
+        expect(links).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+      });
+    }
+
     it(`releases a literal address in a pool whose last task ended during a restart (${kind})`, async () => {
       start(kind, { names: ["tcp 11.9.9.9:80", "tcp [fd01:c::9]:80", "tcp 11.0.0.1:80"] }).fence.stop();
       if (kind === "nftables") addDataplaneRoutes("11.9.9.9", "fd01:c::9", "11.0.0.1");
@@ -220,6 +238,13 @@ describe("the fence around virtual IPs", () => {
     removeVipRoutes(kernel);
     await clock.advance(300_000);
     expect(await findLinks("11.0.0.1 udp 53")).to.deep.equal(["minuteman"]);
+  });
+
+  it("keeps the saved addresses through a run that never settles", async () => {
+    const { files } = start("nftables", { isRequired: false }).host;
+    start("nftables", { isRequired: false, isSettled: false, names: ["tcp 11.0.0.2:80"] }, files).fence.stop();
+    start("nftables", { names: [] }, files);
+    expect(await findLinks("11.0.0.1 tcp 80")).to.deep.equal(["minuteman"]);
   });
 
   it("forgets the address that has been unused longest", async () => {
