@@ -3,7 +3,8 @@ import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "
 import { readProcessState } from "../agent/host/process.ts";
 import { type AgentStatus, statusAgeMs } from "../agent/status/status-file.ts";
 import { VIP_RULES, type VipObservations } from "../l4lb/agent/rules/vips.ts";
-import type { AgentObservation, Observations } from "./observations.ts";
+import { findUnwritableDirectories, readDescriptorUsage } from "./agent/host.ts";
+import type { AgentObservation, HostResources, Observations } from "./observations.ts";
 import { HANGS_AFTER_MS } from "./rules/agent.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "./table.ts";
 
@@ -36,10 +37,10 @@ export function assessHealth(
   const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
   const { isAlive, silentMs = 0 } = observed.agent;
+  const isCurrent = isAlive && silentMs < HANGS_AFTER_MS;
   // A start ends by itself, so an old file says nothing about it. Another finding explains why the file is old.
-  const mayBeStarting = isAlive && silentMs < HANGS_AFTER_MS;
   const reported = (status?.findings ?? []).filter(
-    ({ kind, object }) => !known.has(`${kind} ${object}`) && (kind !== "starting" || mayBeStarting),
+    ({ kind, object }) => !known.has(`${kind} ${object}`) && (kind !== "starting" || isCurrent),
   );
   // The findings of an agent that has ended or hangs may be outdated, so they must not determine the verdict.
   const rank = ({ kind }: Finding): number => (kind === "agent-ended" || kind === "agent-hung" ? 0 : 1);
@@ -47,10 +48,21 @@ export function assessHealth(
   const failing = all.filter(isNetworkFailure);
   return {
     healthy: failing.length === 0,
-    isReady: failing.every(({ kind }) => !PARTICIPATION_KINDS.has(kind)),
+    isReady: isCurrent && failing.every(({ kind }) => !PARTICIPATION_KINDS.has(kind)),
     news: all.map(formatFinding),
     findings: all,
   };
+}
+
+/** Like {@link assessHealth}, but also checks whether the agent can update its status file. */
+export function inspectHealth(status: AgentStatus | undefined, runDir: string): AgentHealth {
+  return assessHealth(status, runDir, Date.now(), { host: observeHost(status, runDir) });
+}
+
+/** An agent that has run out of disk space or file descriptors cannot write its status file to report the problem. */
+export function observeHost(status: AgentStatus | undefined, runDir: string): HostResources {
+  const descriptors = status && readDescriptorUsage(status.process.pid);
+  return { unwritableDirectories: findUnwritableDirectories([runDir]), ...(descriptors && { descriptors }) };
 }
 
 function observeAgent(status: AgentStatus | undefined, runDir: string, now: number): AgentObservation {

@@ -2,7 +2,7 @@ import { formatAge, table } from "../agent/cli/output.ts";
 import { isAlive } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
 import type { ClusterSummary } from "../cluster/source.ts";
-import { assessHealth } from "../diagnosis/assess.ts";
+import { inspectHealth } from "../diagnosis/assess.ts";
 import { addCachedTraffic, type LinkCounters } from "../diagnosis/traffic/agent/tunnel-counters.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -73,7 +73,7 @@ async function collectNodeStatus(
 ): Promise<LabNodeStatus> {
   if (paths === undefined) throw new Error("the lab host has no layout");
   const status = readStatus(files, paths.runDir);
-  const { healthy, news } = assessHealth(status, paths.runDir);
+  const { healthy, news } = inspectHealth(status, paths.runDir);
   return {
     ...node,
     agent: { pid: status?.process.pid, healthy, news },

@@ -11,8 +11,7 @@ import { isRunDirLocked } from "../../agent/run-dir.ts";
 import { type AgentStatus, formatRepairs, statusAgeMs } from "../../agent/status/status-file.ts";
 import { readCurrentStatus } from "../../agent/status/wake.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
-import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/agent/host.ts";
-import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
+import { type AgentHealth, assessHealth, observeHost } from "../../diagnosis/assess.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../diagnosis/migrated-remedies.ts";
 import { HANGS_AFTER_MS } from "../../diagnosis/rules/agent.ts";
@@ -40,42 +39,43 @@ export function addStatus(program: Command, app: App): void {
     .option("--network", "judge only the network; failing applications are listed but do not count")
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
-    .action(async ({ runDir, json = false, network = false }: StatusOptions) => {
-      // The settings may belong to another agent than the one that `--run-dir` selects.
-      const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
-      const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
-      const agent = await readCurrentStatus(app.files, directory);
-      // The command checks disk space and file descriptors itself. An agent that has run out of either resource cannot
-      // write its status file to report the problem.
-      const descriptors = agent && readDescriptorUsage(agent.process.pid);
-      const host = {
-        unwritableDirectories: findUnwritableDirectories([directory]),
-        ...(descriptors && { descriptors }),
-      };
-      const dns = readDnsProcessStatus(app.files, directory, Date.now());
-      const isDnsEnabled = (agent?.settings?.values["dns"]?.value ?? settings?.config.dns) === "on";
-      // On a full disk, a restarted DNS process cannot update its registration.
-      const isUnregistered = host.unwritableDirectories.length > 0 && findDnsProcess(app.files, directory);
-      const dnsNeedsAgent = isDnsEnabled && dns === undefined && !isUnregistered;
-      // Only root can read the state directory.
-      const isLeaving =
-        settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
-      const isStatusOutdated = host.unwritableDirectories.length > 0 && isRunDirLocked(app.files, directory);
-      const hasExited = agent !== undefined && readProcessState(agent.process) === undefined;
-      const lostTables = hasExited
-        ? (await import("../../diagnosis/lost-tables.ts")).findLostTables(app.kernel, app.files, directory)
-        : [];
-      const invalidSettings = settings?.problems ?? [];
-      const observed = { host, dnsNeedsAgent, isLeaving, isStatusOutdated, lostTables, invalidSettings };
-      const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
-      const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
-      const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
-      // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
-      const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
-      const output = { ...health, healthy, networkHealthy: health.healthy, agent, beside, dns };
-      show(app.out, json, output, () => formatStatus(output, Date.now(), app.features));
-      if (!healthy) app.exitCode = EXIT.bad;
+    .action(async (options: StatusOptions) => {
+      const output = await inspectNode(app, options);
+      show(app.out, options.json === true, output, () => formatStatus(output, Date.now(), app.features));
+      if (!output.healthy) app.exitCode = EXIT.bad;
     });
+}
+
+export async function inspectNode(
+  app: App,
+  { runDir, network = false }: StatusOptions = {},
+): Promise<StatusOutput & { readonly networkHealthy: boolean }> {
+  // The settings may belong to another agent than the one that `--run-dir` selects.
+  const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
+  const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
+  const agent = await readCurrentStatus(app.files, directory);
+  const host = observeHost(agent, directory);
+  const dns = readDnsProcessStatus(app.files, directory, Date.now());
+  const isDnsEnabled = (agent?.settings?.values["dns"]?.value ?? settings?.config.dns) === "on";
+  // On a full disk, a restarted DNS process cannot update its registration.
+  const isUnregistered = host.unwritableDirectories.length > 0 && findDnsProcess(app.files, directory);
+  const dnsNeedsAgent = isDnsEnabled && dns === undefined && !isUnregistered;
+  // Only root can read the state directory.
+  const isLeaving =
+    settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
+  const isStatusOutdated = host.unwritableDirectories.length > 0 && isRunDirLocked(app.files, directory);
+  const hasExited = agent !== undefined && readProcessState(agent.process) === undefined;
+  const lostTables = hasExited
+    ? (await import("../../diagnosis/lost-tables.ts")).findLostTables(app.kernel, app.files, directory)
+    : [];
+  const invalidSettings = settings?.problems ?? [];
+  const observed = { host, dnsNeedsAgent, isLeaving, isStatusOutdated, lostTables, invalidSettings };
+  const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
+  const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
+  const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
+  // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
+  const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
+  return { ...health, healthy, networkHealthy: health.healthy, agent, beside, dns };
 }
 
 /** Formats the client impact, findings, current state and recent repairs. `now` is Unix time in milliseconds. */

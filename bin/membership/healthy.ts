@@ -1,6 +1,7 @@
+import { formatFinding } from "../../agent/health/finding.ts";
 import { isAlive } from "../../agent/host/process.ts";
 import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
-import { assessHealth } from "../../diagnosis/assess.ts";
+import { inspectHealth } from "../../diagnosis/assess.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -39,10 +40,12 @@ export async function waitUntilHealthy({
   for (;;) {
     const status = readStatus(files, runDir);
     const isAgentAlive = status !== undefined && isAlive(status.process);
-    const { isReady, news } = assessHealth(status, runDir);
+    const { isReady, news, findings } = inspectHealth(status, runDir);
     const alive = status?.cluster?.alive ?? 0;
     if (isAgentAlive && isReady && alive >= members) return status;
-    const waitReason = !isAgentAlive ? "the agent is starting" : isReady ? "no peers found yet" : (news[0] ?? "");
+    const disk = findings.find(({ kind }) => kind === "disk");
+    const progress = !isAgentAlive ? "the agent is starting" : isReady ? "no peers found yet" : (news[0] ?? "");
+    const waitReason = disk === undefined ? progress : formatFinding(disk);
     if (!service.isRunning()) {
       throw new NetError("unavailable", {
         tried: "start the agent",

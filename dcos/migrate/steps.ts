@@ -8,7 +8,7 @@ import { serializeNetwork } from "../../cluster/allocation/stored.ts";
 import { isReplaceableCniFile } from "../../cni/managed-files.ts";
 import { listContainerLinks } from "../../containers/cleanup/containers.ts";
 import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../../containers/cni-install.ts";
-import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
+import { type AgentHealth, inspectHealth } from "../../diagnosis/assess.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { AGENT_UNIT } from "../host/migration.ts";
 import { importAllocations } from "./allocations.ts";
@@ -172,7 +172,7 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   const deadline = performance.now() + READY_MS;
   for (;;) {
     const status = readStatus(host.files, config.run_dir);
-    const health = assessHealth(status, config.run_dir);
+    const health = inspectHealth(status, config.run_dir);
     // A host with the wrong secret finds no other node, but can be ready with the subnets that it saved earlier.
     const isAlone = node.role === "agent" && config.overlay_store !== "file" && (status?.cluster?.alive ?? 0) < 2;
     if (health.isReady && !isAlone) break;

@@ -1,7 +1,7 @@
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import type { Observations } from "../observations.ts";
 
-/** The heartbeat interval is 2 s. The margin allows for a busy host. */
+/** Several heartbeat intervals, to allow for a busy host. */
 export const HANGS_AFTER_MS = 20_000;
 const AGENT_DOWN_IMPACT =
   "existing containers stay connected, but new containers, DNS records and virtual IPs are not updated";

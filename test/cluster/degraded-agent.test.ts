@@ -75,6 +75,14 @@ describeLab("a degraded agent", function () {
     await launch(`>>${lab.path(1, "agent.log")}`);
     await servesNewTask("second");
     await expectProblems(lab, 1, "disk");
+    const archive = lab.path(1, "report.tar.gz");
+    await lab.run(1, `report ${archive}`);
+    const reported = await (await new Bun.Archive(readFileSync(archive)).files())
+      .get("dcos-net-report/status.txt")
+      ?.text();
+    expect(reported)
+      .to.match(/^NOT HEALTHY: containers cannot start on this node/)
+      .and.not.match(/! agent:/);
     await disk.repair("full");
     await expectProblems(lab, 1);
     const readPid = () => Number(readFileSync(lab.path(1, "run/agent.pid"), "utf8"));

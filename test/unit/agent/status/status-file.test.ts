@@ -118,6 +118,11 @@ describe("the agent status", () => {
       expect(kindsAt(now)).to.include("starting");
       expect(kindsAt(now + 60_000)).to.deep.equal([cause]);
     });
+
+    it(`does not show readiness once ${cause} has frozen the file`, () => {
+      const isReadyAt = (at: number) => assessHealth(status({}), "/run", at, { host }).isReady;
+      expect([isReadyAt(now), isReadyAt(now + 60_000)]).to.deep.equal([true, false]);
+    });
   }
 
   it("is printed with its age if a running agent cannot update it", () => {
