@@ -4,6 +4,7 @@ import { listTableAndCopy } from "../kernel/nft/protected-table.ts";
 import { tryOr } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { StateFile } from "../lib/state-file.ts";
+import { replaceSmallJson } from "../lib/storage.ts";
 
 const SCHEMA = v.object({ netns: v.string(), tables: v.array(v.string()) });
 type Saved = v.InferOutput<typeof SCHEMA>;
@@ -17,12 +18,14 @@ export function parseTableKey(key: string): { family: string; name: string } {
 /** Records which tables the agent leaves in the kernel, so that `status` notices their loss while no agent runs. */
 export class TableInventory {
   readonly #kernel: Kernel;
+  readonly #files: Files;
   readonly #file: StateFile<Saved>;
   #generation: number | undefined;
   #saved: readonly string[] | undefined;
 
   constructor(kernel: Kernel, files: Files, runDir: string) {
     this.#kernel = kernel;
+    this.#files = files;
     this.#file = new StateFile(files, `${runDir}/tables.json`, { schema: SCHEMA });
   }
 
@@ -32,7 +35,8 @@ export class TableInventory {
       const generation = this.#kernel.nftables.generation();
       if (generation === this.#generation) return;
       const tables = declared.filter((key) => this.#exists(key));
-      if (!Bun.deepEquals(tables, this.#saved)) this.#file.write({ netns: this.#readNetnsId(), tables });
+      if (!Bun.deepEquals(tables, this.#saved))
+        replaceSmallJson(this.#files, this.#file.path, { netns: this.#readNetnsId(), tables });
       [this.#generation, this.#saved] = [generation, tables];
     } catch {
       // Other checks report a full disk or a lack of nftables, and the next call tries again.

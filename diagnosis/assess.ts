@@ -1,8 +1,10 @@
 import { diagnose } from "../agent/health/diagnose.ts";
 import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "../agent/health/finding.ts";
 import { readProcessState } from "../agent/host/process.ts";
+import { isRunDirLocked } from "../agent/run-dir.ts";
 import { type AgentStatus, statusAgeMs } from "../agent/status/status-file.ts";
 import { VIP_RULES, type VipObservations } from "../l4lb/agent/rules/vips.ts";
+import type { Files } from "../lib/files.ts";
 import { findUnwritableDirectories, readDescriptorUsage } from "./agent/host.ts";
 import type { AgentObservation, HostResources, Observations } from "./observations.ts";
 import { HANGS_AFTER_MS } from "./rules/agent.ts";
@@ -55,14 +57,22 @@ export function assessHealth(
 }
 
 /** Like {@link assessHealth}, but also checks whether the agent can update its status file. */
-export function inspectHealth(status: AgentStatus | undefined, runDir: string): AgentHealth {
-  return assessHealth(status, runDir, Date.now(), { host: observeHost(status, runDir) });
+export function inspectHealth(files: Files, status: AgentStatus | undefined, runDir: string): AgentHealth {
+  return assessHealth(status, runDir, Date.now(), observeResources(files, status, runDir));
 }
 
 /** An agent that has run out of disk space or file descriptors cannot write its status file to report the problem. */
-export function observeHost(status: AgentStatus | undefined, runDir: string): HostResources {
+export function observeResources(
+  files: Files,
+  status: AgentStatus | undefined,
+  runDir: string,
+): { readonly host: HostResources; readonly isStatusOutdated: boolean } {
   const descriptors = status && readDescriptorUsage(status.process.pid);
-  return { unwritableDirectories: findUnwritableDirectories([runDir]), ...(descriptors && { descriptors }) };
+  const unwritableDirectories = findUnwritableDirectories([runDir]);
+  return {
+    host: { unwritableDirectories, ...(descriptors && { descriptors }) },
+    isStatusOutdated: unwritableDirectories.length > 0 && isRunDirLocked(files, runDir),
+  };
 }
 
 function observeAgent(status: AgentStatus | undefined, runDir: string, now: number): AgentObservation {

@@ -73,7 +73,7 @@ async function collectNodeStatus(
 ): Promise<LabNodeStatus> {
   if (paths === undefined) throw new Error("the lab host has no layout");
   const status = readStatus(files, paths.runDir);
-  const { healthy, news } = inspectHealth(status, paths.runDir);
+  const { healthy, news } = inspectHealth(files, status, paths.runDir);
   return {
     ...node,
     agent: { pid: status?.process.pid, healthy, news },

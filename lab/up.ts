@@ -236,7 +236,7 @@ async function waitForConvergence(
   for (;;) {
     const status = readStatus(files, paths.runDir);
     const isConnected = (status?.encryption?.encryptedPeers ?? status?.counts.peers ?? 0) >= peers;
-    if (status !== undefined && inspectHealth(status, paths.runDir).isReady && isConnected) {
+    if (status !== undefined && inspectHealth(files, status, paths.runDir).isReady && isConnected) {
       const elapsedMs = Math.round(performance.now() - start);
       out.note(
         `${paths.name}: agent (process ${status.process.pid}) converged after ${elapsedMs} ms, ${formatCount(peers, "peer")}`,
@@ -247,7 +247,7 @@ async function waitForConvergence(
     if (agent === undefined || !isAlive(agent)) throw agentFailure(paths, "the agent exited");
     if (performance.now() - start > MAX_STEP_MS) {
       const limit = `the agent did not become healthy within ${MAX_STEP_MS / 1000} s`;
-      const [problem] = status === undefined ? [] : inspectHealth(status, paths.runDir).news;
+      const [problem] = status === undefined ? [] : inspectHealth(files, status, paths.runDir).news;
       if (problem === undefined) throw agentFailure(paths, limit);
       throw new NetError("unavailable", { tried: `start host ${paths.name}`, said: `${limit}: ${problem}` });
     }

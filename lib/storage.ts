@@ -23,6 +23,26 @@ export function writeIfPossible(write: () => unknown): void {
   }
 }
 
+/** The smallest block size of the common file systems. */
+const BLOCK_BYTES = 1024;
+
+/**
+ * Replaces a small JSON file. On a full disk, reuses the block that the file already has. That write is not atomic, so
+ * the readers must tolerate a damaged file.
+ */
+export function replaceSmallJson(files: Files, path: string, value: unknown, mode?: number): void {
+  const bytes = new TextEncoder().encode(`${JSON.stringify(value)}\n`);
+  try {
+    files.replace(path, bytes, mode);
+  } catch (error) {
+    const size = isStorageError(error) ? (files.stat(path)?.size ?? 0) : 0;
+    if (size === 0 || Math.max(size, bytes.length) > BLOCK_BYTES) throw error;
+    const padded = new TextEncoder().encode(" ".repeat(Math.max(size, bytes.length)));
+    padded.set(bytes);
+    files.overwriteStart(path, padded);
+  }
+}
+
 /**
  * Throws unless a file of this size can be written to the directory. The free space is no substitute for a trial,
  * because it omits root's reserve and ignores quotas.

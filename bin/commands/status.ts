@@ -7,11 +7,10 @@ import type { App, Feature } from "../../agent/feature.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../agent/health/finding.ts";
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
 import { readProcessState } from "../../agent/host/process.ts";
-import { isRunDirLocked } from "../../agent/run-dir.ts";
 import { type AgentStatus, formatRepairs, statusAgeMs } from "../../agent/status/status-file.ts";
 import { readCurrentStatus } from "../../agent/status/wake.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
-import { type AgentHealth, assessHealth, observeHost } from "../../diagnosis/assess.ts";
+import { type AgentHealth, assessHealth, observeResources } from "../../diagnosis/assess.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../diagnosis/migrated-remedies.ts";
 import { HANGS_AFTER_MS } from "../../diagnosis/rules/agent.ts";
@@ -54,16 +53,15 @@ export async function inspectNode(
   const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
   const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
   const agent = await readCurrentStatus(app.files, directory);
-  const host = observeHost(agent, directory);
+  const { host, isStatusOutdated } = observeResources(app.files, agent, directory);
   const dns = readDnsProcessStatus(app.files, directory, Date.now());
   const isDnsEnabled = (agent?.settings?.values["dns"]?.value ?? settings?.config.dns) === "on";
-  // On a full disk, a restarted DNS process cannot update its registration.
+  // On a full disk, a restarted DNS process may be unable to update its registration.
   const isUnregistered = host.unwritableDirectories.length > 0 && findDnsProcess(app.files, directory);
   const dnsNeedsAgent = isDnsEnabled && dns === undefined && !isUnregistered;
   // Only root can read the state directory.
   const isLeaving =
     settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
-  const isStatusOutdated = host.unwritableDirectories.length > 0 && isRunDirLocked(app.files, directory);
   const hasExited = agent !== undefined && readProcessState(agent.process) === undefined;
   const lostTables = hasExited
     ? (await import("../../diagnosis/lost-tables.ts")).findLostTables(app.kernel, app.files, directory)

@@ -40,7 +40,7 @@ export async function waitUntilHealthy({
   for (;;) {
     const status = readStatus(files, runDir);
     const isAgentAlive = status !== undefined && isAlive(status.process);
-    const { isReady, news, findings } = inspectHealth(status, runDir);
+    const { isReady, news, findings } = inspectHealth(files, status, runDir);
     const alive = status?.cluster?.alive ?? 0;
     if (isAgentAlive && isReady && alive >= members) return status;
     const disk = findings.find(({ kind }) => kind === "disk");

@@ -172,7 +172,7 @@ async function checkHost({ host, found, journal }: StepContext): Promise<void> {
   const deadline = performance.now() + READY_MS;
   for (;;) {
     const status = readStatus(host.files, config.run_dir);
-    const health = inspectHealth(status, config.run_dir);
+    const health = inspectHealth(host.files, status, config.run_dir);
     // A host with the wrong secret finds no other node, but can be ready with the subnets that it saved earlier.
     const isAlone = node.role === "agent" && config.overlay_store !== "file" && (status?.cluster?.alive ?? 0) < 2;
     if (health.isReady && !isAlone) break;

@@ -26,7 +26,7 @@ export const HOST_RULES: readonly DiagnosisRule<Observations>[] = [
             problem === "read-only"
               ? `check \`dmesg\` for errors, then run \`mount -o remount,rw ${mount}\``
               : `free up space; to list the largest files and directories, run \`du -ax ${mount} | sort -n | tail -n 20\``,
-          impact: "containers cannot start on this node, and the agent cannot save its state",
+          impact: "containers may fail to start on this node, and the agent cannot save its state",
           explains: (cause) => isStorageError(cause) && (cause.includes(mount) || cause.includes(path)),
           scope: "heartbeat",
         };

@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { expect } from "chai";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
@@ -14,6 +14,7 @@ describeLab("a degraded agent", function () {
   this.timeout(TEST_LIMIT_MS);
   this.bail(true);
   const lab = useClusterLab();
+  let runDisk: SmallDisk;
 
   before(() => lab.up("--nodes", "1"));
 
@@ -70,8 +71,8 @@ describeLab("a degraded agent", function () {
   it("starts with a full run directory, and is not reported as stopped", async () => {
     // This signal also ends the DNS process, whose socket cannot be copied.
     await lab.signal(1, "SIGUSR1");
-    const disk = await SmallDisk.mount(lab, lab.path(1, "run"));
-    await disk.break("full");
+    runDisk = await SmallDisk.mount(lab, lab.path(1, "run"));
+    await runDisk.break("full");
     await launch(`>>${lab.path(1, "agent.log")}`);
     await servesNewTask("second");
     await expectProblems(lab, 1, "disk");
@@ -81,12 +82,34 @@ describeLab("a degraded agent", function () {
       .get("dcos-net-report/status.txt")
       ?.text();
     expect(reported)
-      .to.match(/^NOT HEALTHY: containers cannot start on this node/)
+      .to.match(/^NOT HEALTHY: containers may fail to start on this node/)
       .and.not.match(/! agent:/);
-    await disk.repair("full");
+    await runDisk.repair("full");
     await expectProblems(lab, 1);
     const readPid = () => Number(readFileSync(lab.path(1, "run/agent.pid"), "utf8"));
     await retry(() => expect(readPid()).to.equal(lab.agentStatus(1).process.pid));
+  });
+
+  it("reports a stop and a restart correctly while the run directory is full", async () => {
+    const readStatus = () => lab.shell(1, `dcos-net --config ${lab.path(1, "config.json")} status || true`);
+    await retry(async () => expect(await readStatus()).to.include("records are current"));
+    await retry(() => expect(readFileSync(lab.path(1, "run/tables.json"), "utf8")).to.include("dcos_tunnel"));
+    // The removal of the PID file would free a block.
+    rmSync(lab.path(1, "run/agent.pid"));
+    await runDisk.break("full");
+    await lab.signal(1, "SIGTERM");
+    await retry(async () =>
+      expect(await readStatus())
+        .to.include("the overlay keeps its last configuration")
+        .and.include("records last updated"),
+    );
+    await launch(`>>${lab.path(1, "agent.log")}`);
+    await servesNewTask("third");
+    await retry(async () => expect(await readStatus()).to.include("records are current"));
+    const { stdout } = await lab.labs.run("lab", "status");
+    expect(stdout).to.include("is full").and.not.include("has exited");
+    await runDisk.repair("full");
+    await expectProblems(lab, 1);
   });
 
   it("applies a new network to the kernel while the CNI directory is full, and writes its file later", async () => {

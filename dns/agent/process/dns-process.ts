@@ -18,6 +18,7 @@ import {
   unregister,
 } from "./registration.ts";
 
+const REGISTRATION = "register the DNS process";
 const TICK_MS = 2000;
 /** The agent requests a report in every tick. Ticks, unlike time, do not count a pause of the whole host. */
 const SILENT_TICKS = { stale: 3, hung: 30 } as const;
@@ -165,6 +166,8 @@ export class DnsProcess {
     if (this.#contact === undefined && (isReplaced || files.stat(runDir) === undefined)) this.#ended.resolve();
     // The standby of an earlier release can start later than the agent that replaces it.
     else if (isReplaced ? registered.supervised === undefined : !this.#isCurrent(registered)) this.#replace(registered);
+    // The change that could not be written may have been reversed.
+    else if (!isReplaced) this.#note(REGISTRATION, undefined);
   }
 
   #isCurrent(registered: Registration | undefined): boolean {
@@ -175,7 +178,7 @@ export class DnsProcess {
   #replace(previous: Registration | undefined): void {
     const { files, runDir, supervised, log } = this.#options;
     const registration = { ...this.#self, ...(supervised && { supervised }), staleSince: this.#staleSince };
-    this.#attempt("register the DNS process", () => register(files, runDir, registration));
+    this.#attempt(REGISTRATION, () => register(files, runDir, registration));
     if (previous === undefined || this.#isOwn(previous)) return;
     terminateDnsProcess(previous).catch((error: unknown) => {
       log.error("cannot stop the DNS standby responder", { problem: messageOf(error) });

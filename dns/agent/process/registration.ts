@@ -1,6 +1,7 @@
 import { isAlive, type ProcessId, terminateProcesses } from "../../../agent/host/process.ts";
 import { NetError, tryOr } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
+import { replaceSmallJson } from "../../../lib/storage.ts";
 
 /** Time for a process to answer its pending queries after SIGTERM. */
 const GRACE_MS = 5000;
@@ -56,7 +57,7 @@ function registrationPath(runDir: string): string {
 }
 
 export function register(files: Files, runDir: string, registration: Registration): void {
-  files.replace(registrationPath(runDir), `${JSON.stringify(registration)}\n`, 0o644);
+  replaceSmallJson(files, registrationPath(runDir), registration, 0o644);
 }
 
 /**
