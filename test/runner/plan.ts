@@ -62,7 +62,11 @@ function splitTier(tier: Tier, files: readonly string[], level: Level): Job[] {
     if (level !== "full" && isDeferred(file)) return `${tier.name}/deferred`;
     return file.replaceAll(/^test\/|\.test\.ts$|\.bats$/g, "");
   };
-  return [...Map.groupBy(files, jobName)].map(([name, group]) => ({ name, tier, files: group }));
+  return [...Map.groupBy(files, jobName)].map(([name, group]) => ({
+    name,
+    tier: tier.exclusiveJobs?.includes(name) ? { ...tier, exclusive: true } : tier,
+    files: group,
+  }));
 }
 
 /** Recognizes a file that defers all of its tests. A wrong guess changes only the job in which the file runs. */

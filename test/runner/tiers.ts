@@ -22,6 +22,8 @@ export interface Tier {
   readonly cpuBound?: boolean;
   /** Runs each job alone, because it keeps two cores busy. On shared cores, even the product's own timeouts expire. */
   readonly exclusive?: boolean;
+  /** Like `exclusive`, for single jobs. */
+  readonly exclusiveJobs?: readonly string[];
   /** The tier downloads packages, so it keeps the machine's network. */
   readonly fetches?: boolean;
 }
@@ -124,6 +126,8 @@ export const TIERS: readonly Tier[] = [
     fetches: true,
     runner: "mocha",
     files: ["test/systemd/*.test.ts"],
+    // It requires that gossip never reports one of four hosts as unreachable, which a stall of 2 s would cause.
+    exclusiveJobs: ["systemd/nat-sites"],
     needsRoot: true,
     programs: ["ip", "dpkg-deb", "debootstrap", "zstd"],
   },

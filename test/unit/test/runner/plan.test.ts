@@ -37,6 +37,12 @@ describe("test planning", () => {
     expect(plan({ paths, level: "full" })).to.have.length(3);
   });
 
+  it("makes a single job exclusive, but not its tier or the report of its deferred tests", () => {
+    const listExclusive = (level: Selection["level"]) =>
+      plan({ level, tiers: ["systemd"] }).flatMap(({ name, tier }) => (tier.exclusive ? name : []));
+    expect([listExclusive("full"), listExclusive("standard")]).to.deep.equal([["systemd/nat-sites"], []]);
+  });
+
   it("selects several files by relative or absolute path", () => {
     const paths = ["./test/e2e/cli.bats", import.meta.path];
     expect(plannedFiles({ paths })).to.deep.equal(["test/e2e/cli.bats", "test/unit/test/runner/plan.test.ts"]);
