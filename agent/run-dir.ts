@@ -3,6 +3,9 @@ import type { FileLock, Files } from "../lib/files.ts";
 import { writeIfPossible } from "../lib/storage.ts";
 import { readText } from "../lib/text-file.ts";
 
+/** Commands hold the lock for a moment to test it, which must not prevent an agent from starting. */
+const LOCK_WAIT_MS = 500;
+
 /** The NetError fields to report if an agent holds the lock. */
 export interface LockErrorContext {
   readonly tried: string;
@@ -58,7 +61,7 @@ export function testLock(files: Files, path: string): boolean {
 
 function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): FileLock {
   try {
-    return files.lock(`${runDir}/agent.lock`, 0);
+    return files.lock(`${runDir}/agent.lock`, LOCK_WAIT_MS);
   } catch (error) {
     if (!(error instanceof NetError) || error.code !== "busy") throw error;
     const holder = new TextDecoder().decode(files.read(pidPath(runDir)) ?? new Uint8Array()).trim();

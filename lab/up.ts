@@ -6,7 +6,7 @@ import { parseOverlayNetworkText } from "../cluster/allocation/network.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../cluster/definition/kinds/encryption.ts";
 import { saveEncryption } from "../cluster/encryption/saved-mode.ts";
 import { parseNodesFile } from "../cluster/networks/nodes-file.ts";
-import { inspectHealth } from "../diagnosis/assess.ts";
+import { assessHealth, inspectHealth } from "../diagnosis/assess.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
 import { spawnDaemon } from "./daemon.ts";
@@ -236,7 +236,7 @@ async function waitForConvergence(
   for (;;) {
     const status = readStatus(files, paths.runDir);
     const isConnected = (status?.encryption?.encryptedPeers ?? status?.counts.peers ?? 0) >= peers;
-    if (status !== undefined && inspectHealth(files, status, paths.runDir).isReady && isConnected) {
+    if (status !== undefined && assessHealth(status, paths.runDir).isReady && isConnected) {
       const elapsedMs = Math.round(performance.now() - start);
       out.note(
         `${paths.name}: agent (process ${status.process.pid}) converged after ${elapsedMs} ms, ${formatCount(peers, "peer")}`,
