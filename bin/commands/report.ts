@@ -8,11 +8,12 @@ import { withoutPassword } from "../../agent/config/settings-status.ts";
 import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { type Prefix, tryParsePrefix } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
+import { NetError, tryOr } from "../../lib/error.ts";
 import { COMMIT, VERSION } from "../../lib/version.ts";
 import { KEYS } from "../features.ts";
-import { collect } from "../report/collect.ts";
+import { collect, formatUnavailable } from "../report/collect.ts";
 import { createRedactor } from "../report/redact.ts";
 import { formatStatus, inspectNode } from "./status.ts";
 
@@ -44,12 +45,16 @@ async function report(app: App, file: string | undefined, { full = false, json =
   const now = new Date();
   const path = resolve(file ?? `dcos-net-report-${now.toISOString().slice(0, 19).replace(/[:-]/g, "")}.tar.gz`);
   const api = config.api_address === "" ? undefined : resolveApiAddress(app, {});
-  const status = await inspectNode(app);
+  const status = await inspectNode(app).then(
+    (output) => formatStatus(output, Date.now(), app.features).join("\n"),
+    formatUnavailable,
+  );
+  const pid = tryOr(() => readStatus(app.files, config.run_dir)?.process.pid, undefined);
   const files: Record<string, string> = {
     "about.txt": `${ABOUT}\n${now.toISOString()}, dcos-net ${VERSION}, commit ${COMMIT}\n`,
-    "status.txt": `${formatStatus(status, Date.now(), app.features).join("\n")}\n`,
+    "status.txt": `${status}\n`,
     "settings.txt": KEYS.map((key) => `${key}  ${withoutPassword(config[key])}\n`).join(""),
-    ...(await collect({ kernel: app.kernel, config, api, status: status.agent })),
+    ...(await collect({ kernel: app.kernel, config, api, pid })),
   };
   const nodes = (await queryAgent(app, {}, "/v1/nodes").catch(() => [])) as readonly NodeEntry[];
   const names = full ? [] : [hostname(), ...nodes.map((node) => node.hostname)];

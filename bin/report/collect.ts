@@ -2,7 +2,7 @@ import { readlinkSync } from "node:fs";
 import type { Config } from "../../agent/config/config.ts";
 import { agentUnitName, isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { type ApiAddress, exchange } from "../../agent/http/client.ts";
-import { type AgentStatus, statusPath } from "../../agent/status/status-file.ts";
+import { statusPath } from "../../agent/status/status-file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
@@ -32,14 +32,15 @@ export interface Sources {
   readonly kernel: Kernel;
   readonly config: Config;
   readonly api: ApiAddress | undefined;
-  readonly status: AgentStatus | undefined;
+  /** The agent's last known process ID. */
+  readonly pid: number | undefined;
 }
 
 /** Returns the report's contents by file name. If an item cannot be collected, its file contains the error. */
-export async function collect({ kernel, config, api, status }: Sources): Promise<Record<string, string>> {
+export async function collect({ kernel, config, api, pid }: Sources): Promise<Record<string, string>> {
   const files: Record<string, string> = {
     "agent/status.json": collectFile(statusPath(config.run_dir)),
-    "agent/log.txt": await collectAgentLog(status?.process.pid, agentUnitName(config)),
+    "agent/log.txt": await collectAgentLog(pid, agentUnitName(config)),
     "agent/cni-log.txt": collectLogTail(config.cni_log_file),
     "system/resolv.conf": collectFile("/etc/resolv.conf"),
     "kernel/firewall.txt": isDcosMode(config) ? NO_RULESET : readOrExplain(() => kernel.enter(dumpRuleset)),
@@ -125,6 +126,6 @@ async function get(api: ApiAddress, path: string): Promise<string> {
   }
 }
 
-function formatUnavailable(error: unknown): string {
+export function formatUnavailable(error: unknown): string {
   return `(unavailable: ${messageOf(error)})`;
 }

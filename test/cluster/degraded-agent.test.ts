@@ -1,4 +1,4 @@
-import { readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync, symlinkSync } from "node:fs";
 import { expect } from "chai";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
@@ -28,6 +28,23 @@ describeLab("a degraded agent", function () {
     lab.setTask(1, name, { addresses: ["10.9.9.9"] });
     await retry(() => lab.run(1, `dns query ${name}.lab.containerip.dcos.thisdcos.directory`));
   };
+  const readReportedStatus = async (): Promise<string | undefined> => {
+    const archive = lab.path(1, "report.tar.gz");
+    await lab.run(1, `report ${archive}`);
+    const files = await new Bun.Archive(readFileSync(archive)).files();
+    rmSync(archive);
+    return files.get("dcos-net-report/status.txt")?.text();
+  };
+
+  it("still gets a report if its status cannot be read", async () => {
+    await lab.signal(1, "SIGTERM");
+    const path = lab.path(1, "run/status.json");
+    rmSync(path, { force: true });
+    symlinkSync(path, path);
+    expect(await readReportedStatus()).to.match(/^\(unavailable: .*status\.json/);
+    rmSync(path);
+    await lab.start(1);
+  });
 
   it("starts on a read-only state disk, reports it once, refuses changes and recovers", async () => {
     await lab.signal(1, "SIGTERM");
@@ -76,12 +93,7 @@ describeLab("a degraded agent", function () {
     await launch(`>>${lab.path(1, "agent.log")}`);
     await servesNewTask("second");
     await expectProblems(lab, 1, "disk");
-    const archive = lab.path(1, "report.tar.gz");
-    await lab.run(1, `report ${archive}`);
-    const reported = await (await new Bun.Archive(readFileSync(archive)).files())
-      .get("dcos-net-report/status.txt")
-      ?.text();
-    expect(reported)
+    expect(await readReportedStatus())
       .to.match(/^NOT HEALTHY: containers may fail to start on this node/)
       .and.not.match(/! agent:/);
     await runDisk.repair("full");
@@ -91,7 +103,7 @@ describeLab("a degraded agent", function () {
   });
 
   it("reports a stop and a restart correctly while the run directory is full", async () => {
-    const readStatus = () => lab.shell(1, `dcos-net --config ${lab.path(1, "config.json")} status || true`);
+    const readStatus = async () => (await lab.tryRun(1, "status")).stdout;
     await retry(async () => expect(await readStatus()).to.include("records are current"));
     await retry(() => expect(readFileSync(lab.path(1, "run/tables.json"), "utf8")).to.include("dcos_tunnel"));
     // The removal of the PID file would free a block.
