@@ -106,10 +106,16 @@ describePeer("a host firewall", NEEDS, function () {
     return (await machine.run(["pgrep", "--full", "--", AGENT])).code === 0;
   }
 
-  const startAgent = (environment = "") =>
-    machine.script(
+  /** Waits for the agent's status. An earlier stop signal could reach only `lab exec`, and leave the agent running. */
+  async function startAgent(environment = ""): Promise<void> {
+    const readStart = async () =>
+      (JSON.parse(await machine.must(["cat", `${HOST}/run/status.json`])) as AgentStatus).startedAt;
+    const previous = await readStart();
+    await machine.script(
       `setsid ${onHost(1, "env", environment, ...CONFIGURED).join(" ")} agent >>${HOST}/agent.log 2>&1 </dev/null &`,
     );
+    await eventually(HANG_MS, readStart, (start) => start !== previous);
+  }
 
   async function stopAgent(): Promise<void> {
     await machine.must(["pkill", "--full", "--", AGENT]);
