@@ -2,6 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import * as packet from "dns-packet";
+import { loopbackDig } from "../support/dns/dig.ts";
 import { DnsProcess } from "../support/dns/dns-process.ts";
 import { unboundConfiguration } from "../support/dns/unbound.ts";
 import { a, answerTo } from "../support/dns-upstream.ts";
@@ -32,7 +33,7 @@ class Unbound {
     this.#process = Bun.spawn(["unbound", "-c", join(this.#directory, "unbound.conf")], {
       stdio: ["ignore", "ignore", "ignore"],
     });
-    const dig = ["dig", "@127.0.0.1", "-p", `${this.port}`, "+short", "+tries=1", `+timeout=${PROBE_SECONDS}`];
+    const dig = [...loopbackDig(this.port, PROBE_SECONDS), "+short"];
     await until(() => Bun.spawnSync([...dig, "www.example.org"]).stdout.includes("192.0.2.7"), "unbound to start");
   }
 

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { loopbackDig } from "../support/dns/dig.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "../support/wait.ts";
 
@@ -46,8 +47,8 @@ class Served {
   }
 
   dig(...query: string[]): string {
-    const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", `+timeout=${REPLY_SECONDS}`];
-    return Bun.spawnSync(["dig", ...common, ...query], { timeout: HANG_MS }).stdout.toString();
+    const command = [...loopbackDig(this.port, REPLY_SECONDS), ...query];
+    return Bun.spawnSync(command, { timeout: HANG_MS }).stdout.toString();
   }
 
   kdig(...query: string[]): string {

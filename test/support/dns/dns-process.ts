@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HANG_MS, REPLY_SECONDS, until } from "../wait.ts";
+import { loopbackDig } from "./dig.ts";
 
 const EXECUTABLE = join(import.meta.dir, "../../../dist/dcos-net");
 
@@ -45,9 +46,9 @@ export class DnsProcess {
   }
 
   async dig(...query: readonly string[]): Promise<string> {
-    const common = ["@127.0.0.1", "-p", String(this.port), "+tries=1", `+timeout=${REPLY_SECONDS}`];
+    const command = [...loopbackDig(this.port, REPLY_SECONDS), ...query];
     // Run dig asynchronously, because this process may be the upstream resolver.
-    const child = Bun.spawn(["dig", ...common, ...query], { stdio: ["ignore", "pipe", "ignore"], timeout: HANG_MS });
+    const child = Bun.spawn(command, { stdio: ["ignore", "pipe", "ignore"], timeout: HANG_MS });
     return await new Response(child.stdout).text();
   }
 
