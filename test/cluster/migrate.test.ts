@@ -274,6 +274,25 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     );
   });
 
+  /**
+   * Runs a command, and runs it again while the first run waits for `systemctl daemon-reload`. Starting both at once is
+   * not enough: the second waits for the lock, and gets it if the machine is fast.
+   */
+  async function runOverlapping(host: Host, command: string) {
+    const machine = cluster.machine(host);
+    const directory = (await run(host, "mktemp -d -p /run/test")).trim();
+    await machine.write(
+      `${directory}/systemctl`,
+      `#!/bin/sh
+      PATH=\${PATH#*:}
+      if [ "$1" = daemon-reload ] && [ ! -e ${directory}/stderr ]; then ${command} 2>${directory}/stderr; fi
+      exec systemctl "$@"`,
+    );
+    await run(host, `chmod +x ${directory}/systemctl`);
+    const first = await machine.run(["sh", "-c", `PATH=${directory}:$PATH ${command}`]);
+    return { first, second: await machine.read(`${directory}/stderr`) };
+  }
+
   it("runs the agent in the DC/OS unit, follows DC/OS changes and restores the host exactly", async () => {
     // The test kernel may lack IPVS. This master runs no client that needs virtual IPs.
     const host = cluster.hosts[1] as Host;
@@ -282,12 +301,9 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     const pidOf = (unit: string) => run(host, `systemctl is-active ${unit} && cat /run/test/units/${unit}.pid`);
     await run(host, `echo '{ "l4lb":"off" }' >${SETTINGS}; chmod 640 ${SETTINGS}; mv /etc/resolv.conf /run`);
     const before = await listFiles(host);
-    const both = ["dcos", "dcos"].map((mode) =>
-      cluster.machine(host).run(["dcos-net", "migrate", "apply", "--mode", mode]),
-    );
-    const errors = (await Promise.all(both)).map(({ stderr }) => stderr).sort();
-    expect(errors[0]).to.equal("");
-    expect(errors[1]).to.include("another `dcos-net migrate` command is running");
+    const { first, second } = await runOverlapping(host, "dcos-net migrate apply --mode dcos");
+    expect(first).to.include({ code: 0, stderr: "" });
+    expect(second).to.include("another `dcos-net migrate` command is running");
     expect(await run(host, "readlink /proc/$(cat /run/dcos-net/agent.pid)/exe")).to.equal(
       "/opt/dcos-net/bin/dcos-net\n",
     );
