@@ -1,8 +1,9 @@
 import { CONFIG_VARIABLE } from "../agent/config/config-sources.ts";
+import type { Kernel } from "../kernel/kernel.ts";
 import type { Files } from "../lib/files.ts";
 import { containerEnvironment, findContainer, findProgram } from "./container.ts";
 import { dockerEnvironment } from "./docker.ts";
-import { findLabNode, type Lab } from "./lab.ts";
+import { findLabNode, inNamespace, type Lab } from "./lab.ts";
 
 /** A container by name, or a host by number or name. */
 export type ExecTarget = { readonly name: string } | { readonly node: string };
@@ -17,6 +18,13 @@ export interface ExecPlan {
 /** Resolves a command for a lab's container or host. Throws `not-found` if the target or the program does not exist. */
 export function planExec(files: Files, lab: Lab, target: ExecTarget, command: readonly string[]): ExecPlan {
   return { ...locate(files, lab, target), argv: [findProgram(command, lab.layout), ...command.slice(1)] };
+}
+
+/** Replaces this process with the command, so that the command receives each signal exactly once. */
+export async function execute(kernel: Kernel, { netns, argv, env }: ExecPlan): Promise<void> {
+  // Bun ignores these signals, and the command would inherit that. execve resets a handler to the default action.
+  for (const signal of ["SIGPIPE", "SIGXFSZ"]) process.on(signal, () => {});
+  await inNamespace(kernel, netns, (inside) => inside.enter(() => process.execve?.(argv[0] ?? "", argv, env)));
 }
 
 function locate(files: Files, lab: Lab, target: ExecTarget): Omit<ExecPlan, "argv"> {

@@ -8,7 +8,7 @@ import { executable, requireRoot } from "../../agent/host/self.ts";
 import { NetError } from "../../lib/error.ts";
 import { runContainer, stopContainer } from "../container.ts";
 import { labDown } from "../down.ts";
-import { planExec } from "../exec.ts";
+import { execute, planExec } from "../exec.ts";
 import { findLabNode, inNamespace, type LabContext, listLabNames, openLab } from "../lab.ts";
 import { checkName } from "../layout.ts";
 import { serveLabPage } from "../page.ts";
@@ -234,11 +234,7 @@ function addExec(lab: Command, app: App): void {
       const context = createLabContext(app);
       const opened = openLab(context.root, labName);
       const target = name === undefined ? { node: node ?? "" } : { name };
-      const { netns, argv, env } = planExec(context.files, opened, target, command);
-      const child = await inNamespace(context.kernel, netns, (inside) =>
-        inside.enter(() => Bun.spawn(argv, { env, stdio: ["inherit", "inherit", "inherit"] })),
-      );
-      app.exitCode = await waitForExit(child.exited);
+      await execute(context.kernel, planExec(context.files, opened, target, command));
     });
 }
 

@@ -143,6 +143,16 @@ describeLab("a static lab of three hosts", function () {
     expect(health.healthy).to.equal(true);
   });
 
+  it("lets a command of `lab exec` receive signals and set the exit status", async () => {
+    const script = 'trap "exit 7" TERM; grep SigIgn /proc/$$/status; while :; do sleep 0.1; done';
+    const child = labs.spawn("lab", "exec", "--node", "1", "--", "sh", "-c", script);
+    const { value } = await child.stdout.getReader().read();
+    child.kill("SIGTERM");
+    // This process may itself have inherited ignored signals.
+    const inherited = Bun.spawnSync(["grep", "SigIgn", "/proc/self/status"]).stdout.toString();
+    expect([Buffer.from(value ?? []).toString(), await child.exited]).to.deep.equal([inherited, 7]);
+  });
+
   restAtFullLevel();
 
   describe("repairs external changes to", () => {

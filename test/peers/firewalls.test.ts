@@ -106,7 +106,7 @@ describePeer("a host firewall", NEEDS, function () {
     return (await machine.run(["pgrep", "--full", "--", AGENT])).code === 0;
   }
 
-  /** Waits for the agent's status. An earlier stop signal could reach only `lab exec`, and leave the agent running. */
+  /** Waits for the agent's status. */
   async function startAgent(environment = ""): Promise<void> {
     const readStart = async () =>
       (JSON.parse(await machine.must(["cat", `${HOST}/run/status.json`])) as AgentStatus).startedAt;
