@@ -45,13 +45,7 @@ export function planFence(rows: Iterable<VipRow>, scope: FenceScope): Fence {
   const rules = new Map<string, Rule>();
   const findPool = (ip: Ip): Prefix | undefined => pools.find((range) => contains(range, ip));
   const cover = (ip: Ip, selector: Pick<Rule, "to" | "toPort">, isLiteral = false): void => {
-    const route: Route = {
-      dst: hostPrefix(ip),
-      dev: VIP_DEVICE,
-      table: FENCE_TABLE,
-      protocol: VIP_ROUTE_PROTOCOL,
-      ...(isLiteral && { priority: LITERAL_METRIC }),
-    };
+    const route = buildRoute(ip, isLiteral);
     const rule: Rule = {
       ...selector,
       family: ip.family,
@@ -73,25 +67,50 @@ export function planFence(rows: Iterable<VipRow>, scope: FenceScope): Fence {
   return { routes: [...routes.values()], rules: [...rules.values()] };
 }
 
+/** Without a rule, these routes affect no packet. They only record the addresses. */
+export function planRecords(addresses: readonly Ip[]): Fence {
+  return { routes: addresses.map((ip) => buildRoute(ip, false)), rules: [] };
+}
+
+function buildRoute(ip: Ip, isLiteral: boolean): Route {
+  return {
+    dst: hostPrefix(ip),
+    dev: VIP_DEVICE,
+    table: FENCE_TABLE,
+    protocol: VIP_ROUTE_PROTOCOL,
+    ...(isLiteral && { priority: LITERAL_METRIC }),
+  };
+}
+
 export function isLiteralRoute({ priority }: Route): boolean {
   return priority === LITERAL_METRIC;
 }
 
 export function readFence(kernel: Kernel): Fence {
+  const routes = kernel.routes({ table: FENCE_TABLE }).filter(({ protocol }) => protocol === VIP_ROUTE_PROTOCOL);
+  return { routes, rules: readRules(kernel) };
+}
+
+function readRules(kernel: Kernel): Rule[] {
   const rules = listFamilies(kernel).flatMap((family) => kernel.rules(family));
-  return {
-    routes: kernel.routes({ table: FENCE_TABLE }).filter(({ protocol }) => protocol === VIP_ROUTE_PROTOCOL),
-    rules: rules.filter(({ table, priority }) => table === FENCE_TABLE && priority === PRIORITY),
-  };
+  return rules.filter(({ table, priority }) => table === FENCE_TABLE && priority === PRIORITY);
 }
 
 /** Adds the missing objects, and deletes the unwanted ones that `mayRemove` accepts. Returns true after a change. */
 export function applyFence(kernel: Kernel, wanted: Fence, mayRemove: ObjectFilter): boolean {
   if (wanted.routes.length > 0) prepareVipDevice(kernel);
   const present = readFence(kernel);
+  return changeFence(kernel, subtract(wanted, present), select(subtract(present, wanted), mayRemove));
+}
+
+/** Adds objects without reading the routes, whose number grows with the cluster. */
+export function extendFence(kernel: Kernel, added: Fence): void {
+  prepareVipDevice(kernel);
+  changeFence(kernel, subtract(added, { routes: [], rules: readRules(kernel) }), NO_FENCE);
+}
+
+function changeFence(kernel: Kernel, missing: Fence, obsolete: Fence): boolean {
   const families = listFamilies(kernel);
-  const missing = subtract(wanted, present);
-  const obsolete = select(subtract(present, wanted), mayRemove);
   const operations: Operation[] = [
     ...obsolete.rules.map((rule): Operation => ({ do: "rule.delete", rule })),
     ...obsolete.routes.map((route): Operation => ({ do: "route.delete", route })),

@@ -3,6 +3,8 @@ import type { VipRow } from "./row.ts";
 
 /** Each address is a route that every pass of the fence reads. */
 export const MAX_UNUSED_ADDRESSES = 1024;
+/** Until all services are known, an address without a row may still be in use. */
+const MAX_UNCONFIRMED_ADDRESSES = 131_072;
 
 /**
  * Remembers the pool addresses that names have had. A client resolves a name once, and keeps sending to its address for
@@ -12,28 +14,25 @@ export class NamedAddresses {
   /** Least recently used first. */
   #addresses = new Map<string, Ip>();
 
-  /** Adds the addresses of the previous run as the oldest. */
-  restore(addresses: readonly Ip[]): void {
-    this.#addresses = new Map([...addresses.map((ip) => [formatIp(ip), ip] as const), ...this.#addresses]);
+  /** Records the addresses as the most recently used. */
+  add(addresses: readonly Ip[]): void {
+    for (const ip of addresses) {
+      const address = formatIp(ip);
+      this.#addresses.delete(address);
+      this.#addresses.set(address, ip);
+    }
   }
 
-  /** Records a new row, which may be gone before the next `update`. */
-  add({ vip, service: { ip } }: VipRow): void {
-    const address = formatIp(ip);
-    this.#addresses.delete(address);
-    if (vip.host.kind === "name") this.#addresses.set(address, ip);
-  }
-
-  list(): string[] {
-    return [...this.#addresses.keys()];
+  list(): Ip[] {
+    return [...this.#addresses.values()];
   }
 
   has(ip: Ip): boolean {
     return this.#addresses.has(formatIp(ip));
   }
 
-  /** Records the current rows, and returns the remembered addresses that none of them has. */
-  update(rows: readonly VipRow[], pools: readonly Prefix[]): Ip[] {
+  /** Records the current rows, and returns the latest remembered addresses that none of them has. */
+  update(rows: readonly VipRow[], pools: readonly Prefix[], isComplete: boolean): Ip[] {
     const absent = new Map(this.#addresses);
     const named = new Map<string, Ip>();
     for (const { vip, service } of rows) {
@@ -43,8 +42,8 @@ export class NamedAddresses {
     }
     const unused = [...absent]
       .filter(([, ip]) => pools.some((pool) => contains(pool, ip)))
-      .slice(-MAX_UNUSED_ADDRESSES);
+      .slice(isComplete ? -MAX_UNUSED_ADDRESSES : -MAX_UNCONFIRMED_ADDRESSES);
     this.#addresses = new Map([...unused, ...named]);
-    return unused.map(([, ip]) => ip);
+    return unused.slice(-MAX_UNUSED_ADDRESSES).map(([, ip]) => ip);
   }
 }

@@ -81,7 +81,7 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
    */
   readonly onSettled: () => boolean;
   /** Called when a table may have gained or lost a service, possibly during an update of the view. */
-  readonly onServicesChanged?: (added?: readonly VipRow[]) => void;
+  readonly onServicesChanged?: () => void;
   /** Called when the report may have changed. */
   readonly onChange: () => void;
 }
@@ -348,9 +348,7 @@ export class Vips implements VipReport {
     const { clock } = this.#options;
     if (this.#pendingChanges.size === 0) this.#firstUpdateAt = clock.monotonic();
     for (const [name, change] of services) this.#pendingChanges.set(name, change);
-    const addedOrRemoved = [...services].filter(([, { before, after }]) => !before || !after);
-    if (addedOrRemoved.length > 0)
-      this.#options.onServicesChanged?.(addedOrRemoved.flatMap(([name]) => this.#table.rows.get(name) ?? []));
+    if (services.values().some(({ before, after }) => !before || !after)) this.#options.onServicesChanged?.();
     for (const { name } of names) this.#changedNames.add(name);
     this.#pendingBatch.request(clock, BATCH_DELAY_MS);
   }

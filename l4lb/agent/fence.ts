@@ -15,9 +15,18 @@ import { REST_MS } from "../../lib/rest.ts";
 import { runSteps } from "../../lib/steps.ts";
 import { PORT_RULES_SINCE } from "../dataplanes/ipvs-port-rules.ts";
 import { FENCE_TABLE, LINGER_MS, readVipRoutes, removeVipDevice } from "../dataplanes/vip-device.ts";
-import { applyFence, type FenceScope, isLiteralRoute, NO_FENCE, planFence, readFence } from "../fence.ts";
+import {
+  applyFence,
+  extendFence,
+  type Fence,
+  type FenceScope,
+  isLiteralRoute,
+  NO_FENCE,
+  planFence,
+  planRecords,
+  readFence,
+} from "../fence.ts";
 import { NamedAddresses } from "../named-addresses.ts";
-import type { VipRow } from "../row.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import type { Vips } from "../vips.ts";
 import { NamedAddressesFile } from "./named-addresses-file.ts";
@@ -30,33 +39,38 @@ const BATCH_DELAY_MS = 200;
 const UNFENCED_BATCH_DELAY_MS = 5000;
 
 type FenceHost = Pick<Host, "config" | "kernel" | "files">;
+type FencedVips = Pick<Vips, "servedTables" | "dataplane" | "isSettled">;
 
 export interface FenceOptions extends FenceHost, Pick<FeatureContext, "clock" | "retries"> {
   readonly isEncryptionRequired: () => boolean;
   /** Returns undefined while no data plane is available. */
-  readonly vips: () => Pick<Vips, "servedTables" | "dataplane" | "isSettled"> | undefined;
+  readonly vips: () => FencedVips | undefined;
 }
 
-/** Keeps the fence of ../fence.ts in sync with the services while encryption is required. */
+/** Records the addresses of names, and keeps the fence of ../fence.ts in sync while encryption is required. */
 export class FenceReconciler {
   readonly #options: FenceOptions;
-  readonly #pending = new Deferred(() => (this.#isRequired ? this.reconcile() : this.#trackAddresses()));
+  readonly #pending = new Deferred(() => this.reconcile());
   readonly #applyAfterChange: (changes: number, isRequired: boolean, isSettled: boolean) => void;
   /** Counts the reasons for a pass that the kernel does not announce. */
   #changes = 0;
   /** When to remove each object that no service needs, in monotonic time. */
   #expiries = new Map<string, number>();
   readonly #named = new NamedAddresses();
-  /** Undefined until the services are settled. Before that, every saved address would count as unused. */
-  #file: NamedAddressesFile | undefined;
+  readonly #file: NamedAddressesFile;
+  /** True while routes stand in for the file, because the run directory takes no writes. */
+  #hasUnsaved = false;
+  #hasReadRoutes = false;
   /** Undefined at first, because the previous run may have left a fence. */
   #isRequired: boolean | undefined;
   #cancelChecks: Cancel | undefined;
 
   constructor(options: FenceOptions) {
     this.#options = options;
+    this.#file = new NamedAddressesFile(options);
+    this.#named.add(this.#file.read());
     this.#applyAfterChange = memoUntilChange(options.kernel, (_: number, isRequired: boolean, isSettled: boolean) =>
-      isRequired ? this.#raise(isSettled) : removeFence(options),
+      this.#apply(isRequired, isSettled),
     );
   }
 
@@ -65,10 +79,30 @@ export class FenceReconciler {
   }
 
   /** Call this after a service was added or removed. */
-  noteServices(added: readonly VipRow[] = []): void {
-    for (const row of added) this.#named.add(row);
+  noteServices(): void {
     this.#changes++;
     this.#pending.request(this.#options.clock, this.#isRequired ? BATCH_DELAY_MS : UNFENCED_BATCH_DELAY_MS);
+  }
+
+  /**
+   * Records the addresses of names, and covers them if necessary. Call this before DNS publishes them, so that a client
+   * cannot learn an address that a crash would erase. Does not throw.
+   */
+  noteNames(addresses: readonly Ip[]): void {
+    const { kernel, vips } = this.#options;
+    if (addresses.length === 0) return;
+    this.#named.add(addresses);
+    const unsaved = this.#appendAddresses(addresses);
+    const running = vips();
+    try {
+      if (this.#isRequired && running !== undefined && coversNames(running))
+        extendFence(kernel, planFence([], { ...readScope(running), unused: addresses }));
+      else if (unsaved.length > 0) extendFence(kernel, planRecords(unsaved));
+      if (unsaved.length === 0) return;
+    } catch (error) {
+      this.#reportFailure(error);
+    }
+    this.noteServices();
   }
 
   /** Does not throw. A failure is reported and retried. */
@@ -77,19 +111,17 @@ export class FenceReconciler {
     const isRequired = isEncryptionRequired();
     this.#isRequired = isRequired;
     this.#pending.cancel();
-    const isSettled = vips()?.isSettled === true;
     const now = clock.monotonic();
     if (this.#expiries.values().some((expiry) => expiry <= now)) this.#changes++;
     try {
-      this.#applyAfterChange(this.#changes, isRequired, isSettled);
+      this.#applyAfterChange(this.#changes, isRequired, vips()?.isSettled === true);
       retries.note(OPERATION, undefined);
-      if (!isRequired) {
+      if (!isRequired && !this.#hasUnsaved) {
         this.#cancelTimers();
-        this.#trackAddresses();
         return;
       }
     } catch (error) {
-      retries.note(OPERATION, messageOf(error), isRequired ? "a firewall reload can expose their contents" : undefined);
+      this.#reportFailure(error);
     }
     this.#cancelChecks ??= every(clock, [DRIFT_CHECK_MS, REST_MS], () => this.reconcile());
   }
@@ -97,7 +129,6 @@ export class FenceReconciler {
   /** Leaves the fence in the kernel. */
   stop(): void {
     this.#cancelTimers();
-    this.#saveAddresses();
   }
 
   #cancelTimers(): void {
@@ -107,44 +138,58 @@ export class FenceReconciler {
     this.#cancelChecks = undefined;
   }
 
-  /** Runs in every mode, because a name can lose its last task before encryption becomes required. */
-  #trackAddresses(): { readonly rows: readonly VipRow[] } & Pick<FenceScope, "pools" | "unused"> {
+  #reportFailure(error: unknown): void {
+    const impact = this.#isRequired ? "a firewall reload can expose their contents" : undefined;
+    this.#options.retries.note(OPERATION, messageOf(error), impact);
+  }
+
+  /** Tracks the addresses in every mode, because a name can lose its last task before encryption becomes required. */
+  #apply(isRequired: boolean, isSettled: boolean): void {
     const vips = this.#options.vips();
-    const tables = vips?.servedTables() ?? [];
-    const rows = tables.flatMap((table) => [...table.rows]);
-    const pools = tables.flatMap(vipRanges);
-    if (vips?.isSettled && this.#file === undefined) this.#restoreAddresses();
-    const unused = this.#named.update(rows, pools);
-    this.#saveAddresses();
-    return { rows, pools, unused };
+    if (!this.#hasReadRoutes) {
+      // Without a fence, nothing marks the literal addresses among the data plane's routes.
+      const routed = readNamedAddresses(this.#options.kernel, isRequired && isSettled);
+      this.#named.add(routed.filter((ip) => !this.#named.has(ip)));
+      this.#hasReadRoutes = isSettled;
+    }
+    const rows = vips?.servedTables().flatMap((table) => [...table.rows]) ?? [];
+    const scope = vips && readScope(vips);
+    const unused = scope === undefined ? [] : this.#named.update(rows, scope.pools, isSettled);
+    const unsaved = this.#saveAddresses();
+    if (!isRequired) {
+      this.#expiries.clear();
+      removeFence(this.#options, planRecords(unsaved));
+    } else if (scope !== undefined) {
+      this.#raise(planFence(rows, { ...scope, unused: [...unused, ...unsaved] }), isSettled);
+    }
   }
 
-  #restoreAddresses(): void {
-    // Without a fence, nothing marks the literal addresses among the data plane's routes.
-    const routed = this.#isRequired ? readNamedAddresses(this.#options.kernel) : [];
-    this.#file = new NamedAddressesFile(this.#options);
-    this.#named.restore([...this.#file.read(), ...routed]);
+  /** Returns the addresses that the file still lacks. */
+  #appendAddresses(addresses: readonly Ip[]): Ip[] {
+    const added = addresses.filter((ip) => !this.#file.has(ip));
+    try {
+      if (added.length > 0) this.#file.append(added);
+      return [];
+    } catch {
+      // The next pass writes the whole file, and reports the error.
+      return added;
+    }
   }
 
-  #saveAddresses(): void {
-    void this.#options.retries.attempt("save the addresses of virtual IP names", () =>
-      this.#file?.write(this.#named.list()),
-    );
+  /** Returns the addresses that the file still lacks. */
+  #saveAddresses(): Ip[] {
+    void this.#options.retries.attempt("save the addresses of virtual IP names", () => {
+      this.#file.write(this.#named.list());
+      if (this.#hasUnsaved) this.#changes++;
+    });
+    const unsaved = this.#named.list().filter((ip) => !this.#file.has(ip));
+    this.#hasUnsaved = unsaved.length > 0;
+    return unsaved;
   }
 
   /** Until the services are settled, the previous run's fence may cover some that this run does not know yet. */
-  #raise(isSettled: boolean): void {
+  #raise(fence: Fence, isSettled: boolean): void {
     const { kernel, clock } = this.#options;
-    const vips = this.#options.vips();
-    if (vips === undefined) return;
-    const { rows, pools, unused } = this.#trackAddresses();
-    const fence = planFence(rows, {
-      pools,
-      unused,
-      // IPVS deletes an address with its last service, before the next pass of the fence.
-      coversNames: vips.dataplane.kind !== "nftables",
-      coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),
-    });
     const now = clock.monotonic();
     const expiries = new Map<string, number>();
     const readRouted = memoLast(() => new Set(runSteps(readVipRoutes(kernel)).map(formatIp)));
@@ -163,11 +208,24 @@ export class FenceReconciler {
   }
 }
 
+function coversNames({ dataplane }: FencedVips): boolean {
+  // IPVS deletes an address with its last service, before the next pass of the fence.
+  return dataplane.kind !== "nftables";
+}
+
+function readScope(vips: FencedVips): Omit<FenceScope, "unused"> {
+  return {
+    pools: vips.servedTables().flatMap(vipRanges),
+    coversNames: coversNames(vips),
+    coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),
+  };
+}
+
 /** Finds the addresses that the previous run did not save, because it was an older release or its disk was full. */
-function readNamedAddresses(kernel: Kernel): Ip[] {
+function readNamedAddresses(kernel: Kernel, includesDataplane: boolean): Ip[] {
   const { routes } = readFence(kernel);
   const literal = new Set(routes.filter(isLiteralRoute).map(({ dst }) => formatIp(dst.ip)));
-  const routed = [...routes.map(({ dst }) => dst.ip), ...runSteps(readVipRoutes(kernel))];
+  const routed = [...routes.map(({ dst }) => dst.ip), ...(includesDataplane ? runSteps(readVipRoutes(kernel)) : [])];
   return routed.filter((ip) => !literal.has(formatIp(ip)));
 }
 
@@ -177,8 +235,8 @@ export function fenceResources(host: FenceHost): ManagedResource[] {
   return [{ since: "0.4.0", what: `routing table ${FENCE_TABLE} and its rules`, remove: () => removeFence(host) }];
 }
 
-export function removeFence(host: FenceHost): void {
-  if (applyFence(host.kernel, NO_FENCE, () => true)) releaseDevice(host);
+export function removeFence(host: FenceHost, kept: Fence = NO_FENCE): void {
+  if (applyFence(host.kernel, kept, () => true)) releaseDevice(host);
 }
 
 /** The data planes other than `socket` need the device too, and remove it themselves. */

@@ -11,7 +11,7 @@ import type { RunningDns } from "../../dns/agent/start.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { formatIp, type Ip } from "../../lib/address.ts";
+import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -242,7 +242,10 @@ export class RunningVips implements VipState {
       isComplete: () => this.#readiness.isComplete(),
       allowsCreation: () => this.#readiness.allowsCreation(),
       publish: (updates) => publishClaims(source.facts, updates, log),
-      name: (names) => publishNames(dns, names),
+      name: (names) => {
+        this.fence.noteNames(names.flatMap(({ addresses }) => addresses.map((address) => parseIp(address))));
+        publishNames(dns, names);
+      },
       flushNames: dns && (() => dns.dns.process.feed.flush()),
       onSettled: () => {
         this.#wasServed = undefined;
@@ -257,7 +260,7 @@ export class RunningVips implements VipState {
         this.fence.reconcile();
         return removeOtherDataplanes(this.#dependencies, this.#usedDataplanes, kind);
       },
-      onServicesChanged: (added) => this.fence.noteServices(added),
+      onServicesChanged: () => this.fence.noteServices(),
       onChange: () => this.#onChange(),
       clock,
       random: Math.random,

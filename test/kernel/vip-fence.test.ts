@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { cleanUp } from "../../agent/cleanup/resource.ts";
 import { parseVipSettings } from "../../cluster/networks/vip-pools.ts";
+import { errnoError } from "../../kernel/errno.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { FenceReconciler, fenceResources } from "../../l4lb/agent/fence.ts";
@@ -27,12 +28,29 @@ import { readConfig } from "../support/settings.ts";
 import { service } from "../support/vip-services.ts";
 
 const SERVICES = ["udp 10.1.2.3:53", "tcp [fd02::9]:80", "tcp 11.0.0.1:80", "tcp 10.77.0.1:80"];
-const INITIAL_STATE = { isRequired: true, isSettled: true, names: SERVICES, pools: ["11.0.0.0-11.255.255.255"] };
+const INITIAL_STATE = {
+  isRequired: true,
+  isSettled: true,
+  names: SERVICES,
+  pools: ["11.0.0.0-11.255.255.255"],
+  failures: [] as string[],
+};
 const LITERALS = /10\.1\.2\.3|fd02::9|10\.77\.0\.1|11\.9\.9\.9|fd01:c::9/;
+const NAMED = ["11.0.0.1", "fd01:c::1"].map((address) => parseIp(address));
+/** One packet to each address in `NAMED`, and one to an address that no name has had. */
+const PACKETS = ["11.0.0.1 udp 53", "fd01:c::1 udp 53", "11.0.0.2 udp 53"];
+const ENOSPC = 28;
 const UPLINK = `
   ip link set lo up; ip link add name eth0 up type veth peer name switch; ip link set switch up
   ip address add 10.77.0.1/24 dev eth0; ip address add fd77::1/64 dev eth0 nodad
   ip route add default via 10.77.0.250; ip route add default via fd77::250`;
+
+function setFull(disk: FakeDisk, isFull: boolean): void {
+  disk.onStep = (operation, path) => {
+    if (isFull && path.startsWith("/run/") && ["append", "replace"].includes(operation))
+      throw errnoError(ENOSPC, { tried: `write ${path}` });
+  };
+}
 
 describe("the fence around virtual IPs", () => {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-fence-"));
@@ -75,8 +93,8 @@ describe("the fence around virtual IPs", () => {
       vips: () => ({ servedTables, dataplane: { kind, reason: "" }, isSettled: state.isSettled }),
     });
     fence.followMode();
-    expect(retries.list()).to.deep.equal([]);
-    return { fence, state, clock, host, toRow };
+    expect(retries.list().map(({ what }) => what)).to.deep.equal(state.failures);
+    return { fence, state, clock, host, retries };
   }
 
   function addDataplaneRoutes(...addresses: readonly string[]) {
@@ -141,17 +159,16 @@ describe("the fence around virtual IPs", () => {
 
   for (const kind of ["nftables", "socket", "ipvs"] as const) {
     it(`covers the address of a name without tasks, also after a restart and drift (${kind})`, async () => {
-      const packets = ["11.0.0.1 udp 53", "fd01:c::1 udp 53", "11.0.0.2 udp 53"];
       const first = start(kind, { names: ["udp 11.0.0.1:53", "udp [fd01:c::1]:53"] });
       first.state.names = [];
       first.fence.noteServices();
       await first.clock.advance(300_000);
-      expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+      expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
       first.fence.stop();
       const { clock } = start(kind, { names: [] });
       await runIn(kernel, "ip link delete minuteman; ip rule delete priority 173");
       await clock.advance(300_000);
-      expect(await findLinks(...packets)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+      expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
     });
 
     it(`covers a name whose last task ended before encryption was required (${kind})`, async () => {
@@ -175,16 +192,28 @@ describe("the fence around virtual IPs", () => {
       it(`covers a name that existed only between two passes, after ${event} (${kind})`, async () => {
         const idle = { isRequired: false, names: [] };
         const first = start(kind, idle);
-        first.fence.noteServices(["udp 11.0.0.1:53", "udp [fd01:c::1]:53", "udp 11.9.9.9:53"].map(first.toRow));
+        first.fence.noteNames(NAMED);
+        first.fence.noteServices();
         if (event === "a restart") first.fence.stop();
-        if (event === "a crash") await first.clock.advance(5000);
         const { fence, state, clock } = event === "no restart" ? first : start(kind, idle, first.host.files);
         expect(readFence(kernel)).to.deep.equal(NO_FENCE);
         state.isRequired = true;
         fence.followMode();
         await clock.advance(300_000);
-        const links = await findLinks("11.0.0.1 udp 53", "fd01:c::1 udp 53", "11.9.9.9 udp 53");
-        expect(links).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+        expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+      });
+    }
+
+    for (const isRequired of [false, true]) {
+      it(`covers a name after crashes on a full run directory (${kind}, required: ${isRequired})`, async () => {
+        const disk = new FakeDisk();
+        setFull(disk, true);
+        start(kind, { isRequired, names: [] }, disk.files()).fence.noteNames(NAMED);
+        const restarted = { names: [], failures: ["save the addresses of virtual IP names"] };
+        await start(kind, { ...restarted, isRequired: false }, disk.files()).clock.advance(300_000);
+        expect(await findLinks(...PACKETS), "without encryption").to.deep.equal(["eth0", "eth0", "eth0"]);
+        await start(kind, restarted, disk.files()).clock.advance(300_000);
+        expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
       });
     }
 
@@ -200,6 +229,54 @@ describe("the fence around virtual IPs", () => {
       expect(await findLinks(...packets)).to.deep.equal(["eth0", "eth0", "minuteman"]);
     });
   }
+
+  for (const kind of ["socket", "ipvs"] as const) {
+    it(`covers a name before DNS publishes it (${kind})`, async () => {
+      const { fence } = start(kind, { names: [] });
+      for (const ip of NAMED) fence.noteNames([ip, ...NAMED.slice(0, 1)]);
+      expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+      expect(readFence(kernel).rules).to.have.length(2);
+    });
+  }
+
+  it("moves the addresses from the routes to the file when the run directory has space again", async () => {
+    const disk = new FakeDisk();
+    setFull(disk, true);
+    const { fence, clock, retries } = start("socket", { isRequired: false, names: [] }, disk.files());
+    fence.noteNames(NAMED);
+    await clock.advance(60_000);
+    expect(readFence(kernel).routes).to.have.length(2);
+    setFull(disk, false);
+    await clock.advance(8000);
+    expect([readFence(kernel), kernel.link("minuteman"), retries.list()]).to.deep.equal([NO_FENCE, undefined, []]);
+    start("socket", { names: [] }, disk.files());
+    expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+  });
+
+  it("reads the addresses around a write that a crash cut short", async () => {
+    const idle = { isRequired: false, names: [] };
+    const { fence, host } = start("nftables", idle);
+    fence.noteNames(NAMED.slice(0, 1));
+    host.files.append(`${host.config.run_dir}/l4lb-addresses.jsonl`, '\n["11.0.0.2');
+    start("nftables", idle, host.files).fence.noteNames(NAMED.slice(1));
+    start("nftables", { names: [] }, host.files);
+    expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+  });
+
+  it("covers the names of a run that never settles, and before the next run has settled", async () => {
+    const { fence, host } = start("nftables", { isRequired: false, isSettled: false, names: [] });
+    fence.noteNames(NAMED);
+    start("nftables", { isSettled: false, names: [] }, host.files);
+    expect(await findLinks(...PACKETS)).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+  });
+
+  it("forgets no address while the services are unknown", async () => {
+    const names = Array.from({ length: MAX_UNUSED_ADDRESSES + 1 }, (_, n) => `tcp 11.1.${n >> 8}.${n & 255}:80`);
+    const { files } = start("nftables", { isRequired: false, names }).host;
+    start("nftables", { isRequired: false, isSettled: false, names: [] }, files);
+    start("nftables", { names: names.slice(1) }, files);
+    expect(await findLinks("11.1.0.0 tcp 80")).to.deep.equal(["minuteman"]);
+  });
 
   it("releases a literal address that the data plane still routed at a later restart", async () => {
     addDataplaneRoutes("11.9.9.9");
