@@ -1,6 +1,7 @@
 import { createJsonLog, type Log } from "../../lib/log.ts";
 import type { Config } from "../config/config.ts";
 import { isJournal, JOURNAL_PREFIXES } from "../host/systemd.ts";
+import { openNonBlockingOutput } from "./output.ts";
 
 /** The runtime buffers without limit for a reader that has stalled. */
 const MAX_UNWRITTEN_BYTES = 1 << 20;
@@ -16,7 +17,7 @@ export interface LogOutput {
 export function createDaemonLog(
   config: Pick<Config, "log_level">,
   component: string,
-  output: LogOutput = process.stdout,
+  output: LogOutput = openNonBlockingOutput(),
 ): Log {
   const hasPrefix = isJournal(1);
   let unwrittenBytes = 0;

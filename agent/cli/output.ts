@@ -1,3 +1,5 @@
+import { saveStatusFlags } from "../../kernel/status-flags.ts";
+
 export { formatAge } from "../../lib/age.ts";
 export { formatCount } from "../../lib/count.ts";
 
@@ -13,12 +15,17 @@ export interface Output {
 
 /** The first write error on standard output. */
 let writeError: NodeJS.ErrnoException | undefined;
+/** Makes the streams non-blocking again until the process exits. */
+let restoreNonBlocking: (() => void) | undefined;
 
 /**
  * Handles write errors. If a reader such as `head` closes the pipe, the command continues normally. Any other error,
  * such as a full disk, is a failure.
  */
 export function guardOutput(): void {
+  // Bun makes a pipe non-blocking when it opens the stream. Other processes share that flag, also after this one has
+  // ended, and their writes would fail with EAGAIN.
+  const restoreInheritedFlags = saveStatusFlags([1, 2]);
   process.stdout.on("error", (error: NodeJS.ErrnoException) => {
     if (writeError === undefined && error.code !== "EPIPE") {
       terminal.note(`dcos-net: cannot write the output: ${error.message}`);
@@ -29,6 +36,18 @@ export function guardOutput(): void {
   });
   // Ignore write errors on standard error, because they cannot be reported anywhere.
   process.stderr.on("error", () => {});
+  const restoreRuntimeFlags = saveStatusFlags([1, 2]);
+  restoreInheritedFlags();
+  restoreNonBlocking = () => {
+    restoreRuntimeFlags();
+    process.once("exit", restoreInheritedFlags);
+  };
+}
+
+/** Returns standard output for a daemon, which must not wait for a stalled reader. */
+export function openNonBlockingOutput(): NodeJS.WriteStream {
+  restoreNonBlocking?.();
+  return process.stdout;
 }
 
 /** Returns true if a write failed for any reason other than a closed pipe. */
