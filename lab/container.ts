@@ -159,8 +159,9 @@ export function findProgram(command: readonly string[], layout: LabLayout): stri
   if (found !== null) return found;
   throw new NetError("not-found", {
     tried: `run ${JSON.stringify(name)}`,
-    said: "the command is not on PATH",
-    remedy: "specify the full path",
+    ...(name.includes("/")
+      ? { said: "no executable file exists at this path", remedy: "check the path and the file's permissions" }
+      : { said: "the command is not on PATH", remedy: "specify the full path" }),
   });
 }
 

@@ -24,6 +24,8 @@ export function planExec(files: Files, lab: Lab, target: ExecTarget, command: re
 export async function execute(kernel: Kernel, { netns, argv, env }: ExecPlan): Promise<void> {
   // Bun ignores these signals, and the command would inherit that. execve resets a handler to the default action.
   for (const signal of ["SIGPIPE", "SIGXFSZ"]) process.on(signal, () => {});
+  // A failure would also print the runtime's notice that `execve` is experimental.
+  process.removeAllListeners("warning");
   await inNamespace(kernel, netns, (inside) => inside.enter(() => process.execve?.(argv[0] ?? "", argv, env)));
 }
 

@@ -119,7 +119,7 @@ export function formatLabStatus(status: LabStatus): string[] {
       node.name,
       [node.address, node.address6].filter((text) => text !== undefined).join(" "),
       node.agent.healthy ? `healthy (${node.agent.pid})` : "NOT HEALTHY",
-      formatMembers(node.cluster),
+      node.agent.pid === undefined ? "-" : formatMembers(node.cluster),
       String(node.peers),
       node.lastSuccessAgeMs === undefined ? "never" : `${formatAge(node.lastSuccessAgeMs)} ago`,
       String(node.repairs),

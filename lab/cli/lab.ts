@@ -224,7 +224,7 @@ interface ExecOptions {
 function addExec(lab: Command, app: App): void {
   lab
     .command("exec")
-    .description("run a command in a container or on a host, and return its exit status")
+    .description("run a command in a container or on a host, and return its exit status, or 1 if it cannot start")
     .option("--name <name>", "container name", containerName)
     .option("--node <host>", "host number or name")
     .option("--lab <name>", "lab name", labName, DEFAULT_LAB)

@@ -127,6 +127,27 @@ write_agent_config() {
   [[ "$stderr" == "dcos-net: cannot write the output: ENOSPC"* ]]
 }
 
+@test "a command leaves a shared pipe blocking for the next writer" {
+  for command in version --help stauts status "config show --json"; do
+    flags=$(sh -c "\"\$0\" $command; grep flags /proc/self/fdinfo/1" "$PROGRAM" 2>&1 | tail -n 1)
+    [ "$flags" = $'flags:\t01' ]
+  done
+}
+
+@test "an agent's log pipe is non-blocking only while the agent runs" {
+  as_root
+  echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}' >nodes.json
+  write_agent_config
+  timeout 180 unshare --net sh -euc '
+    "$1" --config config.json agent &
+    until "$1" --config config.json status >status; do sleep 0.1; done
+    grep flags /proc/self/fdinfo/1
+    kill -TERM $!
+    wait $!
+    grep flags /proc/self/fdinfo/1' sh "$PROGRAM" | grep ^flags >flags
+  [ "$(cut -f2 flags | xargs)" = "04001 01" ]
+}
+
 @test "preflight checks the host and leaves no namespace behind" {
   as_root
   run --separate-stderr "$PROGRAM" preflight --json
@@ -235,6 +256,14 @@ write_agent_config() {
   [ "$status" -eq 7 ]
   [ "$output" = out ]
   [ "$stderr" = err ]
+  [ "$("$PROGRAM" lab exec --node 1 -- grep flags /proc/self/fdinfo/1 | cut -f2)" = 01 ]
+  touch plain
+  run "$PROGRAM" lab exec --node 1 -- ./plain
+  [[ "$output" == *"no executable file exists at this path"* ]]
+  chmod +x plain
+  run "$PROGRAM" lab exec --node 1 -- ./plain
+  [ "$status" -eq 1 ]
+  [[ "$output" == *ENOEXEC* && "$output" != *Warning* ]]
   run --separate-stderr "$PROGRAM" lab run --node 1 --name once --attach -- sh -c 'echo here; exit 3'
   [ "$status" -eq 3 ]
   [ "$output" = here ]
