@@ -1,17 +1,20 @@
 import { closeSync, mkdtempSync, openSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { tryOr } from "../../lib/error.ts";
 
 /** The executable from Debian's user-mode-linux package. */
 export const UML = "linux.uml";
 /** The programs required to boot the guest. */
-export const UML_PROGRAMS: readonly string[] = [UML, "modprobe", "setpriv"];
+export const UML_PROGRAMS: readonly string[] = [UML, "modprobe", "setpriv", "cc"];
 
 const ROOT = join(import.meta.dir, "../..");
 const INIT = join(import.meta.dir, "uml-init.sh");
+const XSTATE_SOURCE = join(import.meta.dir, "uml-xstate.c");
 /** The guest device that writes to {@link UmlCommand.record}. */
 export const UML_RECORD = "/dev/tty1";
 const MEMORY = "mem=1G";
+const MAX_REPORTED_LINES = 60;
 /** On SIGTERM, User-mode Linux also stops its helper processes. */
 const DIES_WITH_US = ["setpriv", "--pdeathsig", "TERM"];
 
@@ -33,6 +36,8 @@ export interface UmlCommand {
  */
 export async function runInUml({ command, record = "/dev/null", onLine }: UmlCommand): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-uml-"));
+  const library = join(directory, "xstate.so");
+  await Bun.$`cc -O1 -shared -fPIC -Wl,-z,now -o ${library} ${XSTATE_SOURCE}`;
   const recorder = openSync(record, "a");
   const words = [
     MEMORY,
@@ -54,13 +59,13 @@ export async function runInUml({ command, record = "/dev/null", onLine }: UmlCom
   const child = Bun.spawn([...DIES_WITH_US, UML, ...words], {
     stdio: ["ignore", "pipe", "inherit", recorder],
     // Guest memory is backed by a file. Without TMPDIR, User-mode Linux puts the file on a tmpfs.
-    env: { ...process.env, TMPDIR: undefined },
+    env: { ...process.env, TMPDIR: undefined, LD_PRELOAD: library },
   });
   try {
     return await statusOf(child.stdout, onLine);
   } finally {
-    // The guest kernel has its own process group.
-    process.kill(-child.pid, "SIGKILL");
+    // The guest kernel has its own process group, which is empty if the kernel has crashed.
+    tryOr(() => process.kill(-child.pid, "SIGKILL"), false);
     await child.exited;
     closeSync(recorder);
     rmSync(directory, { recursive: true, force: true });
@@ -70,7 +75,7 @@ export async function runInUml({ command, record = "/dev/null", onLine }: UmlCom
 /** Reads output until the command exits. Any output before the command starts comes from the kernel. */
 async function statusOf(output: ReadableStream<Uint8Array>, onLine: (line: string) => void): Promise<number> {
   const decoder = new TextDecoder();
-  const boot: string[] = [];
+  const recent: string[] = [];
   let hasStarted = false;
   let rest = "";
   for await (const chunk of output) {
@@ -80,11 +85,12 @@ async function statusOf(output: ReadableStream<Uint8Array>, onLine: (line: strin
       const status = /^uml: end (\d+)$/.exec(line)?.[1];
       if (status !== undefined) return Number(status);
       if (hasStarted) onLine(line);
-      else boot.push(line);
+      recent.push(line);
+      if (recent.length > MAX_REPORTED_LINES) recent.shift();
       hasStarted ||= line === "uml: begin";
     }
   }
-  throw new Error(`user-mode Linux ended before its command: ${[...boot, rest].slice(-20).join("\n")}`);
+  throw new Error(`user-mode Linux ended before its command: ${[...recent, rest].join("\n")}`);
 }
 
 /** Translates a repository path on the host to its path in the guest. */
