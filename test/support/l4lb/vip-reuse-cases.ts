@@ -4,6 +4,7 @@ import { AT_A_TIME, type ConnectsReport, type ServesReport } from "../vip-connec
 import { ADDRESS } from "../vip-network.ts";
 import { startProgram } from "../vip-program.ts";
 import { service } from "../vip-services.ts";
+import { retry } from "../wait.ts";
 import type { VipFixture } from "./vip-behaviour.ts";
 import type { VipHarness } from "./vip-harness.ts";
 
@@ -52,9 +53,12 @@ export function reuseCases(current: () => VipFixture, harness: VipHarness): void
       expect(report["vip"]?.synRetransmitCount, "first packets sent again").to.be.at.most(lost);
       // The backend receives every connection plus the readiness probe.
       expect((await server.end())[FIRST]).to.equal(connections + 1);
-      const counted = (await plane.counters())[0]?.backends[0]?.total;
-      // Concurrent connections use distinct ports, so at least that many are counted on any machine.
-      expect(counted).to.be.within(countsReused ? connections + 1 : AT_A_TIME, connections + 1);
+      // IPVS updates its counters only every two seconds.
+      await retry(async () => {
+        const counted = (await plane.counters())[0]?.backends[0]?.total;
+        // Concurrent connections use distinct ports, so at least that many are counted on any machine.
+        expect(counted).to.be.within(countsReused ? connections + 1 : AT_A_TIME, connections + 1);
+      });
     } finally {
       await client.abandon();
       await server.abandon();
