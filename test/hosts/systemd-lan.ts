@@ -93,6 +93,7 @@ export class SystemdLan {
   async addVm(prepare: PrepareDisk): Promise<QemuSystemdHost> {
     const vm = await QemuSystemdHost.create(this.gateway, { ...VM, disk: ["qemu-systemd-disk.sh"] }, prepare);
     await vm.boot();
+    await this.#requireLease(vm);
     return vm;
   }
 
@@ -110,6 +111,14 @@ export class SystemdLan {
     } finally {
       await this.gateway.stop();
     }
+  }
+
+  /** dhclient succeeds without a lease, and the test would then time out as if the agent were at fault. */
+  async #requireLease(vm: QemuSystemdHost): Promise<void> {
+    const guest = await vm.must("ip -s address show eth0");
+    if (guest.includes(`inet ${vm.address}/`)) return;
+    const gateway = await this.gateway.must(["bash", "-c", "ip -s link; ip neighbor; ss -ulpn"]);
+    throw new Error(`${vm.name} got no DHCP lease\n${guest}\ngateway:\n${gateway}`);
   }
 
   #placeNextHost(placement: Placement | undefined): Placement & { readonly name: string } {
