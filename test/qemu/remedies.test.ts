@@ -56,11 +56,12 @@ describePeer("the commands that findings print for machine-wide kernel state", Q
   it("make room in the connection tracking table", async () => {
     const count = "cat /proc/sys/net/netfilter/nf_conntrack_count";
     // Each datagram has a new source port, and its entry outlasts the test.
-    const send = `for _ in {1..300}; do echo >/dev/udp/${NEIGHBOR}/9 || true; done 2>/dev/null`;
-    await vm.must(`sysctl -w net.netfilter.nf_conntrack_udp_timeout=3600 net.netfilter.nf_conntrack_max=256; ${send}`);
-    expect(await vm.json<number>(count)).to.be.at.most(256);
+    const send = `for _ in {1..350}; do echo >/dev/udp/${NEIGHBOR}/9 || true; done 2>/dev/null`;
+    // The kernel trims a full table to 95 entries per whole 100 of the limit, so other small limits hide the finding.
+    await vm.must(`sysctl -w net.netfilter.nf_conntrack_udp_timeout=3600 net.netfilter.nf_conntrack_max=300; ${send}`);
+    expect(await vm.json<number>(count)).to.be.at.most(300);
     await remedies.apply("conntrack-full", "sysctl -w");
-    expect(await vm.json<number>(`${send}; ${count}`)).to.be.above(256);
+    expect(await vm.json<number>(`${send}; ${count}`)).to.be.above(300);
     await vm.must("sysctl -w net.netfilter.nf_conntrack_max=65536");
   });
 
