@@ -117,7 +117,7 @@ export class SystemdLan {
   async #requireLease(vm: QemuSystemdHost): Promise<void> {
     const guest = await vm.must("ip -s address show eth0");
     if (guest.includes(`inet ${vm.address}/`)) return;
-    const gateway = await this.gateway.must(["bash", "-c", "ip -s link; ip neighbor; ss -ulpn"]);
+    const gateway = await this.gateway.script("ip -s link; ip neighbor; ss -ulpn");
     throw new Error(`${vm.name} got no DHCP lease\n${guest}\ngateway:\n${gateway}`);
   }
 
