@@ -50,7 +50,7 @@ const EXAMPLES: Examples = {
     "dcos-net facts --api 127.0.0.1:62080 --kind task",
   ],
   cleanup: ["dcos-net cleanup --dry-run", "dcos-net cleanup", "dcos-net cleanup --state --force"],
-  rollback: ["dcos-net rollback 0.3.0 --dry-run", "dcos-net rollback a5a9f4e --yes"],
+  rollback: ["dcos-net rollback 0.4.0 --dry-run", "dcos-net rollback a5a9f4e --yes"],
   preflight: [
     "dcos-net preflight",
     "dcos-net preflight --mode dcos",

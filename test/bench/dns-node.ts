@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
+import { releasedExecutable, THIRD_RELEASE } from "../support/released.ts";
 import { until } from "../support/wait.ts";
 import { type Load, runDnsperf } from "./dns-tools.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
@@ -36,7 +36,7 @@ export const DNS_NODE: Benchmark = {
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   async run(runs) {
-    const labs = { empty: EXECUTABLE, current: EXECUTABLE, released: await releasedExecutable(LATEST_RELEASE) };
+    const labs = { empty: EXECUTABLE, current: EXECUTABLE, released: await releasedExecutable(THIRD_RELEASE) };
     const root = mkdtempSync(join(tmpdir(), "dcos-net-dns-"));
     const enter = ["env", `DCOS_NET_LAB_DIR=${root}`];
     const start = async (name: keyof typeof labs): Promise<Node> => {
@@ -66,7 +66,7 @@ async function measure(
   directory: string,
   runs: number,
 ): Promise<Measurement[]> {
-  const reference = `release ${LATEST_RELEASE}`;
+  const reference = `release ${THIRD_RELEASE}`;
   await Promise.all([current, released].map(publishTasks));
   await Bun.sleep(SETTLE_MS);
   const [agent = 0, dns = 0] = measureMemory(current);

@@ -6,7 +6,7 @@ import { assessHealth } from "../../diagnosis/assess.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
+import { releasedExecutable, THIRD_RELEASE } from "../support/released.ts";
 import { readCpuNs } from "./cpu-time.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { listNodeProcesses, memoryOf } from "./single-agent.ts";
@@ -32,7 +32,7 @@ export const IDLE: Benchmark = {
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   async run(runs) {
-    const labs = { current: EXECUTABLE, control: EXECUTABLE, released: await releasedExecutable(LATEST_RELEASE) };
+    const labs = { current: EXECUTABLE, control: EXECUTABLE, released: await releasedExecutable(THIRD_RELEASE) };
     const root = mkdtempSync(join(tmpdir(), "dcos-net-idle-"));
     const env = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: root };
     try {
@@ -46,7 +46,7 @@ export const IDLE: Benchmark = {
         name,
         unit,
         dcosNet: summarize(current.map((usage) => usage[figure])),
-        reference: baseline === released ? `release ${LATEST_RELEASE}` : "the same build",
+        reference: baseline === released ? `release ${THIRD_RELEASE}` : "the same build",
         baseline: summarize(baseline.map((usage) => usage[figure])),
       });
       return [

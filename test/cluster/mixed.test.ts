@@ -6,7 +6,7 @@ import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, EXECUTABLE } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { LATEST_RELEASE, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
+import { FIRST_RELEASE, RELEASES, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 restAtFullLevel();
@@ -91,7 +91,7 @@ for (const release of [SECOND_RELEASE]) {
   });
 }
 
-for (const release of [SECOND_RELEASE, LATEST_RELEASE]) {
+for (const release of RELEASES.filter((each) => each !== FIRST_RELEASE)) {
   describeLab(`joining a cluster across release ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
     let released: string;

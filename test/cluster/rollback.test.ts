@@ -12,6 +12,7 @@ import {
   releasedExecutable,
   requireRelease,
   SECOND_RELEASE,
+  THIRD_RELEASE,
 } from "../support/released.ts";
 import { CONFIG_FILE, type Container, ECHO_PORT, UpgradeHost } from "../support/upgrade-host.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
@@ -216,7 +217,7 @@ for (const release of casesByLevel(RELEASES, (each) => each === SECOND_RELEASE))
       for (const host of hosts) {
         const output = await host.switchTo(released, `dcos-net rollback ${release} --yes`);
         expect(output.includes("network policies (db)"), output).to.equal(!hasPolicies);
-        expect(output.includes("removed: dependence of the policy rules"), output).to.equal(hasPolicies);
+        expect(output.includes("removed: dependence of the policy rules"), output).to.equal(release === THIRD_RELEASE);
         await expectReplication(hosts, host);
       }
       console.log(`      requests served: ${JSON.stringify({ ...(await endTraffic()), ...(await endHttp?.()) })}`);

@@ -9,7 +9,7 @@ import { type ClusterLab, useClusterLab } from "../support/cluster-lab.ts";
 import { SILENT_LOG } from "../support/definition.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { RELEASES_BEFORE_0_4, releasedExecutable, requireRelease } from "../support/released.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DROP_PINGS = "table inet quiet { chain in { type filter hook input priority 0; icmp type echo-request drop; }; }";
@@ -147,7 +147,7 @@ describeLab("nodes that cannot follow a change", function () {
     });
   }
 
-  for (const release of RELEASES) {
+  for (const release of RELEASES_BEFORE_0_4) {
     it(`prevent the all-clear of a drain if they run release ${release}`, async function () {
       requireRelease(this, release);
       const path = `PATH=${dirname(await releasedExecutable(release))}`;

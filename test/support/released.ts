@@ -6,9 +6,12 @@ export const FIRST_RELEASE = "eb7dac5";
 /** The last release without the cluster definition, peer RPC, policies, encryption and closed networks. */
 export const SECOND_RELEASE = "a5a9f4e";
 export const RELEASES_BEFORE_0_3: readonly string[] = [FIRST_RELEASE, SECOND_RELEASE];
+/** The last release without hosts behind NAT, connection counts for drains, and a rollback command. */
+export const THIRD_RELEASE = "12614479";
+export const RELEASES_BEFORE_0_4: readonly string[] = [...RELEASES_BEFORE_0_3, THIRD_RELEASE];
 
 /** The git revision of every release that this tree must stay compatible with, oldest first. */
-export const RELEASES: readonly string[] = [...RELEASES_BEFORE_0_3, "12614479"];
+export const RELEASES: readonly string[] = [...RELEASES_BEFORE_0_4, "a8c58f30"];
 export const LATEST_RELEASE = RELEASES.at(-1) ?? FIRST_RELEASE;
 
 const TREE = join(import.meta.dir, "../..");

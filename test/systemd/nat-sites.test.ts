@@ -6,7 +6,7 @@ import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { FORWARDED_RECORD } from "../hosts/systemd-lan.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
+import { releasedDeb, requireRelease, THIRD_RELEASE } from "../support/released.ts";
 import { retry } from "../support/wait.ts";
 import { AGENT_UNIT } from "./cluster.ts";
 import {
@@ -108,11 +108,11 @@ describePeer("hosts behind several NATs", NAT_NEEDS, function () {
   });
 });
 
-describePeer(`a host behind NAT and release ${LATEST_RELEASE}`, NAT_NEEDS, function () {
+describePeer(`a host behind NAT and release ${THIRD_RELEASE}`, NAT_NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   this.bail(true);
   before(function () {
-    requireRelease(this, LATEST_RELEASE);
+    requireRelease(this, THIRD_RELEASE);
   });
   const lab = useNatLab();
   let older: SystemdHost;
@@ -122,7 +122,7 @@ describePeer(`a host behind NAT and release ${LATEST_RELEASE}`, NAT_NEEDS, funct
 
   before("boot the hosts", async () => {
     const router = await lab().addRouter({ number: 2, kind: "masquerade" });
-    const released = await releasedDeb(LATEST_RELEASE);
+    const released = await releasedDeb(THIRD_RELEASE);
     [older, server, home] = await Promise.all([
       lab().addHost(undefined, released),
       lab().addHost(),

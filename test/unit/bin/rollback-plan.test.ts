@@ -44,6 +44,7 @@ describe("release declarations", () => {
   it("name every release", () => {
     expect([...RELEASES.map(findEarlierRelease), VERSION]).to.deep.equal(RELEASE_NAMES);
     expect(["0.1.0-1", "v0.3.0", "1261447"].map(findEarlierRelease)).to.deep.equal(["a5a9f4e", "0.3.0", "0.3.0"]);
+    expect(["0.4.0-1", "a8c58f3"].map(findEarlierRelease)).to.deep.equal(["0.4.0", "0.4.0"]);
     for (const text of ["", "a5", "0.2.0", VERSION]) expect(findEarlierRelease(text), text).to.equal(undefined);
   });
 
