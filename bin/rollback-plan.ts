@@ -9,7 +9,7 @@ import type { Feature } from "../agent/feature.ts";
 import { overridesFile, readHostState, withAgentOverrides } from "../agent/rollback/context.ts";
 import { convertSettings, type PlannedEdit } from "../agent/rollback/documents.ts";
 import type { RollbackContext, RollbackEffect } from "../agent/rollback/effects.ts";
-import { readJournal } from "../agent/rollback/journal.ts";
+import { readPreparedRelease } from "../agent/rollback/journal.ts";
 import { readSecret } from "../cluster/secret.ts";
 import { tableResources } from "../containers/cleanup/tables.ts";
 import { isPassphrase } from "../gossip/key.ts";
@@ -120,7 +120,7 @@ function compareSettings({ config, release }: RollbackContext, local: Settings):
 }
 
 function checkEarlierRollback({ files, config, release }: RollbackContext): RollbackEffect[] {
-  const prepared = readJournal(files, config.state_dir)?.release;
+  const prepared = readPreparedRelease(files, config.state_dir);
   if (prepared === undefined || !isBefore(prepared, release)) return [];
   return [
     { blocker: `the files were already converted for ${prepared}; start the current agent, which restores them` },

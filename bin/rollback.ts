@@ -75,7 +75,8 @@ export async function rollBack(app: App, release: Release, options: RollbackOpti
   await recordEdits(files, settings.config.state_dir, release, plan.edits);
   await pinDefaults(files, settings.config.state_dir);
   if (!isDowngraded) markRollback(files, settings.config.run_dir, release);
-  if (agent !== undefined && agent.release === undefined) await drain(app, plan, agent.process);
+  const canDrain = agent !== undefined && (agent.release === undefined || !isBefore(agent.release, "0.4.0"));
+  if (canDrain && !isDowngraded) await drain(app, plan, agent.process);
   // A stopping agent of release 0.3.0 starts its standby DNS server from the installed executable. That can already be
   // the earlier release, which needs the converted settings.
   for (const edit of plan.edits) if (!edit.needsStoppedAgent) await applyEdit(files, edit);

@@ -8,11 +8,11 @@ import type { Files } from "../../lib/files.ts";
 import { formatJson } from "../../lib/json-file.ts";
 import type { Log } from "../../lib/log.ts";
 import { isObject } from "../../lib/object.ts";
-import { RELEASE_NAMES, type Release } from "../../lib/releases.ts";
+import { isBefore, RELEASE_NAMES, type Release } from "../../lib/releases.ts";
 import { StateFile } from "../../lib/state-file.ts";
 
-// The journal holds the original content of each file that `dcos-net rollback` rewrote for an earlier release. Earlier
-// releases ignore the journal, and the next current agent restores the files.
+// The journal holds the original content of each file that `dcos-net rollback` rewrote for an earlier release. That
+// release ignores the journal, and the next newer agent restores the files.
 
 const MAX_BYTES = 256 * 1024 * 1024;
 
@@ -34,13 +34,25 @@ const journalSchema = v.object({
 export type FileEdit = v.InferOutput<typeof editSchema>;
 type Journal = v.InferOutput<typeof journalSchema>;
 
-export function rollbackJournalPath(stateDir: string): string {
-  return `${stateDir}/rollback.json`;
+/** An agent of 0.4.0 restores the files in `rollback.json` at its start, and would then reject the newer settings. */
+function journalPath(stateDir: string, release: Release): string {
+  return `${stateDir}/${isBefore(release, "0.4.0") ? "rollback" : `rollback-to-${release}`}.json`;
 }
 
-/** Throws a NetError `invalid` if the journal is damaged. */
-export function readJournal(files: Files, stateDir: string): Journal | undefined {
-  const file = new StateFile(files, rollbackJournalPath(stateDir), { schema: journalSchema, maxBytes: MAX_BYTES });
+/** Returns the existing journals of rollbacks to earlier releases. The oldest target, which was the last, is first. */
+function listJournals(files: Files, stateDir: string): string[] {
+  const paths = new Set(RELEASE_NAMES.slice(0, -1).map((release) => journalPath(stateDir, release)));
+  return [...paths].filter((path) => files.stat(path) !== undefined);
+}
+
+/** Returns the release for which the files were last converted. Throws a NetError `invalid` for a damaged journal. */
+export function readPreparedRelease(files: Files, stateDir: string): Release | undefined {
+  const [path] = listJournals(files, stateDir);
+  return path === undefined ? undefined : readJournal(files, path)?.release;
+}
+
+function readJournal(files: Files, path: string): Journal | undefined {
+  const file = new StateFile(files, path, { schema: journalSchema, maxBytes: MAX_BYTES });
   return file.read("compare your settings and task files with the copies in this file, then remove it");
 }
 
@@ -59,14 +71,15 @@ export async function recordEdits(
       throw new NetError("permission", { tried: `change ${path}`, said: messageOf(cause), cause });
     }
   }
-  const earlier = readJournal(files, stateDir)?.edits ?? [];
+  const journal = journalPath(stateDir, release);
+  const earlier = readJournal(files, journal)?.edits ?? [];
   const all = [...earlier, ...edits].map(({ path, before, after }) => ({
     path,
     before: before?.toString(ENCODING),
     after: after.toString(ENCODING),
   }));
   const content = Buffer.from(formatJson({ version: 1, release, edits: all }));
-  await replaceDurably(files, rollbackJournalPath(stateDir), content);
+  await replaceDurably(files, journal, content);
 }
 
 export async function applyEdit(files: Files, { path, before, after }: FileEdit): Promise<void> {
@@ -75,9 +88,13 @@ export async function applyEdit(files: Files, { path, before, after }: FileEdit)
   throw new NetError("conflict", { tried: `change ${path}`, said: "another program changed the file", remedy });
 }
 
-/** Undoes the recorded edits and removes the journal. Later changes by the operator take precedence. */
+/** Undoes the recorded edits and removes the journals. Later changes by the operator take precedence. */
 export async function restoreFiles(files: Files, stateDir: string, log: Log): Promise<void> {
-  for (const { path, before, after } of readJournal(files, stateDir)?.edits.toReversed() ?? []) {
+  for (const journal of listJournals(files, stateDir)) await restoreJournal(files, journal, log);
+}
+
+async function restoreJournal(files: Files, journal: string, log: Log): Promise<void> {
+  for (const { path, before, after } of readJournal(files, journal)?.edits.toReversed() ?? []) {
     const current = readContent(files, path);
     if (current === undefined || before?.equals(current)) continue;
     if (after.equals(current)) {
@@ -92,7 +109,7 @@ export async function restoreFiles(files: Files, stateDir: string, log: Log): Pr
       log.warn("file changed since the rollback", { path, remedy: `compare the file with ${original}` });
     }
   }
-  files.remove(rollbackJournalPath(stateDir));
+  files.remove(journal);
 }
 
 /** Restores each top-level key that is still as the rollback left it. Returns undefined if there is none. */

@@ -3,7 +3,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Config } from "../config/config.ts";
 import { isRunDirLocked } from "../run-dir.ts";
-import { restoreFiles, rollbackJournalPath } from "./journal.ts";
+import { restoreFiles } from "./journal.ts";
 import { clearRollbackMarker } from "./marker.ts";
 
 /** Restores the files that `dcos-net rollback` changed. Call this before the agent loads its settings. */
@@ -12,8 +12,7 @@ export async function undoRollback(files: Files, config: Config, log: Log): Prom
   if (isRunDirLocked(files, config.run_dir)) return;
   try {
     clearRollbackMarker(files, config.run_dir);
-    if (files.stat(rollbackJournalPath(config.state_dir)) !== undefined)
-      await restoreFiles(files, config.state_dir, log);
+    await restoreFiles(files, config.state_dir, log);
   } catch (error) {
     // The converted files are valid, so the node can run with them. The next start tries again.
     log.error("files not restored after a rollback", { problem: messageOf(error) });

@@ -1,6 +1,8 @@
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { KEYS, SCHEMA } from "../../bin/features.ts";
 import type { RollbackReport } from "../../bin/rollback.ts";
+import { VERSION } from "../../lib/version.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE } from "../support/lab.ts";
@@ -28,6 +30,10 @@ const TASKS = "/etc/dcos-net/tasks";
 const INTERVAL_MS = 50;
 const POLICY = "name: db\ntasks: { name: db }\ningress:\n  - from: [{ name: web }]\n";
 const APPLY_POLICY = `dcos-net policy apply - --wait ${HANG_MS / 1000}`;
+/** Every earlier release refuses to start with one of these settings. */
+const NEW_SETTINGS = Object.fromEntries(
+  KEYS.filter((key) => SCHEMA[key].since === VERSION).map((key) => [key, SCHEMA[key].fallback]),
+);
 const POOL = {
   apiVersion: "V2",
   name: "edge",
@@ -199,7 +205,13 @@ for (const release of casesByLevel(RELEASES, (each) => each === SECOND_RELEASE))
       // The master switches first in both directions, so each release leads the other once.
       for (const host of hosts) {
         await host.switchTo(EXECUTABLE);
-        host.configure({ traffic_counters: "on", flow_cache: "auto", canary: "on", health_scope: "all" });
+        host.configure({
+          ...NEW_SETTINGS,
+          traffic_counters: "on",
+          flow_cache: "auto",
+          canary: "on",
+          health_scope: "all",
+        });
         await host.shell.must("kill -HUP $(cat /run/dcos-net/agent.pid)");
         await expectReplication(hosts, host);
         // The rollback then also proves that the earlier release reads the rotated secret file.

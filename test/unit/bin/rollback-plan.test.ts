@@ -186,6 +186,20 @@ describe("rollback", () => {
     });
   }
 
+  it("keeps the originals from an agent of 0.4.0, and undoes a second rollback from that release too", async () => {
+    const config = "canary: 'off'\nnewer_setting: 1\n";
+    const settings = load();
+    write("config.yaml", config);
+    await convert("0.4.0", settings);
+    expect(readJson("config.yaml")).to.deep.equal({ canary: "off" });
+    expect(existsSync(join(root, "rollback.json")), "the journal that 0.4.0 restores").to.equal(false);
+    await convert("a5a9f4e");
+    expect((await plan("0.4.0")).blockers.join()).to.include("already converted for a5a9f4e");
+    await undoRollback(files, settings.config, log);
+    expect(read("config.yaml")).to.equal(config);
+    expect(files.list(root).filter((name) => name.includes("rollback"))).to.deep.equal([]);
+  });
+
   it("keeps later edits and deletions, and restores nothing beside a running agent", async () => {
     write("config.yaml", '{"canary": "off"}');
     write("tasks/shop.yaml", TASKS);
