@@ -54,6 +54,7 @@ export class CanaryMonitor {
   readonly #responded = new Set<string>();
   readonly #verified = new Map<CheckKind, { readonly at: number; readonly monotonic: number }>();
   readonly #reasons = new Map<CheckKind, string>();
+  readonly #adopted = new Map<CheckKind, CheckReport>();
   /** An entry is removed to discard the result of a check that is still running. */
   readonly #running = new Map<string, Check>();
   #captures: Promise<unknown> = Promise.resolve();
@@ -76,6 +77,12 @@ export class CanaryMonitor {
     } finally {
       if (this.#isCurrent(check)) this.#running.delete(check.name);
     }
+  }
+
+  /** Records a result that another component measured. That component also reports the finding. */
+  adopt(result: CheckReport): void {
+    this.#adopted.set(result.kind, result);
+    this.#count(result.kind, result.state === "verified");
   }
 
   /** Returns the checks whose last attempt failed. */
@@ -106,6 +113,7 @@ export class CanaryMonitor {
   skip(kind: CheckKind, reason: string): void {
     this.retain(kind, () => false);
     this.#verified.delete(kind);
+    this.#adopted.delete(kind);
     this.#reasons.set(kind, reason);
   }
 
@@ -127,6 +135,8 @@ export class CanaryMonitor {
     const failures = this.failures();
     const freshMs = this.#clock.rest?.isResting ? FRESH_MS.resting : FRESH_MS.active;
     return CHECK_KINDS.map((kind): CheckReport => {
+      const adopted = this.#adopted.get(kind);
+      if (adopted !== undefined) return adopted;
       const verified = this.#verified.get(kind);
       const last = verified && { verifiedAt: new Date(verified.at).toISOString() };
       const names = failures.flatMap((failure) => (failure.kind === kind ? failure.name : []));
@@ -135,6 +145,11 @@ export class CanaryMonitor {
         return { kind, state: "verified", ...last };
       return { kind, state: "not-checked", ...last, detail: this.#reasons.get(kind) ?? "no recent result" };
     });
+  }
+
+  #count(kind: CheckKind, hasPassed: boolean): void {
+    const counts = this.attempts.get(kind);
+    if (counts !== undefined) counts[hasPassed ? "passed" : "failed"] += 1;
   }
 
   #isExpected({ name, provesFault }: Check): boolean {
@@ -172,8 +187,7 @@ export class CanaryMonitor {
     if (!this.#isCurrent(check)) return undefined;
     const symptom = await check.attempt();
     if (!this.#isCurrent(check)) return undefined;
-    const counts = this.attempts.get(check.kind);
-    if (counts !== undefined) counts[symptom === undefined ? "passed" : "failed"] += 1;
+    this.#count(check.kind, symptom === undefined);
     if (symptom !== undefined && this.#isExpected(check)) this.#clock.rest?.stir();
     if (symptom !== undefined) return symptom;
     this.#suspects.delete(check.name);

@@ -2,7 +2,7 @@ import type { Subject } from "../../agent/health/finding.ts";
 import { formatAge } from "../../lib/age.ts";
 import type { Explanation } from "../evidence/model.ts";
 
-/** The kinds of checks. They are metric label values and JSON keys, so `upstream` remains although it never runs. */
+/** The kinds of checks. They are metric label values and JSON keys. */
 export const CHECK_KINDS = ["dns", "upstream", "peer", "vip", "host-port", "masquerade", "backend"] as const;
 export type CheckKind = (typeof CHECK_KINDS)[number];
 
@@ -66,7 +66,8 @@ export function isConclusive(explanation: Explanation | undefined): explanation 
 
 /** Formats the lines for `status`. `now` is Unix time in milliseconds. */
 export function formatCanaryReport(report: CanaryReport, now: number): string[] {
-  const checks = report.checks.filter(({ kind, state }) => kind !== "upstream" || state !== "not-checked");
+  // These lines describe the canary's own traffic. A failing upstream has a finding.
+  const checks = report.checks.filter(({ kind }) => kind !== "upstream");
   const listLabels = (group: readonly CheckReport[]) =>
     group.length >= CHECK_KINDS.length - 1 && group.length === checks.length
       ? "all paths"

@@ -40,7 +40,7 @@ const TUNNEL_PROBLEMS = [...TUNNEL_SYMPTOMS, "mtu-unconfirmed"];
 /** The findings that contradict a successful check, in addition to `CAUSES`. */
 const CONTRADICTIONS: Readonly<Record<CheckKind, readonly string[]>> = {
   dns: ["dns-address", "upstreams-dead"],
-  upstream: [],
+  upstream: ["upstreams-dead", "upstream", "upstream-tcp"],
   peer: TUNNEL_PROBLEMS,
   vip: [],
   "host-port": [],

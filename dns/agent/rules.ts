@@ -201,7 +201,11 @@ function* eachUpstream(
   }
 }
 
-function isDead({ health, isUnroutable, rejectsAll }: ObservedUpstream): boolean {
+export function isDead({
+  health,
+  isUnroutable,
+  rejectsAll,
+}: Pick<ObservedUpstream, "health" | "isUnroutable" | "rejectsAll">): boolean {
   if (health === "good") return rejectsAll !== undefined;
   return (health === "down" || health === "loop") && isUnroutable !== true;
 }

@@ -2,6 +2,7 @@ import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { expect } from "chai";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { OUTSIDE, startOutside } from "../support/diagnosis/canary-clients.ts";
 import { CLUSTER_CHECKS, expectSkipped, expectVerified, readCheck } from "../support/diagnosis/canary-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -72,6 +73,24 @@ describeLab("the canary", () => {
       expect(await lab.run(2, "traffic --node n2")).to.include("4321");
     });
     expect(await lab.run(2, "traffic --node n2")).not.to.include("62510");
+  });
+
+  it("follows the DNS upstream of a node without clients", async () => {
+    const expectGauge = (value: number) =>
+      retry(async () =>
+        expect(await lab.shell(1, "curl -fsS 127.0.0.1:62080/metrics")).to.include(
+          `dcos_net_canary_up{check="upstream"} ${value}`,
+        ),
+      );
+    const upstream = await startOutside(lab);
+    await lab.reload(1, { dns_upstreams: OUTSIDE.v4 });
+    await expectGauge(1);
+    upstream.kill("SIGSTOP");
+    await expectGauge(0);
+    await retry(() => expect(readCheck(lab, 1, "upstream")).to.include({ state: "failing" }));
+    upstream.kill("SIGCONT");
+    await expectGauge(1);
+    await expectVerified(lab, 1, ["upstream"]);
   });
 
   it("does not report a peer whose canary is off", async () => {
@@ -147,6 +166,7 @@ describeLab("the canary", () => {
   it("works on an isolated network", async () => {
     await lab.command(1, "network", "update", "dcos", "--isolated");
     await expectSkipped(lab, 1, "masquerade", /not open/);
+    await expectSkipped(lab, 1, "upstream", /no access to the outside/);
     await Promise.all([1, 2].map((host) => expectVerified(lab, host, ["dns", "peer", "vip", "host-port", "backend"])));
     expect(lab.findings(1)).to.deep.equal([]);
     await lab.labs.ok("lab", "stop", "--name", "web");

@@ -15,12 +15,13 @@ import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import type { Explanation } from "../../evidence/model.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
 import type { CanaryMonitor, Check } from "../monitor.ts";
-import { CHECK_KINDS, type CheckKind, type CheckTarget } from "../report.ts";
+import { CHECK_KINDS, type CheckKind, type CheckReport, type CheckTarget } from "../report.ts";
 import type { CanaryAttachment } from "./attachment.ts";
 import { type BackendScope, type CanaryBackend, CanaryBackends, parseBackendAddress } from "./backends.ts";
 import { CANARY_PORT, MIN_ECHO_BYTES } from "./echo.ts";
 import { type CanaryPeer, CanaryPeers } from "./peers.ts";
 import { FIRST_PORT, PORT_COUNT, type Probe, Prober } from "./probes.ts";
+import { UpstreamCheck } from "./upstream.ts";
 
 /** The DNS server answers this name from its own zones. */
 const CLUSTER_NAME = "ready.spartan";
@@ -57,6 +58,7 @@ export class CanaryChecks {
   readonly #prober: Prober;
   readonly #peers: CanaryPeers;
   readonly #backends = new CanaryBackends();
+  readonly #upstreams = new UpstreamCheck();
   #site: CanarySite;
   #nextPort: number;
 
@@ -77,9 +79,9 @@ export class CanaryChecks {
   runRound(site: CanarySite, round: number): void {
     this.#site = site;
     const peers = this.#selectPeers(round);
-    const selectors: Record<CheckKind, () => Selection> = {
+    const selectors: Record<CheckKind, () => Selection | CheckReport> = {
       dns: () => this.#selectDns(),
-      upstream: () => "the canary sends no traffic outside the cluster",
+      upstream: () => this.#assessUpstreams(),
       peer: () => (peers.length === 0 ? NO_PEER : peers.flatMap((peer) => this.#checkPeer(peer))),
       vip: () => this.#selectVip(),
       "host-port": () => this.#selectHostPort(),
@@ -89,6 +91,7 @@ export class CanaryChecks {
     for (const kind of CHECK_KINDS) {
       const selection = selectors[kind]();
       if (typeof selection === "string") this.#monitor.skip(kind, selection);
+      else if ("state" in selection) this.#monitor.adopt(selection);
       else {
         // Each selection includes the suspects that still exist.
         this.#monitor.retain(kind, (name) => selection.some((check) => check.name === name));
@@ -116,6 +119,14 @@ export class CanaryChecks {
         { ...endpoint, probe: this.#prober.query(protocol, CLUSTER_NAME), ...(protocol === "udp" && { protocol }) },
       ),
     );
+  }
+
+  #assessUpstreams(): CheckReport | string {
+    const dns = DNS_STATE.read(this.#context.state);
+    if (dns === undefined) return "dns is off";
+    if (this.#isSealed()) return "the network has no access to the outside";
+    const root = dns.report().forwarding.zones.find(({ zone }) => zone === "");
+    return this.#upstreams.assess(root?.upstreams ?? [], this.#context.clock.now());
   }
 
   /** Returns the peers with a failed check, followed by the next peers of the rotation. */

@@ -15,22 +15,30 @@ const SERVERS = `for (let port = 80; port < 90; port++)
 const variables = LabState.setBy<string>("startClientCluster");
 const loops = new LabState<Bun.Subprocess[]>(() => []);
 
-/** Starts two hosts, the containers `client` on n1 and `web` on n2, and servers outside the cluster. */
-export async function startClientCluster(lab: ClusterLab): Promise<void> {
-  await lab.up("--nodes", "2");
-  const enter = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
-  const wire = enter.join(" ");
+function enterSwitch(lab: ClusterLab): string[] {
+  return ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
+}
+
+/** Starts the servers at {@link OUTSIDE}, and returns their process. */
+export async function startOutside(lab: ClusterLab): Promise<Bun.Subprocess> {
+  const wire = enterSwitch(lab).join(" ");
   await lab.shell(
     1,
     `${wire} ip link set lo up; ${wire} ip address add ${OUTSIDE.v4}/24 dev underlay
     ${wire} ip address add ${OUTSIDE.gateway6}/64 dev underlay nodad; ${wire} ip address add ${OUTSIDE.v6} dev lo
     ip -6 route add default via ${OUTSIDE.gateway6}`,
   );
-  const outside = Bun.spawn([...enter, process.execPath, "-e", SERVERS]);
-  lab.onClose(() => {
-    stopLoops(lab);
-    outside.kill();
-  });
+  const outside = Bun.spawn([...enterSwitch(lab), process.execPath, "-e", SERVERS]);
+  lab.onClose(() => outside.kill("SIGKILL"));
+  return outside;
+}
+
+/** Starts two hosts, the containers `client` on n1 and `web` on n2, and servers outside the cluster. */
+export async function startClientCluster(lab: ClusterLab): Promise<void> {
+  await lab.up("--nodes", "2");
+  const wire = enterSwitch(lab).join(" ");
+  await startOutside(lab);
+  lab.onClose(() => stopLoops(lab));
   await retry(() => lab.command(1, "config", "set", "dns_upstreams", OUTSIDE.v4));
   await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1d");
   await startServers(lab, "web", "--vip", "/web:80", "--publish", "5300:5300/udp");
