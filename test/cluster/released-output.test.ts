@@ -1,11 +1,13 @@
 import { expect } from "chai";
 import { collectJoinShapes, collectLabShapes, type Shapes } from "../released/output.ts";
 import { Recording } from "../released/recording.ts";
+import { listSeries, startSeriesLab } from "../released/series.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, Labs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { TEST_LIMIT_MS } from "../support/wait.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 function itKeepsShapes(file: string, current: () => Shapes): void {
   for (const recording of Recording.containing(file)) {
@@ -33,6 +35,20 @@ describeLab("JSON output of commands and routes", function () {
   after(() => labs.clear());
 
   itKeepsShapes("output.json", () => shapes);
+});
+
+describeLab("metric series and canary checks", function () {
+  this.timeout(2 * TEST_LIMIT_MS);
+  const lab = useClusterLab();
+  before(() => startSeriesLab(lab));
+
+  for (const recording of Recording.containing("series.json")) {
+    it(`keep every label value of release ${recording.release}`, () =>
+      retry(async () => {
+        const current = await listSeries(lab);
+        expect(recording.json<string[]>("series.json").filter((each) => !current.includes(each))).to.deep.equal([]);
+      }));
+  }
 });
 
 describeLab("JSON output of init, join and token", function () {

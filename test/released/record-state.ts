@@ -1,9 +1,10 @@
-import { mkdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { withImage } from "../../scripts/demo-docker.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { DcosCluster } from "../support/dcos/dcos-host.ts";
-import { TEST_LIMIT_MS } from "../support/wait.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 import { awaitOutput, createPool, runOnce, WEB_SERVER, writePolicyFile } from "./lab-node.ts";
 import { captureRpc } from "./record-rpc.ts";
 import { captureJoin } from "./record-wire.ts";
@@ -25,6 +26,10 @@ const COMPOSE_FILE = `services:
     image: busybox
     command: httpd -f
 `;
+const PLACED_COMPOSE_FILE = `${COMPOSE_FILE}  db:
+    image: busybox
+    command: httpd -f
+`;
 
 /** Records the files of a three-node cluster that uses every feature, and the commands that report on them. */
 export async function recordState(recording: Recording): Promise<void> {
@@ -43,7 +48,8 @@ export async function recordState(recording: Recording): Promise<void> {
     await change(`policy apply ${writePolicyFile(lab.labs)}`);
     await lab.inContainer("idle1", "dcos-net", "lab", "fetch", `http://${await lab.addressOf("web")}/`);
     await run("policy denied --json", "idle1");
-    await recordCompose(lab, recording);
+    await recordCompose(lab, recording, "store", COMPOSE_FILE);
+    await recordCompose(lab, recording, "placed", PLACED_COMPOSE_FILE, "--here", "cart");
     recording.write("rpc.json", await captureRpc(lab));
     recording.copy(lab.config(1)["cluster_secret_file"] ?? "", "secret");
 
@@ -63,6 +69,7 @@ export async function recordState(recording: Recording): Promise<void> {
       await lab.signal(node, "SIGTERM");
       for (const name of ["state", "leases", "tasks"]) recording.copy(lab.path(node, name), `n${node}/${name}`);
     }
+    await recordCrash(lab, recording);
   } finally {
     await lab.close();
   }
@@ -98,13 +105,36 @@ async function startContainers(lab: ClusterLab): Promise<void> {
 }
 
 /** Prepares and starts a Compose project, which also gives the Docker driver a cluster network. */
-async function recordCompose(lab: ClusterLab, recording: Recording): Promise<void> {
-  const directory = lab.path(1, "store");
+async function recordCompose(
+  lab: ClusterLab,
+  recording: Recording,
+  project: string,
+  content: string,
+  ...options: string[]
+): Promise<void> {
+  const directory = lab.path(1, project);
   mkdirSync(directory);
-  writeFileSync(`${directory}/docker-compose.yml`, COMPOSE_FILE);
-  await lab.command(1, "compose", "prepare", directory);
+  writeFileSync(`${directory}/docker-compose.yml`, content);
+  await lab.command(1, "compose", "prepare", directory, ...options);
   await lab.onHost(1, "sh", "-c", 'cd "$0" && docker-compose up --detach', directory);
-  recording.copy(directory, "compose/store");
+  recording.copy(directory, `compose/${project}`);
+}
+
+/** Records the files of an agent that was killed after a change that only the snapshot's tail holds. */
+async function recordCrash(lab: ClusterLab, recording: Recording): Promise<void> {
+  const snapshot = lab.path(2, "state/facts.snapshot");
+  const savedAt = statSync(snapshot).mtimeMs;
+  await lab.start(2);
+  await until(() => statSync(snapshot).mtimeMs > savedAt, "the next snapshot");
+  // The directory makes all further snapshots fail.
+  await retry(() => mkdirSync(`${snapshot}.part`));
+  lab.setTasks(2, "shop", [{ id: "latest", name: "latest", addresses: ["9.0.1.9"] }]);
+  await awaitOutput(lab.labs, 2, "task ls", "latest");
+  await lab.plug(3, false);
+  const results = lab.path(2, "state/reachability.json");
+  await until(() => existsSync(results) && readFileSync(results, "utf8").includes("silent"), "the probe results");
+  await lab.signal(2, "SIGKILL");
+  for (const path of [snapshot, `${snapshot}.tail`, results]) recording.copy(path, `crashed/${basename(path)}`);
 }
 
 /** Migrates the masters and the first agent of a DC/OS cluster, and records a journal of each role. */

@@ -2,8 +2,10 @@ import { bareHosts } from "../support/bare-hosts.ts";
 import { Labs } from "../support/lab.ts";
 import { collectJoinShapes, collectLabShapes } from "./output.ts";
 import { recordMigration, recordState } from "./record-state.ts";
+import { recordUpgrade } from "./record-upgrade.ts";
 import { captureGossip } from "./record-wire.ts";
 import { Recording } from "./recording.ts";
+import { captureSeries } from "./series.ts";
 import { currentSurface } from "./surface.ts";
 
 // Records the golden files of a release from this source tree and its executable. See README.md.
@@ -12,9 +14,11 @@ const PARTS: Readonly<Record<string, (recording: Recording) => void | Promise<vo
   surface: (recording) => recording.write("surface.json", currentSurface()),
   gossip: (recording) => recording.write("gossip.json", captureGossip()),
   output: recordOutput,
+  series: async (recording) => recording.write("series.json", await captureSeries()),
   membership: recordMembership,
   state: recordState,
   migration: recordMigration,
+  upgrade: recordUpgrade,
 };
 
 async function recordOutput(recording: Recording): Promise<void> {

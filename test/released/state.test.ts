@@ -1,7 +1,12 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
+import * as v from "valibot";
+import { withInheritedValues } from "../../agent/config/inherited.ts";
+import { readReleaseHistory } from "../../agent/config/release-history.ts";
+import type { Key } from "../../agent/config/schema.ts";
+import { readPreparedRelease, restoreFiles } from "../../agent/rollback/journal.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { readMembership } from "../../bin/membership/settings-file.ts";
 import { serializeBackup } from "../../cluster/allocation/backup.ts";
@@ -18,12 +23,15 @@ import { readSavedId } from "../../cluster/identity.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
+import { loadPreviousState } from "../../cluster/snapshot-writer.ts";
 import { loadIdentityKey } from "../../cluster/trust/identity-key.ts";
 import { Keyring } from "../../cluster/trust/keyring.ts";
 import { AddressHistory } from "../../cnm-driver/address-history.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
+import { ProjectRecords } from "../../containers/compose/agent/records.ts";
 import { readOverrideHeader } from "../../containers/compose/override.ts";
 import { Journal } from "../../dcos/migrate/journal.ts";
+import { SAVED_RESULTS } from "../../diagnosis/paths/agent/reachability.ts";
 import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { type Fact, factName } from "../../facts/fact.ts";
 import { decodeSnapshot } from "../../gossip/snapshot.ts";
@@ -31,8 +39,10 @@ import { linuxFiles as files } from "../../kernel/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
+import { formatPrefix } from "../../lib/address.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { Retries } from "../../lib/retries.ts";
+import { readAllocated } from "../../overlay/allocated-file.ts";
 import { readDenialLog, writeDenialLog } from "../../policy/agent/audit/saved-log.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import { toDocument } from "../../policy/format.ts";
@@ -73,6 +83,12 @@ function readFacts(path: string): Fact[] {
     expect(factName(fact)).to.equal(key);
     return fact;
   });
+}
+
+/** Returns the release whose defaults a recorded host keeps. `root` is the host's root directory. */
+function readDefaults(root: string): string {
+  const paths = { state_dir: `${root}/var/lib/dcos-net`, run_dir: root, cni_dir: root, cluster_secret_file: "" };
+  return readReleaseHistory(files, paths).defaults;
 }
 
 /** Record kinds have no registry, because each feature reads only its own. */
@@ -240,6 +256,56 @@ describe("stored state of earlier releases", () => {
 
   itReads("the Compose override", "compose/store/*.override.yml", (path) => {
     expect(readOverrideHeader(readText(path))).to.deep.equal({ project: "store", isEdited: false, isPlaced: false });
+  });
+
+  itReads("the Compose placement", "n1/state/compose-projects.json", (path, recording) => {
+    const projects = new ProjectRecords(files, dirname(path), expect.fail).list();
+    expect(projects).to.deep.equal(readJson(path).projects);
+    expect(projects.map(({ project, here }) => [project, here])).to.deep.equal([
+      ["store", undefined],
+      ["placed", ["cart"]],
+    ]);
+    const override = readText(recording.path("compose/placed/docker-compose.override.yml"));
+    expect(readOverrideHeader(override)).to.deep.equal({ project: "placed", isEdited: false, isPlaced: true });
+  });
+
+  itReads("the snapshot tail", "crashed/facts.snapshot.tail", (tail) => {
+    const path = tail.replace(/\.tail$/, "");
+    const entries = loadPreviousState(files, path, log)?.logs.flatMap((each) => each.entries) ?? [];
+    const facts = entries.map(({ value = new Uint8Array() }) => decodeFact(value));
+    const isLatest = (fact: Fact): boolean => fact.kind === "task" && fact.body.name === "latest";
+    expect([readFacts(path), facts].map((all) => all.filter(isLatest).length)).to.deep.equal([0, 1]);
+  });
+
+  itReads("the allocated ranges", "*/state/allocated-ranges", (path) => {
+    expect(readAllocated(files, dirname(path)).map(formatPrefix)).to.deep.equal(readText(path).trimEnd().split("\n"));
+  });
+
+  itReads("the probe results", "crashed/reachability.json", (path) => {
+    expect(v.parse(SAVED_RESULTS, readJson(path))).to.deep.equal(readJson(path));
+  });
+
+  itReads("the inherited defaults", "from-*/settings.json", (path) => {
+    const root = dirname(path);
+    const local = readConfig({ text: readText(`${root}/etc/dcos-net/config.json`), file: "config.json", env: {} });
+    const { config, origins } = withInheritedValues(local, readDefaults(root));
+    const stored = Object.entries<{ value: unknown; origin: string }>(readJson(path).values);
+    const inherited = stored.filter(([, { origin }]) => origin.startsWith("release "));
+    expect(inherited).not.to.deep.equal([]);
+    for (const [key, { value, origin }] of inherited)
+      expect([config[key as Key], origins[key as Key]], key).to.deep.equal([value, origin]);
+  });
+
+  itReads("the rollback journal", "after-rollback/var/lib/dcos-net/rollback.json", async (path, recording) => {
+    const root = join(dirname(path), "../../..");
+    const journal: { edits: { path: string }[] } = readJson(path);
+    // The journal has absolute paths, which must lead into the copy.
+    const edits = journal.edits.map((edit) => ({ ...edit, path: root + edit.path }));
+    writeFileSync(path, JSON.stringify({ ...journal, edits }));
+    expect([readPreparedRelease(files, dirname(path)), readDefaults(root)]).to.deep.equal(["a5a9f4e", "0.1.0"]);
+    await restoreFiles(files, dirname(path), log);
+    for (const file of ["etc/dcos-net/config.json", "etc/dcos-net/tasks/shop.yaml"])
+      expect(readText(join(root, file))).to.equal(readText(recording.path(`before-rollback/${file}`)));
   });
 
   itReads("the migration journals", "*/migration.json", async (path) => {

@@ -12,7 +12,6 @@ export const RELEASES_BEFORE_0_4: readonly string[] = [...RELEASES_BEFORE_0_3, T
 
 /** The git revision of every release that this tree must stay compatible with, oldest first. */
 export const RELEASES: readonly string[] = [...RELEASES_BEFORE_0_4, "a8c58f30"];
-export const LATEST_RELEASE = RELEASES.at(-1) ?? FIRST_RELEASE;
 
 const TREE = join(import.meta.dir, "../..");
 

@@ -31,7 +31,7 @@ const REPLY_CHECK_MS = 300;
 const PROBE_OPERATION = "probe the other nodes";
 const PROBE_IMPACT = "the tasks of a node count as unreachable whenever its agent is absent";
 
-const SAVED_RESULTS: v.GenericSchema<unknown, SavedResults> = v.object({
+export const SAVED_RESULTS: v.GenericSchema<unknown, SavedResults> = v.object({
   hosts: v.array(v.tuple([v.string(), v.picklist(["serving", "host-only", "silent"])])),
   checks: v.array(
     v.object({
