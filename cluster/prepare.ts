@@ -153,8 +153,9 @@ export function loadOverlayNetwork(config: MemberSettings, log: Log): OverlayNet
   if (path === "") return parseOverlayNetwork(DEFAULT_NETWORK);
   const content = readTextFile(path);
   if (content !== undefined) {
-    const network = parseOverlayNetworkText(content, path);
-    for (const problem of findDuplicateKeys(content, path)) log.warn("odd overlay configuration", { problem });
+    const warn = (problem: string): void => log.warn("odd overlay configuration", { problem });
+    const network = parseOverlayNetworkText(content, path, warn);
+    for (const problem of findDuplicateKeys(content, path)) warn(problem);
     return network;
   }
   const remedy = "create the file, or leave overlay_network_file empty to use the default DC/OS overlays";

@@ -1,3 +1,4 @@
+import { hasInstallerKeys } from "../../lib/dcos-config.ts";
 import { findDuplicateKeys, readDocument, syntaxForPath } from "../../lib/document.ts";
 import { DocumentError, formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
@@ -144,6 +145,7 @@ function openFile(schema: Schema, content: ConfigSources["text"], file: string):
 
 /** Describes a document that belongs in the file or directory of a setting. */
 function describeOtherFile(schema: Schema, document: object): string | undefined {
+  if (hasInstallerKeys(document)) return "a DC/OS config.yaml: use it with the overlay_network_file setting";
   for (const key of listKeys(schema)) {
     const { file } = schema[key];
     if (file?.keys.some((each) => Object.hasOwn(document, each)))

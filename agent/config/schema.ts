@@ -1,3 +1,4 @@
+import { DCOS_EQUIVALENTS } from "../../lib/dcos-config.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
 import { CLUSTER_SETTINGS } from "./cluster.ts";
 import { MIGRATION_SETTINGS } from "./dcos.ts";
@@ -40,9 +41,9 @@ export function isKey(schema: Schema, word: string): word is Key {
   return Object.hasOwn(schema, word);
 }
 
-/** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
+/** Returns a "did you mean" suffix for an error message, or an empty string if no setting is similar or equivalent. */
 export function suggestKey(schema: Schema, key: string): string {
-  const suggestion = findClosestMatch(key, listKeys(schema));
+  const suggestion = DCOS_EQUIVALENTS.get(key.toLowerCase()) ?? findClosestMatch(key, listKeys(schema));
   return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
 }
 

@@ -1,10 +1,12 @@
 import type { Prefix } from "../../lib/address.ts";
+import { OVERLAY_SECTION } from "../../lib/dcos-config.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Overlay } from "../networks/cluster.ts";
 import { MAX_MTU, MIN_MTU } from "../networks/mtu.ts";
 import { listOverlayRanges, readOui, readOverlays, readPool } from "../networks/network-keys.ts";
 import { invalidConfigError, type ObjectFile, type Problem, readObject, Section } from "../networks/section.ts";
 import { findOverlaps } from "../networks/subnet.ts";
+import { isDcosConfig, readDcosConfig } from "./dcos-config.ts";
 import { requireOverlaysFit } from "./overlay-entries.ts";
 
 /** The leader's configuration, called `dcos_overlay_network` in DC/OS. */
@@ -38,17 +40,20 @@ export const DEFAULT_NETWORK = {
  * - ranges that overlap or are too small for one usable subnet;
  * - overlay names that are unsafe as file or device names;
  * - IPv6 overlays if `vtep_subnet6` is missing, because they would be unreachable.
- * Throws a NetError `invalid` that names `source` and lists all invalid keys.
+ * Throws a NetError `invalid` that names `source` and lists all invalid keys. `path` is the key of `value` in `file`.
  */
 export function parseOverlayNetwork(
   value: unknown,
-  source = "dcos_overlay_network",
+  source = OVERLAY_SECTION,
   file?: ObjectFile,
+  path = "",
 ): OverlayNetwork {
-  if (!isObject(value))
-    throw invalidConfigError(source, [{ message: "must be an object with vtep_subnet, vtep_mac_oui and overlays" }]);
+  if (!isObject(value)) {
+    const message = `${path && `${path}: `}must be an object with vtep_subnet, vtep_mac_oui and overlays`;
+    throw invalidConfigError(source, [{ key: path, message }], file);
+  }
   const problems: Problem[] = [];
-  const section = new Section("", value, problems);
+  const section = new Section(path, value, problems);
   section.allow(NETWORK_KEYS);
   for (const key of ["vtep_subnet", "vtep_mac_oui", "overlays"]) section.required(key);
   const vtepSubnet = readPool(section, "vtep_subnet", 4);
@@ -61,8 +66,8 @@ export function parseOverlayNetwork(
   }
   const overlays = definitions.map(({ overlay }) => overlay);
   const spaces = listOverlayRanges(definitions);
-  if (vtepSubnet !== undefined) spaces.push({ key: "vtep_subnet", prefix: vtepSubnet });
-  if (vtepSubnet6 !== undefined) spaces.push({ key: "vtep_subnet6", prefix: vtepSubnet6 });
+  if (vtepSubnet !== undefined) spaces.push({ key: section.path("vtep_subnet"), prefix: vtepSubnet });
+  if (vtepSubnet6 !== undefined) spaces.push({ key: section.path("vtep_subnet6"), prefix: vtepSubnet6 });
   problems.push(...findOverlaps(spaces));
   requireVtepSubnet6(section, overlays);
   if (problems.length > 0 || vtepSubnet === undefined || macOui === undefined)
@@ -70,12 +75,28 @@ export function parseOverlayNetwork(
   return { vtepSubnet, vtepSubnet6, macOui, vtepMtu, overlays };
 }
 
-/** Parses a configuration file. Throws like {@link parseOverlayNetwork}, adding line and column numbers. */
-export function parseOverlayNetworkText(content: Uint8Array | string, source: string): OverlayNetwork {
+/**
+ * Parses a file with the value of `dcos_overlay_network`, or a whole DC/OS config.yaml. Throws like {@link
+ * parseOverlayNetwork}, adding line and column numbers.
+ */
+export function parseOverlayNetworkText(
+  content: Uint8Array | string,
+  source: string,
+  warn: (problem: string) => void = () => {},
+): OverlayNetwork {
   const file = readObject(content, source);
-  const network = parseOverlayNetwork(file.values, source, file);
+  const network = isDcosConfig(file.values)
+    ? parseDcosConfig(file, source, warn)
+    : parseOverlayNetwork(file.values, source, file);
   requireOverlaysFit(network.overlays, `use ${source}`);
   return network;
+}
+
+function parseDcosConfig(file: ObjectFile, source: string, warn: (problem: string) => void): OverlayNetwork {
+  const { section = DEFAULT_NETWORK, isEnabled, warnings } = readDcosConfig(file, source);
+  const network = parseOverlayNetwork(section, source, file, OVERLAY_SECTION);
+  for (const warning of warnings) warn(warning);
+  return isEnabled ? network : { ...network, overlays: network.overlays.map((each) => ({ ...each, enabled: false })) };
 }
 
 function requireVtepSubnet6(section: Section, overlays: readonly Overlay[]): void {

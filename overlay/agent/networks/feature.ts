@@ -37,4 +37,5 @@ export const networkFeature: Feature = {
   ],
   findings,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+  handOver: async (context) => (await import("./rollback.ts")).listHandOverEffects(context),
 };

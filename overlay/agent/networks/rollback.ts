@@ -1,13 +1,15 @@
 import { dirname } from "node:path";
 import { listObjects, listSyntaxChanges, planEdit, removeNewerKeys } from "../../../agent/rollback/documents.ts";
 import type { RollbackContext, RollbackEffect } from "../../../agent/rollback/effects.ts";
+import { readContent, tryParseObject } from "../../../agent/rollback/journal.ts";
+import { isDcosConfig } from "../../../cluster/allocation/dcos-config.ts";
 import type { OverlayNetwork } from "../../../cluster/allocation/network.ts";
 import { serializeNetwork } from "../../../cluster/allocation/stored.ts";
 import type { OverlaySpec } from "../../../cluster/definition/kinds/overlay.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import { loadOverlayNetwork } from "../../../cluster/prepare.ts";
 import { DockerStore } from "../../../cnm-driver/store.ts";
-import type { Release } from "../../../lib/releases.ts";
+import { isBefore, type Release } from "../../../lib/releases.ts";
 
 /** The limit of releases before 0.3.0. */
 const MAX_EARLIER_OVERLAYS = 64;
@@ -32,6 +34,18 @@ export function listRollbackEffects(context: RollbackContext): RollbackEffect[] 
   if (context.overlays.filter(({ closed }) => !closed).length > MAX_EARLIER_OVERLAYS)
     effects.push({ blocker: `the release supports only ${MAX_EARLIER_OVERLAYS} networks; remove the others first` });
   return effects;
+}
+
+/** Releases before 0.5.0 reject a whole DC/OS config.yaml, so they get a copy of its overlay section. */
+export function listHandOverEffects(context: RollbackContext): RollbackEffect[] {
+  const { config, release, log } = context;
+  if (!isBefore(release, "0.5.0") || !usesDcosConfig(context)) return [];
+  return writeOverlayFile(context, loadOverlayNetwork(config, log), "write the overlays of the DC/OS config.yaml");
+}
+
+function usesDcosConfig({ config: { overlay_network_file: path }, files }: RollbackContext): boolean {
+  const content = path === "" ? undefined : readContent(files, path);
+  return content !== undefined && isDcosConfig(tryParseObject(content, path) ?? {});
 }
 
 function checkClosedNetworks({ config, kernel, overlays }: RollbackContext): RollbackEffect[] {
@@ -66,23 +80,30 @@ function checkDockerNetworks({ config, files, log }: RollbackContext): RollbackE
 
 /** An earlier master reads the overlays only from its file, and would undo the changes of the `network` commands. */
 function convertOverlayFile(context: RollbackContext): RollbackEffect[] {
-  const { config, configFile, files, network: active, release, log } = context;
+  const { config, files, network: active, release, log } = context;
   const convert = (path: string): RollbackEffect[] =>
     planEdit(files, path, ({ overlays }, text) => [
       ...listSyntaxChanges(text, release),
       ...listObjects(overlays).flatMap((overlay) => removeNewerKeys(overlay, OVERLAY_KEY_RELEASES, release)),
     ]).map((edit) => ({ edit }));
   if (config.cluster_secret_file === "") return convert(config.nodes_file);
-  if (config.role !== "master" || active === undefined) return [];
+  if (config.role !== "master" || active === undefined) return listHandOverEffects(context);
   const configured = config.overlay_network_file;
-  if (Bun.deepEquals(normalize(loadOverlayNetwork(config, log)), normalize(active)))
+  if (!usesDcosConfig(context) && Bun.deepEquals(normalize(loadOverlayNetwork(config, log)), normalize(active)))
     return configured === "" ? [] : convert(configured);
+  return writeOverlayFile(context, active, "write the cluster's current networks");
+}
+
+/** Never overwrites a DC/OS config.yaml, which has other content. */
+function writeOverlayFile(context: RollbackContext, network: OverlayNetwork, change: string): RollbackEffect[] {
+  const { config, configFile, files } = context;
+  const configured = usesDcosConfig(context) ? "" : config.overlay_network_file;
   // The file must last as long as the setting. An earlier `leave` keeps the setting, but empties the state directory.
   const path = configured || `${dirname(configFile)}/rollback-networks.json`;
   const edits = planEdit(files, path, (content) => {
     for (const key of Object.keys(content)) delete content[key];
-    Object.assign(content, serializeNetwork(active));
-    return ["write the cluster's current networks"];
+    Object.assign(content, serializeNetwork(network));
+    return [change];
   });
   return edits.map((edit) => ({ edit, settings: configured === "" ? { overlay_network_file: path } : {} }));
 }

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { inspectConfig } from "../../../../agent/config/config.ts";
 import { buildSchema } from "../../../../agent/config/schema.ts";
 import { SCHEMA } from "../../../../bin/features.ts";
+import { DCOS_EQUIVALENTS } from "../../../../lib/dcos-config.ts";
 
 const inspect = (document: object, schema = SCHEMA) =>
   inspectConfig(schema, { text: JSON.stringify(document), file: "a.json", env: {} });
@@ -17,7 +18,13 @@ describe("the schema that the features declare", () => {
     expect(inspect({ keep_disabled: "dns", api_port: 81 }, buildSchema([])).config.api_port).to.equal(81);
   });
 
+  it("names the setting that replaces a DC/OS key", () => {
+    expect(inspect({ dcos_net_cluster_identity: true }).problems.join()).to.contain('did you mean "cluster_identity"?');
+    expect(SCHEMA).to.include.keys(...new Set(DCOS_EQUIVALENTS.values()));
+  });
+
   for (const [document, hint] of [
+    [{ bootstrap_url: "", resolvers: [] }, "a DC/OS config.yaml: use it with the overlay_network_file setting"],
     [{ overlays: [], nodes: [] }, "a nodes file: use it with the nodes_file setting or `dcos-net agent --nodes`"],
     [{ overlays: [] }, "a list of overlays: use it with the overlay_network_file setting"],
     [{ cniVersion: "1.0.0" }, "a CNI configuration: move it to cni_dir"],
