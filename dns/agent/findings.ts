@@ -1,7 +1,9 @@
 import type { FeatureFindings, HostObservations } from "../../agent/feature.ts";
-import type { DnsReport } from "../report.ts";
+import type { DnsReport, ForwardTimes } from "../report.ts";
 import { DNS_RULES, type DnsObservations, type ObservedDns } from "./rules.ts";
 import { DNS_STATE } from "./state.ts";
+
+const MESOS_ZONE = "mesos";
 
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   rules: DNS_RULES,
@@ -11,12 +13,26 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
     const { isServing, isStarting = false, problem } = dns.process();
     // Until the process has taken over, its predecessor or `migrate` answers on the addresses.
     const report = { ...dns.report(), ...(!isServing && { waiting: [] }) };
+    const unserved = findUnservedMesosZone(report, dns.times());
     return {
-      dns: { ...observeDns(report, host), ...(problem !== undefined && { processProblem: problem }) },
+      dns: {
+        ...observeDns(report, host),
+        ...(unserved && { unservedMesosZone: unserved }),
+        ...(problem !== undefined && { processProblem: problem }),
+      },
       isDnsStarting: isStarting,
     };
   },
 };
+
+/** Masters that have never answered are no problem by themselves, because most clusters do not use the zone. */
+function findUnservedMesosZone({ forwarding }: DnsReport, times: readonly ForwardTimes[]) {
+  const upstreams = forwarding.zones.find(({ zone }) => zone === MESOS_ZONE)?.upstreams ?? [];
+  const failures = times.find(({ zone }) => zone === MESOS_ZONE)?.failures ?? 0;
+  const isUnserved = upstreams.every(({ health, lastFailure }) => health === "unknown" && lastFailure !== undefined);
+  if (failures === 0 || upstreams.length === 0 || !isUnserved) return undefined;
+  return { upstreams: upstreams.map(({ upstream }) => upstream) };
+}
 
 function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObservations): ObservedDns {
   const hasDefaultRoute = host.hasDefaultRoute;

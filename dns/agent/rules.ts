@@ -17,6 +17,8 @@ export interface ObservedDns {
   /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasDefaultRoute: boolean;
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
+  /** Set if `.mesos` queries have failed, and no master has ever answered. */
+  readonly unservedMesosZone?: { readonly upstreams: readonly string[] };
 }
 
 export interface ObservedUpstream {
@@ -98,6 +100,20 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
         cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
         remedy: suggestUpstreamFix(root.zone),
         impact: `${EXTERNAL_NAMES} do not resolve`,
+      };
+    },
+  },
+  {
+    kind: "mesos-zone",
+    // One stray query must not make a cluster without Mesos unhealthy.
+    severity: "notice",
+    *find({ dns }) {
+      if (dns?.unservedMesosZone === undefined) return;
+      yield {
+        object: "DNS zone mesos",
+        cause: `clients have queried .mesos names, but no master serves them at ${dns.unservedMesosZone.upstreams.join(", ")}`,
+        remedy: "on each master, set mesos_dns to on, set mesos_master to the Mesos masters, and restart the agent",
+        impact: "names such as leader.mesos do not resolve",
       };
     },
   },

@@ -430,6 +430,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "dns-problem": [{ dns: { ...DNS, problems: ["cannot write /etc/resolv.conf: Read-only file system"] } }],
   "upstreams-none": [{ dns: { ...DNS, zones: [{ zone: "", upstreams: [] }] } }],
+  "mesos-zone": [{ dns: { ...DNS, unservedMesosZone: { upstreams: ["192.168.7.11:61053"] } } }],
   "upstreams-dead": [
     { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, rejectsAll: "SERVFAIL" }] }] } },
     {

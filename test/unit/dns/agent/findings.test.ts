@@ -7,7 +7,7 @@ describe("the DNS observations", () => {
   function listUnbound(isDeferring: boolean) {
     const report = { waiting: ["198.51.100.1:53"], problems: [], forwarding: { zones: [] } };
     const state = DNS_STATE.provide(
-      () => ({ report: () => report, process: () => ({ isServing: !isDeferring }) }) as never,
+      () => ({ report: () => report, times: () => [], process: () => ({ isServing: !isDeferring }) }) as never,
     ) as unknown as ApiState;
     return DNS_FINDINGS.observe(state, { hasDefaultRoute: true, portHolder: () => undefined }).dns?.unboundAddresses;
   }
@@ -15,5 +15,17 @@ describe("the DNS observations", () => {
   it("include an unbound address, except while the previous server still answers on it", () => {
     expect(listUnbound(false)).to.deep.equal([{ address: "198.51.100.1:53" }]);
     expect(listUnbound(true)).to.deep.equal([]);
+  });
+
+  it("include the mesos zone only if queries have failed and no master has ever answered", () => {
+    const observe = (failures: number, ...healths: string[]) => {
+      const upstreams = healths.map((health) => ({ upstream: "10.0.0.1:61053", health, lastFailure: "ECONNREFUSED" }));
+      const report = { waiting: [], problems: [], forwarding: { zones: [{ zone: "mesos", upstreams }] } };
+      const dns = { report: () => report, times: () => [{ zone: "mesos", failures }], process: () => ({}) };
+      const state = DNS_STATE.provide(() => dns as never) as unknown as ApiState;
+      return DNS_FINDINGS.observe(state, { hasDefaultRoute: true, portHolder: () => undefined }).dns?.unservedMesosZone;
+    };
+    expect(observe(1, "unknown")).to.deep.equal({ upstreams: ["10.0.0.1:61053"] });
+    expect([observe(0, "unknown"), observe(1, "unknown", "good"), observe(1)].filter(Boolean)).to.deep.equal([]);
   });
 });
