@@ -2,7 +2,12 @@ import type { Command } from "commander";
 import type { Examples } from "../agent/feature.ts";
 
 const EXAMPLES: Examples = {
-  init: ["dcos-net init", "dcos-net init --advertise-addr 10.0.0.1", "dcos-net init --dry-run"],
+  init: [
+    "dcos-net init --preset docker",
+    "dcos-net init --preset mesos --mesos-master zk://10.0.0.1:2181/mesos",
+    "dcos-net init --advertise-addr 10.0.0.1",
+    "dcos-net init --dry-run",
+  ],
   join: [
     "dcos-net join 10.0.0.1",
     "dcos-net join node-a --token-file token --wait",

@@ -54,6 +54,7 @@ export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings, 
   readonly secret_passphrase: "on" | "off";
   readonly cluster_identity: string;
   readonly join: string;
+  readonly join_defaults: string;
   readonly advertise_address: string;
   readonly gossip_address: string;
   readonly gossip_port: number;

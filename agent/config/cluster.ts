@@ -1,4 +1,4 @@
-import { choice, integer, list, optionalPath, path, since, text } from "./kinds.ts";
+import { choice, integer, list, listOf, optionalPath, path, since, text } from "./kinds.ts";
 
 /** Node discovery, authentication and subnet allocation settings. */
 export const CLUSTER_SETTINGS = {
@@ -34,7 +34,7 @@ export const CLUSTER_SETTINGS = {
     gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
     gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
     overlay_network_file: optionalPath({
-      doc: "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
+      doc: "Masters only. A DC/OS config.yaml, or its dcos_overlay_network section. If empty, the DC/OS defaults apply.",
       file: { keys: ["overlays"], what: "a list of overlays" },
       reload: "live",
     }),
@@ -77,5 +77,12 @@ export const CLUSTER_SETTINGS = {
       doc: "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
       inherited: { value: "off", keeps: "a secret that starts with scrypt: produces the same key as before" },
     }),
+  }),
+  ...since("0.5.0", {
+    join_defaults: listOf(
+      "entries such as docker=on",
+      /^\w+=[!-~]*$/,
+      "Settings that a host adopts if it joins through this node, as KEY=VALUE,.... `init --preset` sets it.",
+    ),
   }),
 };

@@ -1,22 +1,31 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { integerInRange, repeatable } from "../../agent/cli/checked.ts";
 import { formatAge, show } from "../../agent/cli/output.ts";
+import type { Key } from "../../agent/config/schema.ts";
+import { isSetLocally } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
-import { listUsedRanges, type UsedRange } from "../../cluster/networks/free-range.ts";
 import { selectOwnAddresses } from "../../cluster/own-address.ts";
-import { listConfiguredUpstreams } from "../../dns/host-upstreams.ts";
-import { parseDnsSettings } from "../../dns/settings.ts";
-import { formatIp, formatPrefix, hostPrefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { findAdvertisedAddress, findPublicAddress, selectAdvertiseAddress } from "../membership/address.ts";
+import { checkSameSettings, formatReport, planDefaults, reportCurrent } from "../membership/defaults.ts";
 import { planEncryption } from "../membership/encryption.ts";
 import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
+import { formatJoinDefaults } from "../membership/join-defaults.ts";
+import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
-import { chooseRanges, renderOverlayNetwork } from "../membership/ranges.ts";
-import { markComplete, type PlannedFile, planFile, planSettings } from "../membership/settings-file.ts";
+import { PRESETS, type Preset, type PresetName } from "../membership/presets.ts";
+import { listRangeWarnings, planRanges, rejectConfiguredRanges } from "../membership/range-plan.ts";
+import {
+  markComplete,
+  type PlannedFile,
+  planSettings,
+  readMembership,
+  type Settings,
+} from "../membership/settings-file.ts";
 import {
   applyPlan,
   defaultTaskSettings,
@@ -31,7 +40,8 @@ import { createInvitation, describeInvitation, formatInvitation, type TokenLimit
 const OPERATION = "create a cluster";
 const TIMEOUT_REMEDY = "check `dcos-net status`, or undo the setup with `dcos-net leave`";
 
-interface Options extends TokenOptions, TokenLimits {
+interface Options extends TokenOptions, TokenLimits, MesosOptions {
+  readonly preset?: PresetName;
   readonly advertiseAddr?: string;
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
   readonly privateRanges?: true;
@@ -43,6 +53,16 @@ interface Options extends TokenOptions, TokenLimits {
 export function addInit(program: Command, app: App): void {
   addTokenOptions(program.command("init"), "join token from `token generate`", "a new token")
     .description("create a cluster on this host and print the join command for other hosts")
+    .addOption(
+      new Option("--preset <kind>", "use private ranges and the recommended settings for this kind of cluster").choices(
+        Object.keys(PRESETS),
+      ),
+    )
+    .option(
+      "--mesos-master <urls>",
+      "Mesos masters, as comma-separated URLs or zk://HOST:PORT,.../mesos (default with the mesos preset: port 5050 of this host)",
+    )
+    .addOption(mesosAgentOption())
     .option(
       "--advertise-addr <address>",
       "address that other hosts connect to; required if this host has several addresses; with --encrypt, can be the public address or hostname of a host with 1:1 NAT",
@@ -64,9 +84,11 @@ export function addInit(program: Command, app: App): void {
 This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
 and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
 containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
+Your own settings and options take precedence over a preset. Hosts that join get the preset's
+settings too, except those for masters.
 Repeat the command with the same options to complete an interrupted setup or start a stopped agent.
 A different token, --ttl, --uses, --avoid or address is rejected, and nothing is changed. The same
-applies to --private-ranges if the cluster was created without it.`,
+applies to --private-ranges and --preset if the cluster was created without their settings.`,
     )
     .action((options: Options) => init(app, options));
 }
@@ -79,7 +101,7 @@ async function init(app: App, options: Options): Promise<void> {
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
   const wasComplete = existing?.record.isComplete === true;
-  const { address, publicAddress, ranges, plan } = existing
+  const { address, publicAddress, ranges, plan, settings } = existing
     ? await planRepeat(app, existing, options)
     : await planCluster(app, host, options);
   let record = token === undefined ? undefined : tokens.get(token);
@@ -87,15 +109,21 @@ async function init(app: App, options: Options): Promise<void> {
     const remedy = "to add the token, pass it to `dcos-net token create`";
     throw alreadyMemberError(OPERATION, "the cluster was created with a different token", remedy);
   }
-  const output = { address, ranges, files: describeFiles(plan) };
-  if (dryRun) return show(out, json, output, () => [`This node's address: ${address}`, ...formatFiles(output.files)]);
+  const output = { address, ranges, files: describeFiles(plan), settings };
+  const report = formatReport(host, settings);
+  const warnings = wasComplete ? [] : listWarnings(app, existing?.host ?? host, plan, options);
+  if (dryRun) {
+    for (const warning of warnings) out.note(`warning: ${warning}`);
+    const lines = [`This node's address: ${address}`, ...report, ...formatFiles(output.files)];
+    return show(out, json, { ...output, warnings }, () => lines);
+  }
 
   await applyPlan(app, host, plan);
   // Register the token before the agent listens, because other hosts may already be waiting.
   if (token !== undefined && !wasComplete) record = registerToken(tokens, token, options);
   const { node, changed } = await startMember(app, host, 1, TIMEOUT_REMEDY);
   if (wasComplete) {
-    return show(out, json, { node, ...output, changed }, () => [
+    return show(out, json, { node, ...output, warnings, changed }, () => [
       `${node} at ${address} is healthy and has already created its cluster.`,
       describeUnchangedToken(tokens, record),
     ]);
@@ -106,12 +134,28 @@ async function init(app: App, options: Options): Promise<void> {
   const invitation = record
     ? describeInvitation(config, address, record)
     : createInvitation(app, config, address, options);
-  show(out, json, { node, ...output, changed, invitation }, () => [
+  for (const warning of warnings) out.note(`warning: ${warning}`);
+  show(out, json, { node, ...output, warnings, changed, invitation }, () => [
+    ...report,
     `${node} at ${address} is healthy and is the first node of a new cluster.`,
     ...formatInvitation(invitation),
     `Allow TCP and UDP port ${config.gossip_port} and UDP port ${tunnelPort} between the hosts.`,
   ]);
   await markComplete(files, config);
+}
+
+/** Describes the unsafe properties of the new cluster, and how to avoid them. */
+function listWarnings({ files }: App, { config }: NewHost, plan: SetupPlan | undefined, options: Options): string[] {
+  const warnings = listRangeWarnings(config, plan);
+  if (options.encrypt !== true && readSavedEncryption(files, config.state_dir)?.mode !== "required")
+    warnings.push("traffic between nodes is plaintext; to encrypt it, run `dcos-net encryption set required`");
+  if (options.preset === undefined) {
+    const presets = Object.keys(PRESETS).map((name) => `--preset ${name}`);
+    warnings.push(
+      `no preset was given; for a new cluster, ${presets.join(" or ")} selects private ranges and the recommended settings`,
+    );
+  }
+  return warnings;
 }
 
 /** Registers the token. If an interrupted run has already registered the token, its remaining uses are kept. */
@@ -140,6 +184,10 @@ async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, 
   }
   if (options.privateRanges && !record.privateRanges)
     throw alreadyMemberError(OPERATION, "the cluster was created without --private-ranges");
+  const explicit = readMesosOptions(options);
+  checkSameSettings(host, explicit, OPERATION);
+  const presetSettings = options.preset === undefined ? {} : listSettings(PRESETS[options.preset]);
+  rejectMissingSettings(app, host, presetSettings, explicit);
   const avoid = listAvoided(options);
   if (record.avoid === undefined) {
     if (avoid.length > 0) app.out.note("--avoid has no effect, because the cluster already has its address ranges");
@@ -148,7 +196,24 @@ async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, 
     throw alreadyMemberError(OPERATION, `the cluster was created ${original}`);
   }
   const address = await findAdvertisedAddress(app.kernel, host.config);
-  return { address, publicAddress: host.config.public_address, ranges: [], plan: remaining };
+  const settings = reportCurrent(host, { ...presetSettings, ...explicit });
+  return { address, publicAddress: host.config.public_address, ranges: [], plan: remaining, settings };
+}
+
+/** Throws a NetError if the earlier `init` neither wrote nor found one of the preset's settings. */
+function rejectMissingSettings(app: App, { config, configFile }: NewHost, preset: Settings, explicit: Settings): void {
+  const handled = { ...readMembership(app.files, config)?.settings, ...explicit };
+  const missing = (Object.keys(preset) as Key[]).filter(
+    (key) => !(key in handled || isSetLocally(app.settings(), key)),
+  );
+  if (missing.length === 0) return;
+  const remedy = `add them to ${configFile} and restart the agent, or run \`dcos-net leave\` first`;
+  throw alreadyMemberError(OPERATION, `it was created without the preset's settings ${missing.join(", ")}`, remedy);
+}
+
+/** Returns a preset's settings for the first node. */
+function listSettings({ master, everyNode }: Preset): Settings {
+  return { ...master, ...everyNode, join_defaults: formatJoinDefaults(everyNode) };
 }
 
 function listAvoided({ avoid = [] }: Options): string[] {
@@ -156,32 +221,31 @@ function listAvoided({ avoid = [] }: Options): string[] {
 }
 
 async function planCluster(app: App, host: NewHost, options: Options) {
-  const { kernel, files, out } = app;
+  const { files, out } = app;
   checkNewHost(app, host, OPERATION);
   const { address, named, publicAddress } = await selectAddresses(app, host, options);
   // A detected IPv4 address is not saved, so that the node follows a DHCP change. An IPv6 address is always saved,
   // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
-  const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
-  const { privateRanges } = options;
-  if (privateRanges) rejectConfiguredRanges(app, host);
-  const resolvers = privateRanges ? listResolvers(host) : [];
-  const ranges = chooseRanges([...avoided, ...listUsedRanges(kernel), ...resolvers], privateRanges);
+  const preset = options.preset && PRESETS[options.preset];
+  const privateRanges = options.privateRanges === true || preset?.privateRanges === true;
+  if (options.privateRanges) rejectConfiguredRanges(app, OPERATION);
+  const ranges = planRanges(app, host, options.avoid ?? [], privateRanges);
   for (const reason of ranges.reasons) out.note(reason);
+  const explicit = readMesosOptions(options);
+  const presetSettings = preset ? { ...ranges.kept, ...ranges.settings, ...listSettings(preset) } : {};
+  const defaults = planDefaults(app, address, presetSettings, explicit);
   const secret = planSecretFile(app, `${host.dir}/secret`);
-  const network = renderOverlayNetwork(ranges);
-  const overlays = network === undefined ? [] : [planOverlayFile(app, `${host.dir}/overlay.json`, network)];
-  const [overlay] = overlays;
   const needed = {
     cluster_secret_file: secret.path,
     role: "master",
     overlay_subnets: "yes",
     ...(isFixed && { advertise_address: address }),
     ...(publicAddress !== undefined && { public_address: publicAddress }),
-    l4lb_pool: ranges.pool,
-    ...(overlay === undefined ? {} : { overlay_network_file: overlay.path }),
+    ...ranges.settings,
+    ...explicit,
   };
-  const settings = planSettings(files, host.configFile, needed, defaultTaskSettings(host));
+  const settings = planSettings(files, host.configFile, needed, { ...defaultTaskSettings(host), ...defaults.settings });
   const { ttl, uses } = options;
   const record = {
     command: "init",
@@ -193,8 +257,8 @@ async function planCluster(app: App, host: NewHost, options: Options) {
   } as const;
   const required = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
   const encryption = planEncryption(app, host.config, OPERATION, options.encrypt === true ? required : undefined);
-  const plan: SetupPlan = { settings, others: [secret, ...overlays, ...encryption], record };
-  return { address, publicAddress, ranges: ranges.reasons, plan };
+  const plan: SetupPlan = { settings, others: [secret, ...ranges.files, ...encryption], record };
+  return { address, publicAddress, ranges: ranges.reasons, plan, settings: defaults.report };
 }
 
 async function selectAddresses({ kernel, out }: App, { config }: NewHost, { advertiseAddr, encrypt }: Options) {
@@ -214,32 +278,9 @@ async function selectAddresses({ kernel, out }: App, { config }: NewHost, { adve
   return { address, named, publicAddress };
 }
 
-/** A value in the environment would override the selected range, so the settings file alone does not decide. */
-function rejectConfiguredRanges(app: App, { config }: NewHost): void {
-  const { origins } = app.settings();
-  const key = (["overlay_network_file", "l4lb_pool"] as const).find(
-    (each) => origins[each] !== "default" && (each === "l4lb_pool" || config[each] !== ""),
-  );
-  if (key === undefined) return;
-  throw new NetError("conflict", {
-    tried: OPERATION,
-    said: `--private-ranges selects the address ranges, but ${key} is already set (${origins[key]})`,
-    remedy: `remove ${key}, or omit --private-ranges`,
-  });
-}
-
-/** A name server is often the only sign of a site network behind the default route. */
-function listResolvers({ config }: NewHost): UsedRange[] {
-  return listConfiguredUpstreams(parseDnsSettings(config)).map(({ ip }) => ({ prefix: hostPrefix(ip), by: "DNS" }));
-}
-
 /** Reuses the secret file if it exists. */
 function planSecretFile({ files }: App, path: string): PlannedFile {
   const present = files.read(path);
   const generated = `${crypto.getRandomValues(new Uint8Array(32)).toBase64()}\n`;
   return { path, content: present ?? generated, mode: 0o600, isSecret: true, isUnchanged: present !== undefined };
-}
-
-function planOverlayFile({ files }: App, path: string, content: string): PlannedFile {
-  return planFile(files, { path, content, mode: 0o644 }, "the file already defines different overlays");
 }

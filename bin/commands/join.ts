@@ -19,6 +19,7 @@ import {
   requestOffer,
   requestSecret,
 } from "../membership/contact.ts";
+import { checkSameSettings, formatReport, planDefaults, reportCurrent } from "../membership/defaults.ts";
 import { checkEncryptedTunnel, planEncryption } from "../membership/encryption.ts";
 import {
   checkSameAddress,
@@ -26,6 +27,8 @@ import {
   findExistingSetup,
   rejectLeftoverDefinition,
 } from "../membership/existing.ts";
+import { parseJoinDefaults, readOfferedDefaults } from "../membership/join-defaults.ts";
+import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkOlderMember, planNat } from "../membership/nat.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
@@ -50,7 +53,7 @@ import { addTokenOptions, promptForToken, readSuppliedToken, type TokenOptions }
 import { checkTunnel } from "../membership/tunnel.ts";
 import { waitForCluster } from "../membership/wait.ts";
 
-interface Options extends TokenOptions {
+interface Options extends TokenOptions, MesosOptions {
   /** Milliseconds to wait for the cluster. */
   readonly wait?: number;
   readonly advertiseAddr?: string;
@@ -71,14 +74,15 @@ export function addJoin(program: Command, app: App): void {
       "--advertise-addr <address>",
       "address that other hosts connect to, or the public address or hostname of a host with 1:1 NAT (default: this host's source address for reaching the cluster)",
     )
+    .addOption(mesosAgentOption())
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
       `
 This command fetches the cluster secret and the cluster-wide settings, encrypted with the token,
-and saves them. It then starts the agent and waits until the agent is healthy and connected to
-other nodes.
+and saves them. It also applies and prints the settings that \`init --preset\` chose for every node.
+It then starts the agent and waits until the agent is healthy and connected to other nodes.
 Existing settings are kept, and conflicts are reported. Nothing changes until all checks pass.
 Repeating the command is safe, even after the token has expired: it completes an interrupted
 setup and starts a stopped agent. To undo, run \`dcos-net leave\`.`,
@@ -104,16 +108,19 @@ async function join(app: App, address: string, options: Options): Promise<void> 
       ? {}
       : { advertise_address: selectAdvertiseAddress(kernel, advertiseAddr, command) };
   const token = suppliedToken ?? (await promptForToken(out));
-  const { offer, plan } = await waitForCluster(wait, out.note, async () => {
+  const { offer, plan, settings } = await waitForCluster(wait, out.note, async () => {
     // Start with a trial request, so that a failed check does not consume the token.
     const trial = await requestOffer(app, { ...host.config, ...addressSettings }, seed, token);
-    const checked = await planJoin(app, host, seed, trial, addressSettings, publicAddress);
+    const explicit = readMesosOptions(options);
+    const defaults = planDefaults(app, trial.address, readOfferedDefaults(trial.offer, out.note), explicit);
+    const own = { needed: { ...addressSettings, ...explicit }, offered: defaults.settings };
+    const checked = await planJoin(app, host, seed, trial, own, publicAddress);
     const secret = dryRun ? "" : await requestSecret(app, trial);
     if (!dryRun) await checkOlderMember(trial, secret);
-    return { offer: trial.offer, plan: withSecret(checked, secret) };
+    return { offer: trial.offer, plan: withSecret(checked, secret), settings: defaults.report };
   });
-  const output = { member: offer.node, files: describeFiles(plan) };
-  if (dryRun) return show(out, json, output, ({ files }) => formatFiles(files));
+  const output = { member: offer.node, files: describeFiles(plan), settings };
+  if (dryRun) return show(out, json, output, ({ files }) => [...formatReport(host, settings), ...formatFiles(files)]);
 
   await applyPlan(app, host, plan);
   const ports = clusterPorts(parseSharedSettings(offer), offer.encryption);
@@ -121,6 +128,7 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   await completeJoin(app, host, offer.node, ports);
   const others = await listLivePeers(host.config);
   show(out, json, { node, ...output, others, changed }, () => [
+    ...formatReport(host, settings),
     `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
@@ -131,15 +139,18 @@ async function repeatJoin(
   existing: ExistingSetup,
   seed: string,
   token: string | undefined,
-  { json = false, dryRun = false, wait = 0, advertiseAddr }: Options,
+  options: Options,
 ): Promise<void> {
+  const { json = false, dryRun = false, wait = 0, advertiseAddr } = options;
   const { out } = app;
   const { host, record, remaining } = existing;
   await checkSameAddress(app, host, advertiseAddr, "join");
+  checkSameSettings(host, readMesosOptions(options), "join");
+  const settings = reportCurrent(host, parseJoinDefaults(host.config.join_defaults, out.note));
   const verified = token === undefined ? undefined : await verifyByToken(app, existing, seed, token);
   const findMember = async () => verified ?? (await verifyByMembership(app, existing, seed));
   const files = describeFiles(remaining);
-  if (dryRun) return show(out, json, { member: await findMember(), files }, () => formatFiles(files));
+  if (dryRun) return show(out, json, { member: await findMember(), files, settings }, () => formatFiles(files));
 
   await applyPlan(app, host, remaining);
   const ports = clusterPorts(host.config, readSavedEncryption(app.files, host.config.state_dir));
@@ -151,7 +162,8 @@ async function repeatJoin(
   const member = await findMember();
   if (isJoining && member !== undefined) await completeJoin(app, host, member, ports);
   const others = await listLivePeers(host.config);
-  show(out, json, { node, member, files, others, changed }, () => [
+  show(out, json, { node, member, files, settings, others, changed }, () => [
+    ...(isJoining ? formatReport(host, settings) : []),
     `${node} ${isJoining ? "has joined" : "is already a member of"} the cluster. Peers: ${others.join(", ") || "none"}.`,
   ]);
 }
@@ -162,7 +174,7 @@ async function planJoin(
   host: NewHost,
   seed: string,
   contact: Contact,
-  addressSettings: Settings,
+  own: { readonly needed: Settings; readonly offered: Settings },
   publicAddress = host.config.public_address,
 ): Promise<SetupPlan> {
   const { endpoint, offer } = contact;
@@ -180,10 +192,10 @@ async function planJoin(
     join,
     ...shared,
     ...selectPassphraseSetting(offer),
-    ...addressSettings,
+    ...own.needed,
     ...natSettings,
   };
-  const settings = planSettings(app.files, host.configFile, needed, defaultTaskSettings(host));
+  const settings = planSettings(app.files, host.configFile, needed, { ...defaultTaskSettings(host), ...own.offered });
   const record = { command: "join", isComplete: false, through: { seed, node: offer.node } } as const;
   return { settings, others: [planSecretFile(app, path, offer), ...encryption], record };
 }

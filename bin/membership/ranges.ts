@@ -33,15 +33,23 @@ const RUNTIME_RANGES: readonly UsedRange[] = Object.entries({
   "CRI-O": ["10.85.0.0/16"],
 }).flatMap(([by, prefixes]) => prefixes.map((text) => ({ prefix: parsePrefix(text), by })));
 
+export type RangePurpose = keyof typeof PURPOSE;
+
 /**
  * Returns the default ranges, but replaces each default that is in use with a free private range. `isPrivate` replaces
- * all of them. Throws a NetError `exhausted` if no range is free.
+ * all of them. The purposes in `configured` keep their defaults, because the operator's settings override them. Throws
+ * a NetError `exhausted` if no range is free.
  */
-export function chooseRanges(used: readonly UsedRange[], isPrivate = false): ChosenRanges {
+export function chooseRanges(
+  used: readonly UsedRange[],
+  isPrivate = false,
+  configured: readonly RangePurpose[] = [],
+): ChosenRanges {
   const unavailable = [...used, ...(isPrivate ? RUNTIME_RANGES : [])];
   const reasons: string[] = [];
-  const choose = (purpose: keyof typeof DEFAULT_RANGES): Prefix => {
+  const choose = (purpose: RangePurpose): Prefix => {
     const builtIn = DEFAULT_RANGES[purpose];
+    if (configured.includes(purpose)) return builtIn;
     const conflict = unavailable.find(({ prefix }) => overlaps(prefix, builtIn));
     const chosen = conflict === undefined && !isPrivate ? builtIn : findFreeRange(LENGTHS[purpose], unavailable);
     if (chosen === undefined) {

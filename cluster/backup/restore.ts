@@ -107,7 +107,8 @@ function applyOverlays(current: Allocations, before: DefinitionReader, after: De
     throw new NetError("conflict", {
       tried: "restore the backup",
       said: `the backup's overlays conflict with this cluster (${problems.join("; ")})`,
-      remedy: "restore on a master with an empty state directory, before its agent starts; nothing was changed",
+      remedy:
+        "run `dcos-net leave`, and repeat `dcos-net init` with the original --preset, --private-ranges and --avoid options, or restore on a master with an empty state directory, before its agent starts; nothing was changed",
     });
   }
   reconfigure(draft, resolved.network, () => 0);

@@ -45,7 +45,7 @@ export interface JoinResponse {
   readonly secret: string;
   /** Fingerprint of the cluster key, as sent in every gossip packet. */
   readonly fingerprint: string;
-  /** Settings that must match on all nodes. */
+  /** The settings that must match on all nodes, and `join_defaults` if it is set. */
   readonly settings: Readonly<Record<string, string | number>>;
   /** Members to contact first, as `address:port`. */
   readonly seeds: readonly string[];

@@ -31,7 +31,7 @@ export const SHARED_SETTINGS = [
 type SharedSettings = Readonly<Record<(typeof SHARED_SETTINGS)[number], string | number>>;
 
 export interface ClusterJoinOptions extends Pick<Services, "files" | "log"> {
-  readonly config: SharedSettings & { readonly state_dir: string };
+  readonly config: SharedSettings & { readonly state_dir: string; readonly join_defaults: string };
   readonly definition: DefinitionReader;
   /** Returns the base64 cluster secret. Throws a NetError if this node cannot admit a host now. */
   readonly currentSecret: () => { readonly secret: string; readonly fingerprint: string };
@@ -94,7 +94,10 @@ export function createJoinServer({
         time: systemClock.now(),
         secret: request.trial ? "" : secret,
         fingerprint,
-        settings: Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
+        settings: {
+          ...Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
+          ...(config.join_defaults !== "" && { join_defaults: config.join_defaults }),
+        },
         seeds: selectSeeds(member()),
         ranges: listClusterRanges(currentCluster),
         ...(encryption && { encryption }),

@@ -26,6 +26,13 @@ const MIN_PREFIX_LENGTH = 2;
  */
 const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "fd01:e::/32"].map(parsePrefix);
 
+const PRIVATE_SPACES = [...SPACES, ...["192.168.0.0/16", "fc00::/7"].map(parsePrefix)];
+
+/** Returns true if the whole range is private or shared address space. */
+export function isPrivateRange({ ip, length }: Prefix): boolean {
+  return PRIVATE_SPACES.some((space) => length >= space.length && contains(space, ip));
+}
+
 /** Returns the ranges of this host's addresses and routes, excluding default routes and dcos-net links. */
 export function listUsedRanges(
   kernel: Pick<Kernel, "links" | "addresses" | "routes">,

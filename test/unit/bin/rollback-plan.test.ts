@@ -20,6 +20,7 @@ import { undoRollback } from "../../../agent/rollback/undo.ts";
 import { holdRunDir } from "../../../agent/run-dir.ts";
 import { FEATURES, KEYS, SCHEMA } from "../../../bin/features.ts";
 import { planRollback, type RollbackPlan } from "../../../bin/rollback-plan.ts";
+import { DEFAULT_NETWORK } from "../../../cluster/allocation/network.ts";
 import { formatDefinitionFile } from "../../../cluster/definition/file.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../../../cluster/definition/kinds/allocation.ts";
 import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
@@ -242,6 +243,21 @@ describe("rollback", () => {
     await convert("a5a9f4e");
     expect(readJson("config.yaml").role).to.equal("agent");
   });
+
+  for (const release of ["a5a9f4e", "0.4.0"] as const) {
+    it(`gives ${release} the overlays of a DC/OS config.yaml in a separate file`, async () => {
+      const section = { ...DEFAULT_NETWORK, overlays: [{ name: "blue", subnet: "10.1.0.0/16", prefix: 24 }] };
+      const original = `# DC/OS\ndcos_overlay_network: ${JSON.stringify(section)}\n`;
+      write("dcos.yaml", original);
+      write("config.yaml", `overlay_network_file: ${join(root, "dcos.yaml")}\njoin_defaults: docker=on`);
+      define(appoint("n1"), activate({}));
+      await convert(release);
+      expect(readJson("config.yaml")).to.include({ overlay_network_file: join(root, "rollback-networks.json") });
+      expect(readJson("config.yaml")).not.to.have.property("join_defaults");
+      expect(readJson("rollback-networks.json").overlays[0].name).to.equal("blue");
+      expect(read("dcos.yaml")).to.equal(original);
+    });
+  }
 
   it("names the protections in use, but only if the release lacks them", async () => {
     define(

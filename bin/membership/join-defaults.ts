@@ -1,0 +1,46 @@
+import type { Key } from "../../agent/config/schema.ts";
+import type { JoinResponse } from "../../cluster/join/protocol.ts";
+import { SCHEMA } from "../features.ts";
+import type { Settings } from "./settings-file.ts";
+
+const SWITCH = /^(?:on|off)$/;
+
+/**
+ * The entries of `join_defaults` that a new host applies. The patterns keep a member from choosing a file for the host
+ * to overwrite, or a server to which the host would send its Mesos credentials.
+ */
+const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
+  ["docker", SWITCH],
+  ["docker_tasks", SWITCH],
+  ["dns_resolv_conf", /^\/etc\/resolv\.conf$/],
+  ["mesos_agent", /^https?:\/\/\{address\}:[1-9]\d{0,4}$/],
+]);
+
+/** Returns the value of `join_defaults` that passes these settings to new hosts. */
+export function formatJoinDefaults(settings: Settings): string {
+  return Object.entries(settings)
+    .map(([key, value]) => `${key}=${value}`)
+    .join(",");
+}
+
+/**
+ * Returns the settings that a value of `join_defaults` stands for. They include `join_defaults` itself, so that any
+ * member can admit the next host. Other entries are reported and skipped, because a newer release may have added them.
+ */
+export function parseJoinDefaults(text: string, warn: (message: string) => void): Settings {
+  if (text === "") return {};
+  const entries = text.split(",").flatMap((entry) => {
+    const [key = "", value = ""] = entry.split(/=(.*)/);
+    if (ALLOWED.get(key)?.test(value) === true) return [[key, SCHEMA[key as Key].accept(value)]];
+    warn(`skipped ${entry} in the cluster's join_defaults: this release does not accept it from another node`);
+    return [];
+  });
+  return { ...Object.fromEntries(entries), join_defaults: text };
+}
+
+/** Returns the settings that a member recommends. A member that runs a release before 0.5.0 sends none. */
+export function readOfferedDefaults({ settings }: JoinResponse, warn: (message: string) => void): Settings {
+  const text = SCHEMA.join_defaults.accept(settings["join_defaults"] ?? "");
+  if (text === undefined) warn(`skipped the cluster's join_defaults, which is not a ${SCHEMA.join_defaults.type}`);
+  return parseJoinDefaults(text ?? "", warn);
+}

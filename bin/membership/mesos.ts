@@ -1,0 +1,87 @@
+import { Option } from "commander";
+import type { Config } from "../../agent/config/config.ts";
+import type { SocketRow } from "../../agent/host/socket-table.ts";
+import { checkMesosUrls } from "../../cluster/mesos-sources.ts";
+import { loadEmbeddedMesosDnsConfig } from "../../dns/agent/agent-mesos-dns.ts";
+import { formatIp } from "../../lib/address.ts";
+import type { Settings } from "./settings-file.ts";
+
+const MASTER_PORT = 5050;
+const ADDRESS = "{address}";
+
+export interface MesosOptions {
+  readonly mesosMaster?: string;
+  readonly mesosAgent?: string;
+}
+
+/** The facts from which a host's Mesos URLs are derived. */
+export interface MesosHost {
+  readonly address: string;
+  /** The listening TCP sockets. */
+  readonly listeners: readonly Pick<SocketRow, "ip" | "port">[];
+}
+
+export function mesosAgentOption(): Option {
+  return new Option(
+    "--mesos-agent <url>",
+    "URL of this host's Mesos agent, or `none` (default with the mesos preset: port 5051, unless the host runs only a Mesos master)",
+  );
+}
+
+/** Returns the settings that the options stand for. */
+export function readMesosOptions({ mesosMaster, mesosAgent }: MesosOptions): Settings {
+  return {
+    ...(mesosMaster !== undefined && { mesos_master: mesosMaster.trim() }),
+    ...(mesosAgent !== undefined && { mesos_agent: mesosAgent === "none" ? "" : mesosAgent.trim() }),
+  };
+}
+
+/**
+ * Fills in the host's address in the Mesos URLs of `defaults`, and reports each guess. `masters` is the operator's
+ * value of `mesos_master`, if any.
+ */
+export function deriveMesosUrls(
+  defaults: Settings,
+  masters: string,
+  host: MesosHost,
+  note: (message: string) => void,
+): Settings {
+  const derived = { ...defaults };
+  if (typeof defaults.mesos_master === "string") {
+    const { url, isListening } = locateServer(defaults.mesos_master, host);
+    derived.mesos_master = url;
+    if (!isListening) note(`no Mesos master listens at ${url} yet; if it runs on another host, change mesos_master`);
+  }
+  if (typeof defaults.mesos_agent === "string") {
+    const { url, isListening } = locateServer(defaults.mesos_agent, host);
+    const isMasterOnly = !isListening && runsMaster(String(derived.mesos_master ?? masters), host);
+    derived.mesos_agent = isMasterOnly ? "" : url;
+    if (isMasterOnly) note(`this Mesos master runs no Mesos agent; if you add one, set mesos_agent to ${url}`);
+    else if (!isListening) note(`no Mesos agent listens at ${url} yet; if this host will run none, remove mesos_agent`);
+  }
+  return derived;
+}
+
+/** Mesos binds only the address in its `--ip` flag, which need not be the node's address. */
+function locateServer(template: string, { address, listeners }: MesosHost) {
+  const port = Number(template.split(":").at(-1));
+  const bound = listeners
+    .filter((each) => each.port === port)
+    .map(({ ip }) => (ip.value === 0n ? address : formatIp(ip)));
+  const chosen = bound.includes(address) ? address : (bound[0] ?? address);
+  return {
+    url: template.replace(ADDRESS, chosen.includes(":") ? `[${chosen}]` : chosen),
+    isListening: bound.length > 0,
+  };
+}
+
+function runsMaster(masters: string, { address, listeners }: MesosHost): boolean {
+  const hosts = masters.split(/[\s,/@]+/).map((part) => part.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1"));
+  return hosts.includes(address) || listeners.some(({ port }) => port === MASTER_PORT);
+}
+
+/** Throws a NetError `invalid` if the agent could not start with these Mesos settings. */
+export function checkMesosSettings(config: Config): void {
+  checkMesosUrls(config);
+  if (config.mesos_dns === "on") loadEmbeddedMesosDnsConfig(config, 0);
+}

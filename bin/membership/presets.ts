@@ -1,0 +1,34 @@
+import type { Settings } from "./settings-file.ts";
+
+/** The settings for a new cluster of one kind. In a URL, `{address}` stands for the host that gets the setting. */
+export interface Preset {
+  /** Implies `init --private-ranges`. */
+  readonly privateRanges: boolean;
+  /** Settings for the host that runs `init`, which becomes the master. */
+  readonly master: Settings;
+  /** Settings for that host and for every host that joins. Each key needs an entry in join-defaults.ts. */
+  readonly everyNode: Settings;
+}
+
+/** The values of `init --preset`. A preset only writes ordinary settings, and its name is not stored. */
+export const PRESETS = {
+  docker: {
+    privateRanges: true,
+    master: {},
+    everyNode: { docker: "on", docker_tasks: "on" },
+  },
+  mesos: {
+    privateRanges: true,
+    // The other nodes forward `.mesos` queries to the master.
+    master: { mesos_master: "http://{address}:5050", mesos_dns: "on" },
+    everyNode: {
+      docker: "on",
+      docker_tasks: "on",
+      mesos_agent: "http://{address}:5051",
+      // Tasks in host mode and on Docker's own bridge use the host's name servers.
+      dns_resolv_conf: "/etc/resolv.conf",
+    },
+  },
+} as const satisfies Readonly<Record<string, Preset>>;
+
+export type PresetName = keyof typeof PRESETS;
