@@ -34,7 +34,7 @@ export const CLUSTER_SETTINGS = {
     gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
     gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
     overlay_network_file: optionalPath({
-      doc: "Masters only. A DC/OS config.yaml, or its dcos_overlay_network section. If empty, the DC/OS defaults apply.",
+      doc: "Masters only. A DC/OS configuration, or its dcos_overlay_network. If empty, the DC/OS defaults apply.",
       file: { keys: ["overlays"], what: "a list of overlays" },
       reload: "live",
     }),

@@ -145,7 +145,7 @@ function openFile(schema: Schema, content: ConfigSources["text"], file: string):
 
 /** Describes a document that belongs in the file or directory of a setting. */
 function describeOtherFile(schema: Schema, document: object): string | undefined {
-  if (hasInstallerKeys(document)) return "a DC/OS config.yaml: use it with the overlay_network_file setting";
+  if (hasInstallerKeys(document)) return "a DC/OS cluster configuration: use it with the overlay_network_file setting";
   for (const key of listKeys(schema)) {
     const { file } = schema[key];
     if (file?.keys.some((each) => Object.hasOwn(document, each)))

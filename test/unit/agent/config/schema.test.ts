@@ -24,7 +24,10 @@ describe("the schema that the features declare", () => {
   });
 
   for (const [document, hint] of [
-    [{ bootstrap_url: "", resolvers: [] }, "a DC/OS config.yaml: use it with the overlay_network_file setting"],
+    [
+      { bootstrap_url: "", resolvers: [] },
+      "a DC/OS cluster configuration: use it with the overlay_network_file setting",
+    ],
     [{ overlays: [], nodes: [] }, "a nodes file: use it with the nodes_file setting or `dcos-net agent --nodes`"],
     [{ overlays: [] }, "a list of overlays: use it with the overlay_network_file setting"],
     [{ cniVersion: "1.0.0" }, "a CNI configuration: move it to cni_dir"],
