@@ -1,9 +1,8 @@
+import { findLockDirectory } from "../firewall/lock-directory.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { attachmentNumber, type NetworkAttachment } from "./container-link.ts";
 
-const LOCK_DIRECTORY = "/run/dcos-net";
-const LOCK = `${LOCK_DIRECTORY}/attachments.lock`;
 /** Allows for an ADD that spends several seconds on duplicate address detection. */
 const LOCK_WAIT_MS = 30_000;
 
@@ -31,11 +30,13 @@ export function isAttachmentIdle(files: Files, number: number): boolean {
  * directory is missing only on the first call after a boot.
  */
 function lockNumber(files: Files, number: number, waitMs: number): FileLock {
+  const directory = findLockDirectory(files);
+  const path = `${directory}/attachments.lock`;
   try {
-    return files.lockByte(LOCK, number, waitMs);
+    return files.lockByte(path, number, waitMs);
   } catch (error) {
     if (!hasErrno(error, "ENOENT")) throw error;
-    files.makeDirectory(LOCK_DIRECTORY);
-    return files.lockByte(LOCK, number, waitMs);
+    files.makeDirectory(directory);
+    return files.lockByte(path, number, waitMs);
   }
 }

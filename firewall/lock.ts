@@ -1,14 +1,15 @@
 import type { Files } from "../lib/files.ts";
+import { findLockDirectory } from "./lock-directory.ts";
 
-const LOCK_DIRECTORY = "/run/dcos-net";
-const LOCK = `${LOCK_DIRECTORY}/firewall.lock`;
+const LOCK = "firewall.lock";
 /** Each call holds the lock for 1 to 2 ms, so this timeout allows for thousands of queued calls. */
 const LOCK_WAIT_MS = 30_000;
 
 /** Runs `action` while no other call changes the container tables or their records. */
 export function withFirewallLock<T>(files: Files, action: () => T, waitMs = LOCK_WAIT_MS): T {
-  files.makeDirectory(LOCK_DIRECTORY);
-  const lock = files.lock(LOCK, waitMs);
+  const directory = findLockDirectory(files);
+  files.makeDirectory(directory);
+  const lock = files.lock(`${directory}/${LOCK}`, waitMs);
   try {
     return action();
   } finally {
@@ -21,5 +22,5 @@ export function withFirewallLock<T>(files: Files, action: () => T, waitMs = LOCK
  * file is the evidence: the first addition creates it, and a reboot clears both the file and the entries.
  */
 export function wasFirewallUsed(files: Files): boolean {
-  return files.stat(LOCK) !== undefined;
+  return files.stat(`${findLockDirectory(files)}/${LOCK}`) !== undefined;
 }

@@ -2,12 +2,14 @@ import type { Kernel } from "../kernel/kernel.ts";
 import type { Files } from "../lib/files.ts";
 import { isObject } from "../lib/object.ts";
 import type { FirewallChain, FirewallElement, FirewallTable, OwnerFilter } from "./commands.ts";
+import { findLockDirectory, LOCK_DIRECTORY } from "./lock-directory.ts";
 
+const SUBDIRECTORY = "firewall";
 /**
  * The directory of the records, which are saved copies of each container's rules. The rules are restored from the
- * records after a ruleset flush. Like the containers, the records do not survive a reboot.
+ * records after a ruleset flush. Like the containers, the records do not survive a reboot. Lab hosts have their own.
  */
-export const RECORD_DIRECTORY = "/run/dcos-net/firewall";
+export const RECORD_DIRECTORY = `${LOCK_DIRECTORY}/${SUBDIRECTORY}`;
 /** Allows for a container that publishes every TCP and UDP port. */
 const MAX_RECORD_BYTES = 64 << 20;
 
@@ -25,22 +27,21 @@ export interface FirewallRecord {
 /** Stores one file for each table and owner comment. Writers must hold the firewall lock. */
 export class FirewallRecords {
   readonly #files: Files;
-  /**
-   * The ID of the host's network namespace. In a lab, several hosts are namespaces that share /run, and the ID keeps
-   * their records separate.
-   */
+  /** The ID of the host's network namespace. It separates the records of namespaces that share the directory. */
   readonly #netnsId: string;
+  readonly #directory: string;
 
   constructor(kernel: Kernel, files: Files) {
     const netns = kernel.netns();
     netns.close();
     this.#netnsId = netns.id;
     this.#files = files;
+    this.#directory = `${findLockDirectory(files, netns.id)}/${SUBDIRECTORY}`;
   }
 
   /** Lists the owner comments that have a record for the table. */
   owners(table: FirewallTable): string[] {
-    return this.#parseOwners(table, this.#files.list(RECORD_DIRECTORY)).sort();
+    return this.#parseOwners(table, this.#files.list(this.#directory)).sort();
   }
 
   /** Returns undefined if the record is missing or invalid, for example because its writer was killed. */
@@ -61,7 +62,7 @@ export class FirewallRecords {
   }
 
   write(table: FirewallTable, owner: string, { chains, elements, linkIndex }: FirewallRecord): void {
-    this.#files.makeDirectory(RECORD_DIRECTORY, 0o700);
+    this.#files.makeDirectory(this.#directory, 0o700);
     this.#files.write(this.#path(table, owner), JSON.stringify({ chains, elements, linkIndex }));
   }
 
@@ -70,7 +71,7 @@ export class FirewallRecords {
   }
 
   removeWhere(tables: readonly FirewallTable[], matches: OwnerFilter): void {
-    const fileNames = this.#files.list(RECORD_DIRECTORY);
+    const fileNames = this.#files.list(this.#directory);
     for (const table of tables) {
       for (const comment of this.#parseOwners(table, fileNames)) if (matches({ comment })) this.remove(table, comment);
     }
@@ -78,8 +79,8 @@ export class FirewallRecords {
 
   /** Removes the records of a namespace that is about to be deleted. */
   removeAll(): void {
-    for (const name of this.#files.list(RECORD_DIRECTORY))
-      if (name.startsWith(`${this.#netnsId},`)) this.#files.remove(`${RECORD_DIRECTORY}/${name}`);
+    for (const name of this.#files.list(this.#directory))
+      if (name.startsWith(`${this.#netnsId},`)) this.#files.remove(`${this.#directory}/${name}`);
   }
 
   /** Stores a new revision of a shared chain in every record that uses the chain. */
@@ -101,7 +102,7 @@ export class FirewallRecords {
   }
 
   #path(table: FirewallTable, owner: string): string {
-    return `${RECORD_DIRECTORY}/${this.#fileName(table, owner)}`;
+    return `${this.#directory}/${this.#fileName(table, owner)}`;
   }
 
   /**

@@ -8,8 +8,8 @@ const PAUSE_MS = 20;
 const TRIES = MAX_STEP_MS / PAUSE_MS;
 
 /**
- * Returns the parent cgroup for a host's Docker containers. Cgroups are the only lab resources outside its namespaces
- * and directory. The name includes a hash of the directory to separate labs with the same name.
+ * Returns the parent cgroup for a host's Docker containers. The name includes a hash of the lab's directory to
+ * separate labs with the same name.
  */
 export function cgroupName(layout: LabLayout, node: string): string {
   return `${cgroupPrefix(layout)}${node}`;
@@ -19,14 +19,16 @@ function cgroupPrefix({ dir, name }: LabLayout): string {
   return `dcos-net-${name}-${Bun.hash.crc32(dir).toString(16)}-`;
 }
 
-/** Removes a lab's cgroups from all v1 and v2 hierarchies, waiting for killed processes to exit. */
+/** Lists a lab's parent cgroups in all v1 and v2 hierarchies. */
+export function listCgroups(files: Files, layout: LabLayout): string[] {
+  return [ROOT, ...listSubdirectories(files, ROOT)].flatMap((parent) =>
+    listSubdirectories(files, parent).filter((path) => path.startsWith(`${parent}/${cgroupPrefix(layout)}`)),
+  );
+}
+
+/** Removes a lab's cgroups, waiting for killed processes to exit. */
 export async function removeCgroups(files: Files, layout: LabLayout): Promise<void> {
-  const prefix = cgroupPrefix(layout);
-  for (const parent of [ROOT, ...listSubdirectories(files, ROOT)]) {
-    for (const path of listSubdirectories(files, parent)) {
-      if (path.startsWith(`${parent}/${prefix}`)) await removeTree(files, path);
-    }
-  }
+  for (const path of listCgroups(files, layout)) await removeTree(files, path);
 }
 
 async function removeTree(files: Files, path: string): Promise<void> {

@@ -16,17 +16,18 @@ const REQUEST = { proxy: "never", timeoutMs: 5000, maxBytes: 16 << 20 } as const
 const POLL_MS = 100;
 /** The DNS server address on every host: the first entry of `dns_addresses`. */
 const RESOLVER = DNS_SETTINGS.dns_addresses.fallback.split(",")[0] ?? "";
-/** The programs that Docker requires, with their Debian packages. */
-const PROGRAMS = { dockerd: "docker.io", docker: "docker.io", containerd: "containerd", runc: "runc" } as const;
+const PROGRAMS = ["dockerd", "docker", "containerd", "runc"];
 
 /**
  * A script that runs as PID 1 in new mount and PID namespaces until dockerd exits. `$1` is the lab host's Docker
  * directory and `$2` is its DNS server.
  * The script hides /run and /etc/docker to isolate dockerd from the machine's own Docker and containerd. It mounts the
  * lab host's links under /sys, where Docker 28 reads bridge state. Writes to /etc and /opt are discarded.
+ * Without --no-mtab, `mount` would create /run/mount on the machine.
  */
 const DOCKER_HOST_SCRIPT = `
 set -e
+mount() { command mount --no-mtab "$@"; }
 mkdir -p "$1/plugins" "$1/run"
 mount -t tmpfs -o mode=755 docker-host "$1/run"
 mkdir -p "$1/run/host" "$1/run/docker/plugins" "$1/run/layers"
@@ -49,13 +50,12 @@ wait
 
 /** Throws a NetError `unavailable` unless Docker engines can be started here. */
 export function requireDocker(): void {
-  const missing = Object.entries(PROGRAMS).filter(([program]) => Bun.which(program) === null);
+  const missing = PROGRAMS.filter((program) => Bun.which(program) === null);
   if (missing.length === 0) return;
-  const packages = [...new Set(missing.map(([, name]) => name))];
   throw new NetError("unavailable", {
     tried: "start a Docker engine on every host",
-    said: `these programs are not installed: ${missing.map(([program]) => program).join(", ")}`,
-    remedy: `apt-get install --no-install-recommends ${packages.join(" ")}`,
+    said: `these programs are not installed: ${missing.join(", ")}`,
+    remedy: "install Docker; the Debian package is docker.io, and Debian 13 also needs docker-cli",
   });
 }
 

@@ -1,9 +1,11 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { isAlive, listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
+import { LAB_HOST_LINKS, LOCK_DIRECTORY } from "../firewall/lock-directory.ts";
 import { FirewallRecords } from "../firewall/records.ts";
 import { ignoreErrno, NetError, tryOr } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
+import { listHostLinks } from "./host-locks.ts";
 import { type LabContext, listLabNames, withLabLock } from "./lab.ts";
 import { type LabLayout, labLayout, nodeLayout } from "./layout.ts";
 
@@ -33,17 +35,18 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
     if (namespaces.length === 0) rejectHiddenLab(context, layout, name);
     const processes = await terminateLabProcesses(namespaces, name);
     await removeCgroups(context.files, layout);
+    for (const link of listHostLinks(context.files, layout)) context.files.remove(link);
     for (const path of namespaces) {
       removeFirewallRecords(context, path);
       context.kernel.deleteNetns(path);
     }
     rmSync(layout.dir, { recursive: true, force: true });
-    removeIfEmpty(context, context.root);
+    for (const directory of [context.root, LAB_HOST_LINKS, LOCK_DIRECTORY]) removeIfEmpty(context, directory);
     return { processes, namespaces: namespaces.length };
   });
 }
 
-/** The plugins keep these records in the machine's own run directory, where a later namespace could inherit them. */
+/** Earlier releases keep a host's records in the machine's directory, where a later namespace could inherit them. */
 function removeFirewallRecords({ kernel, files }: LabContext, path: string): void {
   using netns = tryOr(() => kernel.openNetns(path), undefined);
   if (netns === undefined) return;
@@ -76,9 +79,9 @@ async function terminateLabProcesses(namespaces: readonly string[], name: string
   });
 }
 
-/** Removes the parent directory after the last lab is deleted. */
+/** Removes a shared directory unless another lab or an installation uses it, or it is a mount point. */
 function removeIfEmpty({ files }: LabContext, directory: string): void {
-  ignoreErrno(["ENOTEMPTY"], () => files.removeDirectory(directory));
+  ignoreErrno(["ENOTEMPTY", "EBUSY"], () => files.removeDirectory(directory));
 }
 
 /**

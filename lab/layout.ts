@@ -32,6 +32,8 @@ export interface NodeLayout {
   /** Configuration of the host's agent. */
   readonly config: string;
   readonly runDir: string;
+  /** The locks and firewall records that the plugins share with the agent. */
+  readonly locks: string;
   /** The agent's persistent state. */
   readonly stateDir: string;
   /** The task directory, with one file per container. */
@@ -91,6 +93,7 @@ export function nodeLayout(lab: LabLayout, name: string): NodeLayout {
     netns: `${dir}/netns`,
     config: `${dir}/config.json`,
     runDir: `${dir}/run`,
+    locks: `${dir}/locks`,
     stateDir: `${dir}/state`,
     tasks: `${dir}/tasks`,
     cniDir: `${dir}/cni`,

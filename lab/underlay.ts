@@ -1,6 +1,7 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { delayPackets } from "../kernel/qdisc.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
+import { linkHostLocks } from "./host-locks.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import { type LabLayout, nodeLayout } from "./layout.ts";
 import { type LabNode, NAT_HOST_ADDRESS, UNDERLAY_PREFIX } from "./topology.ts";
@@ -50,6 +51,7 @@ async function createHost(context: LabContext, layout: LabLayout, node: LabNode,
   const netns = kernel.openNetns(paths.netns);
   if (netns === undefined) throw new Error(`${paths.netns} disappeared after creation`);
   try {
+    linkHostLocks(files, paths, netns.id);
     underlay.apply([
       { do: "link.add", link: { kind: "veth", name: node.name, up: true, peer: { name: "eth0", netns } } },
       { do: "link.set", dev: node.name, set: { master: UNDERLAY_BRIDGE } },

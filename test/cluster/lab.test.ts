@@ -2,7 +2,7 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSy
 import { join } from "node:path";
 import { expect } from "chai";
 import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "../../agent/host/process.ts";
-import { RECORD_DIRECTORY } from "../../firewall/records.ts";
+import { LAB_HOST_LINKS, LOCK_DIRECTORY } from "../../firewall/lock-directory.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import type { PeerView } from "../../overlay/cli/overlay-view.ts";
@@ -99,6 +99,28 @@ describeLab("a static lab of three hosts", function () {
       expect(await fetchFrom("web", url)).to.match(/^200 .*\nweb\n/);
     }
     expect(await onHost(1, "dcos-net", "lab", "fetch", "http://127.0.0.1:8080/")).to.match(/^200 .*\nweb\n/);
+  });
+
+  it("keeps each host's locks and firewall records out of the machine's run directory", () => {
+    const list = (host: string, path: string) => readdirSync(join(labs.root, "lab", host, "locks", path));
+    const hasRecordOfWeb = (host: string) => list(host, "firewall").some((name) => name.endsWith(",web,eth0"));
+    expect(list("n1", ".")).to.have.members(["attachments.lock", "firewall.lock", "firewall"]);
+    expect(["n1", "n2"].map(hasRecordOfWeb)).to.deep.equal([true, false]);
+    expect(readdirSync(LOCK_DIRECTORY).filter((name) => /^firewall|\.lock$/.test(name))).to.deep.equal([]);
+  });
+
+  it("serves a host's web UI on this machine, for reading only", async () => {
+    const server = labs.spawn("lab", "ui", "--node", "2");
+    try {
+      const address = Buffer.from((await server.stdout.getReader().read()).value ?? []).toString();
+      expect(await (await fetch(address)).text()).to.match(/^<!doctype html/i);
+      const nodes = (await (await fetch(new URL("/v1/nodes", address))).json()) as { id: string; self: boolean }[];
+      expect(nodes.find(({ self }) => self)?.id).to.equal("n2");
+      expect((await fetch(address, { method: "POST" })).status).to.equal(405);
+    } finally {
+      server.kill();
+    }
+    expect(await server.exited).to.equal(0);
   });
 
   it("rejects a duplicate host port, names its owner and rolls back the second container", async () => {
@@ -435,8 +457,7 @@ describeLab("labs", function () {
   });
 
   it("leave nothing behind on teardown, regardless of running processes", async () => {
-    const listRecords = () => linuxFiles.list(RECORD_DIRECTORY);
-    const earlierRecords = listRecords();
+    const earlierFiles = linuxFiles.list(LOCK_DIRECTORY);
     await labs.ok("lab", "up", "--lab", "gone", "--nodes", "2");
     // Keeps forking during the grace period of `lab down`.
     const ignoresSigterm = ["sh", "-c", "trap '' TERM; while :; do sleep 600 & sleep 0.5; done"];
@@ -447,7 +468,7 @@ describeLab("labs", function () {
     expect(namespaces.size).to.equal(3);
     const processes = [...pids.flatMap((pid = 0) => identifyProcess(pid) ?? []), ...listProcessesIn(namespaces)];
     expect(mountsWith(labs.root)).to.have.lengthOf(4);
-    expect(listRecords().length).to.be.above(earlierRecords.length);
+    expect(linuxFiles.list(LAB_HOST_LINKS)).to.have.lengthOf(2);
     // Open descriptors keep the kernel from reusing these inode numbers for another test's namespaces.
     const pinned = mountsWith(labs.root).map((path) => openSync(path, "r"));
     try {
@@ -458,9 +479,20 @@ describeLab("labs", function () {
     }
     expect(mountsWith(labs.root)).to.deep.equal([]);
     expect(existsSync(join(labs.root, "gone"))).to.equal(false);
-    expect(listRecords()).to.have.members(earlierRecords);
+    expect(linuxFiles.list(LOCK_DIRECTORY)).to.have.members(earlierFiles);
     expect(processes.filter(isAlive)).to.deep.equal([]);
     expect((await labs.run("lab", "down", "--lab", "gone")).status).to.equal(1);
+  });
+
+  it("leave /run as they found it, and keep the files of an installation", async () => {
+    const script = `
+      mount --no-mtab -t tmpfs run /run
+      cycle() { "$0" lab up --nodes 1; "$0" lab run --node 1 --name web -- sleep 1h; "$0" lab down; } >&2
+      cycle; find /run -mindepth 1
+      mkdir /run/dcos-net; touch /run/dcos-net/firewall.lock
+      cycle; find /run -mindepth 2`;
+    const { stdout } = await Bun.$`unshare --mount sh -ec ${script} ${EXECUTABLE}`.quiet();
+    expect(stdout.toString()).to.equal("/run/dcos-net/firewall.lock\n");
   });
 
   it("are not reported as down from a mount namespace that cannot see them", async () => {

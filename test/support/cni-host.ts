@@ -64,10 +64,10 @@ const disks = new WeakMap<Kernel, Files>();
 
 /** Returns the file operations for the firewall's lock and records. Each kernel has its own disk. */
 export function firewallFiles(kernel: Kernel): Partial<Files> {
-  const { makeDirectory, lock, list, read, write, remove } = disks.getOrInsertComputed(kernel, () =>
+  const { makeDirectory, lock, list, read, write, remove, stat } = disks.getOrInsertComputed(kernel, () =>
     new FakeDisk().files(),
   );
-  return { makeDirectory, lock, list, read, write, remove };
+  return { makeDirectory, lock, list, read, write, remove, stat };
 }
 
 /** The result of one plugin call. */
