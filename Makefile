@@ -97,7 +97,7 @@ sim: npm ## simulate a cluster with injected faults; SEED=7, SIM_NODES=30, SIM_S
 	  $(if $(SIM_SECONDS),--seconds '$(SIM_SECONDS)') $(if $(SIM_RUNS),--runs '$(SIM_RUNS)')
 
 .PHONY: demo
-demo: npm ## start a three-node cluster on this machine, send traffic, and clean up (as root)
+demo: npm ## connect CNI and Docker containers across two hosts on this machine, and clean up (as root)
 	@$(WITH) demo $(SUBMAKE) build
 	@$(WITH) demo $(BUN) scripts/demo.ts
 

@@ -1,45 +1,27 @@
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** The programs required for the Docker demo, with their Debian packages. */
-const PROGRAMS = {
-  dockerd: "docker.io",
-  docker: "docker.io",
-  containerd: "containerd",
-  runc: "runc",
-  busybox: "busybox-static",
-};
-const APPLETS = ["sh", "mkdir", "hostname", "httpd", "wget", "nslookup"];
-const CGROUPS = "/sys/fs/cgroup";
+const APPLETS = ["sh", "httpd", "wget", "sleep", "seq"];
 
-/** Describes the missing programs, or returns undefined if Docker can run. */
-export function dockerProblem(): string | undefined {
-  const missing = Object.entries(PROGRAMS).filter(([program]) => Bun.which(program) === null);
-  if (missing.length === 0) return undefined;
-  const packages = [...new Set(missing.map(([, name]) => name))].join(" ");
-  return `${missing.map(([program]) => program).join(", ")} missing (Debian: ${packages})`;
-}
-
-/** Builds a BusyBox image locally to avoid a download. The tar file is deleted when the callback completes. */
+/**
+ * Builds a BusyBox image locally to avoid a download. Its `httpd` responds with the container's hostname. The tar file
+ * is deleted when the callback completes.
+ */
 export async function withImage<T>(action: (tar: string) => Promise<T>): Promise<T> {
+  const busybox = Bun.which("busybox");
+  if (busybox === null) throw new Error("busybox is not installed; the Debian package is busybox-static");
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-demo-"));
   try {
-    const bin = join(directory, "root/bin");
-    mkdirSync(bin, { recursive: true });
-    copyFileSync(Bun.which("busybox") ?? "", join(bin, "busybox"));
-    for (const applet of APPLETS) symlinkSync("busybox", join(bin, applet));
+    const root = join(directory, "root");
+    mkdirSync(join(root, "bin"), { recursive: true });
+    copyFileSync(busybox, join(root, "bin/busybox"));
+    for (const applet of APPLETS) symlinkSync("busybox", join(root, "bin", applet));
+    symlinkSync("etc/hostname", join(root, "index.html"));
     const tar = join(directory, "image.tar");
-    await Bun.$`tar -C ${join(directory, "root")} -cf ${tar} .`.quiet();
+    await Bun.$`tar -C ${root} -cf ${tar} .`.quiet();
     return await action(tar);
   } finally {
     rmSync(directory, { recursive: true });
   }
-}
-
-/** Lists the remaining cgroups of a lab's Docker containers. */
-export function listCgroups(lab: string): string[] {
-  const all = readdirSync(CGROUPS, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  const paths = [CGROUPS, ...all.map(({ name }) => join(CGROUPS, name))];
-  return paths.flatMap((path) => readdirSync(path)).filter((name) => name.startsWith(`dcos-net-${lab}-`));
 }

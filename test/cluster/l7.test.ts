@@ -1,9 +1,10 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { DrainProgress } from "../../l4lb/api/drain-progress.ts";
 import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
 import type { NodeResult } from "../../l7lb/api/pool-status.ts";
+import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { buildDefinition } from "../support/l7lb/pool-api.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
@@ -11,7 +12,7 @@ import { atFullLevel, restAtFullLevel } from "../support/level.ts";
 import { startBackend } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import { startPeer } from "../support/vip-peers.ts";
-import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
@@ -178,6 +179,32 @@ describeLab("layer 7 load balancers on three hosts", function () {
     expect(stdout).to.include("not served by this node");
     expect(status).to.equal(1);
     await lab.tryCommand(3, "pool", "delete", "dead");
+  });
+
+  it("lose no HTTPS requests to the pool's virtual IP while an instance is added and stopped", async () => {
+    const certificate = `${lab.labs.root}/lab/certificates/pool.pem`;
+    writeFileSync(certificate, createSelfSigned(POOL, Date.now()), { mode: 0o600 });
+    lab.defer(() => rmSync(certificate));
+    const options = ["--resolver", "198.51.100.1", "--count", "30", "--cacert", certificate];
+    const request = () => lab.inContainer("client", "dcos-net", "lab", "fetch", ...options, `https://${POOL}/`);
+    await retry(request);
+    let isChanging = true;
+    let hasAnswered = false;
+    const load = async () => {
+      while (isChanging) hasAnswered = /^shop3$/m.test(await request()) || hasAnswered;
+    };
+    const change = async () => {
+      await deploy("shop3", 3);
+      await until(() => hasAnswered, "a response from shop3");
+      await lab.labs.ok("lab", "stop", "--name", "shop3");
+    };
+    await Promise.all([
+      load(),
+      change().finally(() => {
+        isChanging = false;
+      }),
+    ]);
+    expect(await request()).not.to.match(/^shop3$/m);
   });
 
   it("follow a deployment while the only master and its load balancer are down", async () => {

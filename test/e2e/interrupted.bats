@@ -60,17 +60,35 @@ interrupt_tests() {
   interrupt_tests INT 130
 }
 
+# Prints the files, cgroups and processes that a demo can leave.
+demo_resources() {
+  find /run/dcos-net "$directory" | sort
+  groups
+  ps -eo pid,comm | grep -E "dcos-net|docker|containerd|httpd" || true
+}
+
 @test "Ctrl-C stops the demo and removes its hosts, even if pressed twice" {
+  before=$(demo_resources)
   start make demo
-  wait_for_output 'n3: agent .* converged'
-  lab=$(sed -n 's/^\$ dcos-net lab up --lab \([^ ]*\).*/\1/p' "$log")
+  wait_for_output 'docker run .* docker-web'
   kill -INT "-$run"
-  wait_for_output "lab down --lab $lab"
+  wait_for_output "lab down"
   kill -INT "-$run" || true
   wait "$run" || true
   # After the second SIGINT, `make` does not wait for the demo to exit.
   while pgrep -f scripts/demo.ts; do sleep 0.1; done
-  [ -z "$(pgrep -f "$lab")" ]
-  [ ! -e "/run/dcos-net/lab/$lab" ]
-  [ "$(groups)" = "$groups_before" ]
+  cat "$log"
+  grep -x Interrupted. "$log"
+  grep 'removed all processes' "$log"
+  [ "$(demo_resources)" = "$before" ]
+}
+
+@test "a failed step ends the demo, which shows the error and removes its hosts" {
+  [ "${TEST_LEVEL:-}" = full ] || skip "runs in make test-full"
+  before=$(demo_resources)
+  run env TMPDIR="$directory" unshare --mount sh -c 'mount --bind /bin/false "$(command -v busybox)" && make demo'
+  echo "$output"
+  [ "$status" -ne 0 ]
+  [[ $output == *"FAILED: docker-client has no address"*"removed all processes"* && $output != *"To explore"* ]]
+  [ "$(demo_resources)" = "$before" ]
 }

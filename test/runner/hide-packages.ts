@@ -39,8 +39,9 @@ function pathsOf(packages: readonly string[]): string[] {
 function listed(name: string): string[] {
   return [...new Bun.Glob(`**/${name}.txt`).scanSync(LISTS)]
     .flatMap((file) => readFileSync(join(LISTS, file), "utf8").split("\n"))
-    .map((line) => line.replace(/#.*/, "").trim())
-    .filter((line) => line !== "");
+    .flatMap((line) => line.replace(/#.*/, "").split("|"))
+    .map((name) => name.trim())
+    .filter((name) => name !== "");
 }
 
 const [layer = "", purpose = ""] = process.argv.slice(2);

@@ -309,7 +309,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "README.md: dcos-net compose": "test/cluster/manual.test.ts",
   "README.md: dcos-net init": "test/cluster/manual.test.ts",
   "docs/start/demo.md: make demo": "scripts/fresh-root",
-  "docs/start/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
+  "docs/start/demo.md: dist/dcos-net lab": "test/docker/docker-lab.test.ts",
   "docs/start/getting-started.md: apt": "test/install/packages.test.ts",
   "docs/start/installation.md: install": "test/install/packages.test.ts",
   "docs/guides/operations/unattended.md: (umask": "test/cluster/unattended.test.ts",
