@@ -60,6 +60,8 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
   const lock = lockAttachment(host.files, call);
   const container = host.kernel().within(netns);
   try {
+    const dockerInterface = findDockerInterface(call, host, container, config);
+    if (dockerInterface !== undefined) throw loadRare().alreadyAttachedError(call.network, dockerInterface);
     if (config.guard !== undefined) loadRare().awaitGuard(call, host, config.guard, config.bridge);
     const result = attach(call, host, container, config, undo, named);
     applyBandwidthLimit?.(host.kernel(), container, result);
@@ -77,6 +79,11 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
     container.close();
     lock.release();
   }
+}
+
+/** A container that Docker has attached already has eth0, so a call for that name needs no queries. */
+function findDockerInterface(call: Call, host: Host, container: Kernel, { bridge }: BridgeConfig): string | undefined {
+  return call.ifname === "eth0" ? undefined : loadRare().findDockerInterface(host.kernel(), container, bridge);
 }
 
 /**
@@ -225,7 +232,11 @@ function del(call: Call, host: Host, isAllInOne: boolean): void {
       () => names && loadRare().releaseNames(call, host.files, names),
       () => (isAllInOne && mayPredateMigration(call, host) ? removeMesosHostPorts(call, host, config) : undefined),
       ...(releasesBeforeLink ? [release] : []),
-      () => deleteVethPair(host, container, call),
+      () => {
+        // After a refused ADD, the container's interface of that name can be Docker's, so only the host end counts.
+        const isDockers = container && findDockerInterface(call, host, container, config) !== undefined;
+        deleteVethPair(host, isDockers ? undefined : container, call);
+      },
       () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
       // If the reference plugin connected this container, remove the iptables rules that it created.
       () => (config.ipMasq ? loadRare().removeLegacyMasquerade(host.kernel(), call) : undefined),

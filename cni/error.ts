@@ -39,6 +39,8 @@ export const OWN_ERROR = {
   permission: 116,
   /** A delegated plugin failed without printing a valid error document. */
   plugin: 117,
+  /** Docker has already attached the container to the overlay, so the container does not need the call. */
+  attachedByDocker: 118,
 } as const;
 
 /** An error with a prescribed CNI code. In other cases, throw a NetError and let {@link toCniError} map it. */

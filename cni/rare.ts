@@ -12,6 +12,7 @@ export { addAttachmentFirewall, removeAttachmentFirewall } from "./bridge-firewa
 export { gcBridge } from "./bridge-gc.ts";
 export { ensureVlanGateway } from "./bridge-vlan.ts";
 export { delegate, delegateAdd } from "./delegate.ts";
+export { alreadyAttachedError, findDockerInterface } from "./docker-attachment.ts";
 export { awaitGuard } from "./guard.ts";
 export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";

@@ -32,7 +32,8 @@ export class FailedAdds {
 
   #record({ plugin, network, outcome, code, message }: Readonly<Record<string, unknown>>, now: number): void {
     const name = toPrintable(plugin);
-    if (name === undefined) return;
+    // Clusterd makes such a call for each Docker task, and the task starts anyway.
+    if (name === undefined || code === OWN_ERROR.attachedByDocker) return;
     const key = `${name} ${toPrintable(network) ?? ""}`;
     if (outcome === "ok") {
       this.#failures.delete(key);

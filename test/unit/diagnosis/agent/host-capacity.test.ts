@@ -97,9 +97,9 @@ describe("the files of CNI plugins", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  const call = (plugin: string, verb: string, message?: string, times = 1): void => {
+  const call = (plugin: string, verb: string, message?: string, times = 1, code: number = OWN_ERROR.kernel): void => {
     const line = { plugin, verb, container: "c", network: "dcos", ifname: "eth0", durationUs: 1, notes: [] };
-    const failure = message === undefined ? undefined : new CniError(OWN_ERROR.kernel, message);
+    const failure = message === undefined ? undefined : new CniError(code, message);
     for (let count = 0; count < times; count++)
       logCall(linuxFiles, { now: () => 0 }, `${directory}/log`, line, failure);
   };
@@ -121,6 +121,13 @@ describe("the files of CNI plugins", () => {
     expect(messages()).to.deep.equal([]);
     call("portmap", "ADD", "again", 3);
     expect([messages(), messages(301_000)]).to.deep.equal([["again"], []]);
+  });
+
+  it("show no problem for the calls that Clusterd makes for its Docker tasks", () => {
+    const adds = new FailedAdds(`${directory}/log`);
+    adds.read(0);
+    call("dcos", "ADD", "attached", 3, OWN_ERROR.attachedByDocker);
+    expect(adds.read(0)).to.deep.equal([]);
   });
 
   it("show which half of a subnet is exhausted, and count only certain leaks", () => {
