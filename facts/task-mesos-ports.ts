@@ -7,11 +7,15 @@ import { readLabels } from "./task-mesos-json.ts";
 export interface MesosPort extends TaskPort {
   /** Container network it is published for (discovery label `network-name`). */
   readonly network?: string;
+  /** True for a discovery port without a `network-scope` label. See {@link resolveScopes}. */
+  readonly isUnscoped?: true;
 }
 
 const MAX_PORT = 65_535;
 
 const PROTOCOLS: Readonly<Record<string, Protocol>> = { tcp: "tcp", udp: "udp", sctp: "sctp" };
+/** Discovery information may name an application protocol instead of its transport. */
+const TCP_APPLICATIONS = /^(?:https?|h2c?|wss?|grpc)$/i;
 
 /** Parses Docker or CNI `port_mappings`. The protocol defaults to TCP, as in the Mesos port mapper. */
 export function parsePortMappings(mappings: unknown): MesosPort[] {
@@ -38,7 +42,8 @@ export function parseDiscoveryPorts(ports: unknown): MesosPort[] {
     const network = labels.find(([key]) => key === "network-name")?.[1];
     const balance = readBalanceLabels((wanted) => labels.find(([key]) => key === wanted)?.[1]);
     const common = {
-      [scope]: number,
+      ...(scope === "host" ? { host: number } : { container: number }),
+      ...(scope === "none" && { isUnscoped: true as const }),
       ...(name && { name }),
       vips: sortedUnique(labels.filter(([key]) => /^(VIP|vip)/.test(key)).map(([, value]) => value)),
       ...(balance && { balance }),
@@ -46,6 +51,31 @@ export function parseDiscoveryPorts(ports: unknown): MesosPort[] {
     };
     return parseProtocols(readMember(port, "protocol")).map((protocol) => ({ protocol, ...common }));
   });
+}
+
+/**
+ * Decides which port a discovery port without a scope refers to. As in DC/OS, it is a container port, unless it is only
+ * known as a host port. mesos-compose announces host ports in this way. For the Mesos containerizer it does not
+ * map them, and only the port's name has the container port.
+ */
+export function resolveScopes(
+  published: readonly MesosPort[],
+  mappings: readonly MesosPort[],
+  taskName: string,
+): MesosPort[] {
+  return published.map(({ isUnscoped, ...port }) => {
+    const { container: number, ...rest } = port;
+    if (!isUnscoped || number === undefined || mappings.some(({ container }) => container === number)) return port;
+    if (mappings.some(({ host }) => host === number)) return { ...rest, host: number };
+    return { ...rest, container: readComposePortName(port.name, taskName) ?? number };
+  });
+}
+
+/** mesos-compose names a task `PREFIX:PROJECT:SERVICE`, and its port `PREFIX_PROJECT_SERVICE_8080` with any delimiter. */
+function readComposePortName(name: string | undefined, taskName: string): number | undefined {
+  const [, delimiter = "", digits] = /(\D)(\d{1,5})$/.exec(name ?? "") ?? [];
+  const isCompose = taskName.includes(":") && name === [...taskName.split(":"), digits].join(delimiter);
+  return isCompose ? parsePort(Number(digits)) : undefined;
 }
 
 /** Expands the `ports` resources to individual numbers, in order, up to the per-task limit. */
@@ -80,6 +110,16 @@ export function mergePorts(additions: readonly MesosPort[], base: readonly Mesos
   return mergeDuplicates(merged, (port) => `${port.protocol} ${port.host} ${port.container} ${port.name}`);
 }
 
+/** Like {@link mergePorts}, but the fields in `base` win, and its ports keep their indexes. */
+export function addVips(base: readonly MesosPort[], additions: readonly MesosPort[]): readonly MesosPort[] {
+  let merged = base;
+  for (const addition of additions) {
+    if (!merged.some((port) => samePort(port, addition))) merged = [...merged, addition];
+    else merged = merged.map((port) => (samePort(port, addition) ? mergePort(addition, port) : port));
+  }
+  return merged;
+}
+
 /** Converts host ports to container ports for a host-mode task. Merges duplicates, keeping the first name. */
 export function hostModePorts(ports: readonly MesosPort[]): MesosPort[] {
   const converted = ports.map(({ host, ...port }) => (host === undefined ? port : { ...port, container: host }));
@@ -105,16 +145,17 @@ function mergeDuplicates(ports: readonly MesosPort[], keyOf: (port: MesosPort) =
   return [...byKey.values()];
 }
 
-function networkScope(labels: readonly (readonly [string, string])[]): "host" | "container" | undefined {
+function networkScope(labels: readonly (readonly [string, string])[]): "host" | "container" | "none" | undefined {
   const scopes = labels.filter(([key]) => key === "network-scope").map(([, value]) => value);
-  const [scope = "container"] = scopes;
-  return scopes.length <= 1 && (scope === "host" || scope === "container") ? scope : undefined;
+  const [scope] = scopes;
+  if (scope === undefined) return "none";
+  return scopes.length === 1 && (scope === "host" || scope === "container") ? scope : undefined;
 }
 
 function parseProtocols(value: unknown): Protocol[] {
   const text = stringOrUndefined(value);
   if (text === undefined || text === "") return ["tcp", "udp"];
-  const protocol = PROTOCOLS[text.toLowerCase()];
+  const protocol = TCP_APPLICATIONS.test(text) ? "tcp" : PROTOCOLS[text.toLowerCase()];
   return protocol === undefined ? [] : [protocol];
 }
 

@@ -6,6 +6,7 @@ import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
 import { readId, readLabels } from "./task-mesos-json.ts";
 import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-mesos-ports.ts";
+import { selectVipLabels, type VipLabels } from "./task-mesos-vips.ts";
 import { createFieldSharer } from "./task-sharing.ts";
 
 /** The network mode declared in the task definition. */
@@ -22,14 +23,16 @@ export interface MesosTask {
   /** Undefined for a command task, which has its own executor. */
   readonly executor: string | undefined;
   readonly name: string;
-  readonly discovery: Discovery | undefined;
+  readonly discovery: Omit<Discovery, "ports"> | undefined;
   readonly container: "MESOS" | "DOCKER" | undefined;
   readonly attachment: Attachment | undefined;
   /** Port mappings from the task definition. If undefined, as for pods, the mappings in the status apply. */
   readonly mappings: readonly MesosPort[] | undefined;
   /** Ports named by task labels `VIP_PORT<n>`. */
   readonly labelled: readonly MesosPort[];
+  /** The ports in the discovery information. */
   readonly published: readonly MesosPort[];
+  readonly vipLabels: VipLabels | undefined;
   readonly agentPorts: readonly number[];
   readonly l7: L7Labels | undefined;
   readonly identity: Identity | undefined;
@@ -56,6 +59,7 @@ const shareFields = createFieldSharer<MesosTask>([
   "mappings",
   "labelled",
   "published",
+  "vipLabels",
   "agentPorts",
   "l7",
   "identity",
@@ -86,6 +90,7 @@ export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask
   if (!id || !frameworkId || !agentId) return undefined;
   const executor = readId(task["executor_id"]) || undefined;
   const agentPorts = resourcePorts(task["resources"]);
+  const labels = readLabels(task["labels"]);
   const type = stringOrUndefined(readMember(task, "container", "type"));
   const defined = shareFields({
     id,
@@ -97,13 +102,11 @@ export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask
     container: type === "MESOS" || type === "DOCKER" ? type : undefined,
     attachment: readAttachment(task["container"]),
     mappings: readMappings(task["container"]),
-    labelled: readPortLabels(task["labels"], agentPorts),
-    published: parseDiscoveryPorts(readMember(task, "discovery", "ports", "ports")).map((port) => ({
-      name: "default",
-      ...port,
-    })),
+    labelled: readPortLabels(labels, agentPorts),
+    published: parseDiscoveryPorts(readMember(task, "discovery", "ports", "ports")),
+    vipLabels: selectVipLabels(labels),
     agentPorts,
-    l7: extractL7Labels(readLabels(task["labels"])),
+    l7: extractL7Labels(labels),
     identity: readIdentity([executor && executorOf?.(frameworkId, executor), task]),
     hasHealthCheck: task["health_check"] !== undefined,
     state: toTaskState(stringOrUndefined(task["state"])),
@@ -216,25 +219,11 @@ function readIdentity(owners: readonly unknown[]): Identity | undefined {
   );
 }
 
-function readDiscovery(value: unknown): Discovery | undefined {
+function readDiscovery(value: unknown): MesosTask["discovery"] {
   if (value === undefined || value === null) return undefined;
   const name = stringOrUndefined(readMember(value, "name"));
-  const ports = parseDiscoveryPorts(readMember(value, "ports", "ports")).flatMap((port) => {
-    const number = port.host ?? port.container;
-    if (number === undefined) return [];
-    const scope: "host" | "container" = port.host === undefined ? "container" : "host";
-    return [
-      {
-        protocol: port.protocol,
-        number,
-        scope,
-        ...(port.name !== undefined && { name: port.name }),
-        ...(port.network !== undefined && { network: port.network }),
-      },
-    ];
-  });
   const visibility = VISIBILITY[stringOrUndefined(readMember(value, "visibility")) ?? ""] ?? "framework";
-  return name === undefined ? { visibility, ports } : { name, visibility, ports };
+  return name === undefined ? { visibility } : { name, visibility };
 }
 
 const VISIBILITY: Readonly<Record<string, Visibility>> = {
@@ -279,8 +268,8 @@ function readMappings(container: unknown): readonly MesosPort[] | undefined {
  * Parses task labels of the form `VIP_PORT<n>=tcp://<vip>`. Each label assigns a virtual IP to the port at index n in
  * the task's resources.
  */
-function readPortLabels(labels: unknown, agentPorts: readonly number[]): MesosPort[] {
-  return readLabels(labels).flatMap(([key, value]) => {
+function readPortLabels(labels: ReturnType<typeof readLabels>, agentPorts: readonly number[]): MesosPort[] {
+  return labels.flatMap(([key, value]) => {
     const index = /^vip_port(\d{1,4})$/i.exec(key)?.[1];
     const [, protocol, vip] = /^(tcp|udp):\/\/(.+)$/s.exec(value) ?? [];
     const host = agentPorts[Number(index ?? Number.NaN)];

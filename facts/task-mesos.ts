@@ -1,7 +1,17 @@
+import type { ShapeError } from "../lib/shape.ts";
 import { LIMIT } from "./limit.ts";
-import { buildTaskPort, type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent } from "./task.ts";
-import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
+import {
+  buildTaskPort,
+  type DiscoveryPort,
+  type NetworkMode,
+  type Observer,
+  type Runtime,
+  type Task,
+  type TaskAgent,
+} from "./task.ts";
+import { hostModePorts, type MesosPort, mergePorts, resolveScopes } from "./task-mesos-ports.ts";
 import { type MesosTask, mesosTaskHealth, UCR_BRIDGE } from "./task-mesos-read.ts";
+import { applyVipLabels } from "./task-mesos-vips.ts";
 
 /** The context needed to derive a task. */
 export interface TaskContext {
@@ -9,28 +19,35 @@ export interface TaskContext {
   readonly frameworkName: string;
   readonly agent: TaskAgent;
   readonly observer: Observer;
+  /** Called for each virtual IP label of the task that has no effect. */
+  readonly onLabelProblem: (error: ShapeError) => void;
 }
 
 /**
  * Derives the published task with the DC/OS listener's merge order: port mappings, VIP labels, then discovery
  * information. DC/OS reacts only to state changes; this pure function also reflects new addresses and ports.
  */
-export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: TaskContext): Task {
+export function deriveTask(task: MesosTask, { frameworkName, agent, observer, onLabelProblem }: TaskContext): Task {
   const reported = task.status.addresses;
   const own = reported.filter(({ address }) => !agent.addresses.includes(address));
   const mode = taskNetworkMode(task, reported.length > 0 && own.length === 0);
   const mapped = task.mappings ?? task.status.mappings;
-  const merged = mergePorts(mergePorts(mapped, task.labelled), task.published);
+  const published = resolveScopes(task.published, mapped, task.name);
+  const named = published.map((port) => ({ name: "default", ...port }));
+  const merged = mergePorts(mergePorts(mapped, task.labelled), named);
+  const ports = mode === "host" ? hostModePorts(merged) : merged;
   return {
     id: task.id,
     framework: { id: task.frameworkId, name: frameworkName },
     name: task.name,
-    ...(task.discovery !== undefined && { discovery: task.discovery }),
+    ...(task.discovery !== undefined && {
+      discovery: { ...task.discovery, ports: published.flatMap(toDiscoveryPort) },
+    }),
     agent,
     addresses: mode === "host" ? reported : own,
     mode,
     runtime: RUNTIMES[task.container ?? ""] ?? "other",
-    ports: (mode === "host" ? hostModePorts(merged) : merged).map(buildTaskPort),
+    ports: (task.vipLabels ? applyVipLabels(ports, task.vipLabels, onLabelProblem) : ports).map(buildTaskPort),
     agentPorts: task.agentPorts,
     ...(task.l7 !== undefined && { l7: task.l7 }),
     ...(task.identity !== undefined && { identity: task.identity }),
@@ -40,6 +57,13 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     observer,
     at: statusTimestamp(task),
   };
+}
+
+function toDiscoveryPort({ protocol, host, container, name, network }: MesosPort): DiscoveryPort[] {
+  const number = host ?? container;
+  if (number === undefined) return [];
+  const scope = host === undefined ? "container" : "host";
+  return [{ protocol, number, scope, ...(name !== undefined && { name }), ...(network !== undefined && { network }) }];
 }
 
 /** Returns the time at which the task's latest state began, as Unix time in microseconds. */

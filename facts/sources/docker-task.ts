@@ -1,5 +1,6 @@
 import { extractIdentity } from "../identity.ts";
 import { extractL7Labels } from "../l7-labels.ts";
+import { applyPortLabels, isVipLabel } from "../port-labels.ts";
 import type { Health, NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
@@ -11,7 +12,7 @@ import {
   isMesosContainer,
   isRunning,
 } from "./docker-container.ts";
-import { applyPortLabels, containerPorts, isVipLabel } from "./docker-ports.ts";
+import { containerPorts } from "./docker-ports.ts";
 import type { LocalOverlays } from "./overlays.ts";
 
 /**

@@ -3,6 +3,7 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { KeyedValues } from "../../lib/keyed-values.ts";
 import { asList, readMember, stringOrUndefined } from "../../lib/lenient-json.ts";
 import { asRecord } from "../../lib/object.ts";
+import type { ShapeError } from "../../lib/shape.ts";
 import { keyOfTask, type Observer, type Task, taskKey, taskRef } from "../task.ts";
 import { deriveTask, statusTimestamp } from "../task-mesos.ts";
 import { readId } from "../task-mesos-json.ts";
@@ -38,7 +39,7 @@ export interface ClusterOptions {
   readonly observer: Observer;
   /** Returns a hostname's addresses, or undefined while the lookup is pending. Dependent tasks wait for the result. */
   readonly lookup: (hostname: string) => readonly string[] | undefined;
-  /** Called when a task cannot be published, and again with undefined when the problem is resolved. */
+  /** Called when a task cannot be published or has an unusable label, and with undefined after the problem ends. */
   readonly onProblem: (key: string, error: NetError | undefined) => void;
 }
 
@@ -60,8 +61,8 @@ export class MesosCluster {
    * still report those tasks.
    */
   readonly #ends = new Map<string, TaskEnd>();
-  /** Keys of tasks that can't be published. */
-  readonly #refused = new Set<string>();
+  /** Keys of the tasks that have a reported problem. */
+  readonly #faulty = new Set<string>();
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -90,9 +91,9 @@ export class MesosCluster {
       if (count++ >= maxTasks) break;
       this.#touched.delete(key);
       const before = this.#published.get(key);
-      const wasRefused = this.#refused.delete(key);
+      const wasFaulty = this.#faulty.delete(key);
       const task = this.#derive(key);
-      if (wasRefused && !this.#refused.has(key)) this.#options.onProblem(key, undefined);
+      if (wasFaulty && !this.#faulty.has(key)) this.#options.onProblem(key, undefined);
       if (task === undefined) {
         const end = this.#ends.get(key) ?? (before && taskRef(before));
         if (end !== undefined) removed.push(end);
@@ -207,13 +208,22 @@ export class MesosCluster {
     const addresses = agent === undefined ? undefined : this.#addressesOf(agent);
     if (addresses === undefined || frameworkName === undefined) return undefined;
     const { observer, onProblem } = this.#options;
+    let problem: NetError | undefined;
+    const onLabelProblem = (error: ShapeError): void => {
+      problem ??= unusableLabelError(task, error);
+    };
+    const context = { frameworkName, agent: { id: task.agentId, addresses }, observer, onLabelProblem };
+    let derived: Task | undefined;
     try {
-      return taskShape(deriveTask(task, { frameworkName, agent: { id: task.agentId, addresses }, observer }), "task");
+      derived = taskShape(deriveTask(task, context), "task");
     } catch (error) {
-      this.#refused.add(key);
-      onProblem(key, unpublishableTaskError(task, error));
-      return undefined;
+      problem = unpublishableTaskError(task, error);
     }
+    if (problem !== undefined) {
+      this.#faulty.add(key);
+      onProblem(key, problem);
+    }
+    return derived;
   }
 
   /**
@@ -275,4 +285,12 @@ function unindex(index: Map<string, Set<string>>, id: string, key: string): void
   const keys = index.get(id);
   keys?.delete(key);
   if (keys?.size === 0) index.delete(id);
+}
+
+function unusableLabelError(task: MesosTask, { at, problem }: ShapeError): NetError {
+  return new NetError("invalid", {
+    tried: `use label ${at.slice(0, 100)} of task ${task.id.slice(0, 100)}`,
+    said: problem,
+    remedy: "correct the label and redeploy the task",
+  });
 }

@@ -73,6 +73,17 @@ describe("node with both Mesos agent and master sources", () => {
     await sources.stop();
   });
 
+  it("reports an unusable virtual IP label until its task ends, and publishes the task", async () => {
+    mesos.launch("b", "9.0.1.3", { labels: { labels: [{ key: "VIP_0", value: "/web" }] } });
+    const { sources, ids } = listen(mesos, "token=t");
+    const problems = (): string[] => sources.reports().flatMap(({ problem }) => problem ?? []);
+    await until(() => ids() === "a,b" && problems().length === 2, "the task, and a problem from each source");
+    for (const problem of problems()) expect(problem).to.include("use label VIP_0 of task b");
+    mesos.end("b");
+    await until(() => problems().length < 2, "the end of the problem in the master's events");
+    await sources.stop();
+  });
+
   it("reports authentication failures of both sources with a remedy, and clears them on recovery", async () => {
     const { sources } = listen(mesos, "token=old");
     const problems = (): string[] => sources.reports().flatMap(({ problem }) => problem ?? []);

@@ -6,6 +6,9 @@ import { containerStatus, type Json, taskOf } from "../../fake-mesos/json.ts";
 
 const AGENT = { id: "A", addresses: ["10.0.0.9", "2001:db8::9"] };
 
+let labelProblems: string[] = [];
+const onLabelProblem = ({ message }: Error) => labelProblems.push(message);
+
 /** Derives a running task with these fields and addresses. */
 function derive(more: Json, addresses: readonly string[] = ["9.0.1.2"], network: string | undefined = "dcos"): Task {
   const status = { state: "TASK_RUNNING", timestamp: 5, container_status: containerStatus(addresses, network) };
@@ -13,7 +16,7 @@ function derive(more: Json, addresses: readonly string[] = ["9.0.1.2"], network:
     taskOf({ id: "t", framework: "F", agent: "A", more: { state: "TASK_RUNNING", statuses: [status], ...more } }),
   );
   if (read === undefined) throw new Error("not read");
-  return deriveTask(read, { frameworkName: "marathon", agent: AGENT, observer: "master" });
+  return deriveTask(read, { frameworkName: "marathon", agent: AGENT, observer: "master", onLabelProblem });
 }
 
 const labels = (pairs: Record<string, string>): Json => ({
@@ -271,5 +274,87 @@ describe("readTask", () => {
     ];
     const task = derive({ labels: labels({ role: "db", team: "web" }), container: { type: "MESOS", network_infos } });
     expect(task.identity).to.deep.equal({ labels: { role: "primary", team: "web" }, groups: ["db", "prod"] });
+  });
+});
+
+describe("a task of mesos-compose", () => {
+  beforeEach(() => {
+    labelProblems = [];
+  });
+
+  /** The framework announces each host port without a scope, and names it after the container port. */
+  const compose = (mappings: [number, number, string?][], taskLabels: Record<string, string> = {}): Json => ({
+    name: "mc:shop:web",
+    labels: labels(taskLabels),
+    container: {
+      ...docker("USER", ...mappings.map(([host, to]) => mapping(host, to))),
+      network_infos: [{ name: "dcos" }],
+    },
+    discovery: published(
+      ...mappings.map(([host, to, protocol = "tcp"]) => port(host, { protocol, name: `mc_shop_web_${to}` })),
+    ),
+  });
+  const listPorts = (task: Task) =>
+    task.ports.map(({ host, container, protocol, vips }) => [host, container, protocol, ...vips].join(" ").trim());
+
+  for (const protocol of ["tcp", "http", "https", "h2c", "wss"]) {
+    it(`has one TCP port for a mapping that is announced as ${protocol}`, () => {
+      const task = derive(compose([[20_007, 8080, protocol]]));
+      const name = "mc_shop_web_8080";
+      expect(task.ports).to.deep.equal([{ protocol: "tcp", host: 20_007, container: 8080, name, vips: [] }]);
+      expect(task.discovery?.ports).to.deep.equal([{ protocol: "tcp", number: 20_007, scope: "host", name }]);
+    });
+  }
+
+  it("keeps a number as a container port if a mapping or a label declares it as one", () => {
+    const container = docker("USER", mapping(31_000, 8080), mapping(31_001, 31_000));
+    const crossed = derive({ container, discovery: published(port(31_000)) });
+    expect(crossed.ports.find(({ name }) => name === "default")).to.include({ host: 31_001, container: 31_000 });
+    const scoped = port(31_001, { labels: labels({ "network-scope": "container" }) });
+    expect(derive({ container, discovery: published(scoped) }).discovery?.ports[0]).to.include({ scope: "container" });
+  });
+
+  it("takes the container port from the port's name in the Mesos containerizer, where nothing is mapped", () => {
+    const unmapped = { ...compose([[20_007, 8080]], { VIP_0: "/web:80" }), container: ucr("dcos") };
+    expect(listPorts(derive(unmapped))).to.deep.equal(["8080 tcp /web:80"]);
+    expect(derive(unmapped).discovery?.ports[0]).to.include({ number: 8080, scope: "container" });
+    expect(listPorts(derive({ ...unmapped, name: "mc_shop_web" }))).to.deep.equal(["20007 tcp /web:80"]);
+  });
+
+  it("gets a virtual IP and its options from task labels", () => {
+    const [only] = derive(compose([[20_007, 8080]], { VIP_0: "/web:80", L4LB_SCHEDULER: "sh" })).ports;
+    expect(only).to.deep.include({ host: 20_007, container: 8080, vips: ["/web:80"], balance: { scheduler: "sh" } });
+  });
+
+  const TWO: [number, number][] = [
+    [20_007, 8080],
+    [20_008, 9090],
+  ];
+
+  it("selects one of several ports as for a Docker container", () => {
+    const chosen = { VIP_0: "/web:80", "VIP_0.port": "8080", VIP_admin: "/admin:9090", VIP_2: "/dns:53" };
+    const task = derive(compose(TWO, { ...chosen, "VIP_2.port": "53/udp" }));
+    expect(listPorts(task)).to.have.members(["20007 8080 tcp /web:80", "20008 9090 tcp /admin:9090", "53 udp /dns:53"]);
+    expect(labelProblems).to.deep.equal([]);
+  });
+
+  it("gets a virtual IP in host mode, where the framework declares no ports", () => {
+    const task = derive({ container: docker("HOST"), labels: labels({ VIP_0: "/web:8080" }) }, ["10.0.0.9"], undefined);
+    expect(listPorts(task)).to.deep.equal(["8080 tcp /web:8080"]);
+  });
+
+  it("reports unusable labels, and keeps the task and its other labels", () => {
+    const task = derive(compose(TWO, { VIP_0: "/web:80", VIP_1: "web", VIP_2: "/admin:9090" }));
+    expect(listPorts(task)).to.have.members(["20007 8080 tcp", "20008 9090 tcp /admin:9090"]);
+    expect(labelProblems).to.have.length(2);
+    expect(labelProblems[0]).to.match(/^VIP_0: .* select one with 'VIP_0.port'/);
+    expect(labelProblems[1]).to.match(/^VIP_1: "web" is not <name or address>:<port>/);
+  });
+
+  it("ignores task labels that repeat a port's label or have another purpose", () => {
+    const discovery = published(port(8080, { labels: labels({ VIP_0: "/web:80" }) }), port(9090));
+    const task = derive({ discovery, labels: labels({ VIP_0: "/web:80", vip_tier: "gold", VIPER: "db:9090" }) });
+    expect(listPorts(task)).to.deep.equal(["8080 tcp /web:80", "9090 tcp"]);
+    expect(labelProblems).to.deep.equal([]);
   });
 });

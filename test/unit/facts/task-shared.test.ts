@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { applyPortLabels } from "../../../facts/sources/docker-ports.ts";
+import { applyPortLabels } from "../../../facts/port-labels.ts";
 import { isSharedPort } from "../../../facts/task.ts";
 import { parseDiscoveryPorts } from "../../../facts/task-mesos-ports.ts";
 

@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { applyPortLabels, type ContainerPort, containerPorts } from "../../../../facts/sources/docker-ports.ts";
+import { applyPortLabels, type ContainerPort } from "../../../../facts/port-labels.ts";
+import { containerPorts } from "../../../../facts/sources/docker-ports.ts";
 import { ShapeError } from "../../../../lib/shape.ts";
 
 const everywhere = (hostIp: string): boolean => hostIp !== "127.0.0.1";
