@@ -24,8 +24,6 @@ export type Route =
 export interface Balancer {
   /** True if the task runs on this node. */
   readonly isOwn: boolean;
-  /** True if a local Docker task cannot be reached at its host port. */
-  readonly bypassesDocker?: boolean;
   /** Applies marathon-lb's rule: a task on a container network is reached at its own address. */
   readonly followsMode?: boolean;
 }
@@ -63,8 +61,8 @@ function selectBackend(
 function skipsHostPort({ mode, runtime }: Task, { path }: TaskAddress, balancer: Balancer): boolean {
   // Traffic between the hosts' own addresses does not enter the encrypted tunnel.
   if (path === "preferred" || path === "encrypted") return true;
-  // DNAT applies only once. Docker's proxy serves the host port anyway, and lets a container reach itself.
-  if (balancer.isOwn && (runtime !== "docker" || balancer.bypassesDocker)) return true;
+  // DNAT applies only once, so a connection to a virtual IP cannot also pass through a local host port.
+  if (balancer.isOwn) return true;
   // A container network need not have a port mapper. A host port in a task file is the operator's choice.
   const isRouted = path === undefined || path === "overlay";
   return balancer.followsMode === true && mode === "container" && runtime !== "other" && isRouted;

@@ -14,7 +14,7 @@ export type TaskState = "preparing" | "running" | "killing" | "terminal";
 /** Health check result. A task without a check is `unknown` and is treated as healthy. */
 export type Health = "healthy" | "unhealthy" | "unknown";
 
-/** The container runtime. Docker host ports are reached through the node address, even locally. */
+/** The container runtime. */
 export type Runtime = "mesos" | "docker" | "other";
 
 /**

@@ -36,7 +36,6 @@ export function parseTaskVips(
   task: Task,
   isOwn: boolean,
   families: ReadonlySet<Family>,
-  bypassesDocker = false,
   check?: (host: VipHost) => string | undefined,
 ): TaskVips {
   const memberships = new Map<string, Membership>();
@@ -49,7 +48,7 @@ export function parseTaskVips(
       continue;
     }
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
-    const endpoints = taskEndpoints(task, port, { isOwn, bypassesDocker });
+    const endpoints = taskEndpoints(task, port, { isOwn });
     for (const label of port.vips) {
       const parsed = parseVip(label, protocol, task.framework.name, check);
       const problem = "problem" in parsed ? parsed.problem : findMistypedAddress(label, parsed.host);

@@ -31,8 +31,8 @@ export interface VipTableOptions {
   readonly drainMs: number;
   /** Unix time in milliseconds. */
   readonly now: () => number;
-  /** Returns true if a local Docker task's backend must be its container address instead of its host port. */
-  readonly bypassesDocker?: () => boolean;
+  /** Returns true if this node's clients must use the host ports of a local task, as the clients of other nodes do. */
+  readonly needsHostPorts?: ((task: Task) => boolean) | undefined;
   /** If omitted, labels may use any address and name. */
   readonly rules?: Pick<LabelRules, "check" | "bindings" | "revision"> | undefined;
 }
@@ -207,10 +207,10 @@ export class VipTable {
       this.#forgetTask(key);
       return;
     }
-    const isOwn = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
-    const bypassesDocker = isOwn && fact.body.runtime === "docker" && this.#options.bypassesDocker?.() === true;
+    const isLocal = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
+    const isOwn = isLocal && this.#options.needsHostPorts?.(fact.body) !== true;
     const check = (host: VipHost) => this.#options.rules?.check(host, fact.body);
-    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, bypassesDocker, check);
+    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, check);
     if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
     else this.#labelProblems.delete(key);
     this.#updateTimers(fact, since);

@@ -31,7 +31,7 @@ import { RetiredTables } from "./retired-tables.ts";
 import type { VipRow } from "./row.ts";
 import type { ServiceChange } from "./rows.ts";
 import { type Service, serviceName } from "./service.ts";
-import { VipTable } from "./table.ts";
+import { VipTable, type VipTableOptions } from "./table.ts";
 import { traceVip } from "./trace.ts";
 import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-types.ts";
 
@@ -63,8 +63,7 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
   readonly view: FactView;
   /** Limits the addresses and names that labels may use. Call `recheckLabels` after a binding or setting changes. */
   readonly rules?: LabelRules;
-  /** Returns true if a local Docker task's backend must be its container address instead of its host port. */
-  readonly bypassesDocker?: () => boolean;
+  readonly needsHostPorts?: VipTableOptions["needsHostPorts"];
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
   /** Returns false while a new service might lack backends. Must return true if `isComplete` does. */
@@ -311,14 +310,14 @@ export class Vips implements VipReport {
   }
 
   #createTable(pools: VipPools): VipTable {
-    const { node, addresses, settings, clock, rules, bypassesDocker = () => false } = this.#options;
+    const { node, addresses, settings, clock, rules, needsHostPorts } = this.#options;
     return new VipTable({
       node,
       addresses,
       pools,
       drainMs: settings.drainMs,
       now: () => clock.now(),
-      bypassesDocker,
+      needsHostPorts,
       rules,
     });
   }

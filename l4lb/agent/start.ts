@@ -10,7 +10,6 @@ import type { ViewReadiness } from "../../cluster/view-readiness.ts";
 import type { RunningDns } from "../../dns/agent/start.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { vipKey } from "../../facts/vip-key.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
 import type { Cancel } from "../../lib/clock.ts";
@@ -21,6 +20,7 @@ import { poolHas } from "../address.ts";
 import { chooseDataplane } from "../choose-dataplane.ts";
 import type { Dataplane, DataplaneKind } from "../dataplane.ts";
 import { createDataplaneFactories } from "../dataplanes/openers.ts";
+import { needsDockerHostPorts } from "../docker-bridge.ts";
 import { LabelRules } from "../label-rules.ts";
 import type { ClaimUpdate } from "../own-claims.ts";
 import type { PublishedName } from "../published.ts";
@@ -237,7 +237,7 @@ export class RunningVips implements VipState {
       addresses: source.self.addresses,
       view: source.facts.view,
       rules: this.#rules,
-      bypassesDocker: () => kind === "ipvs" && isDockerProxyDisabled(kernel),
+      needsHostPorts: (task) => needsDockerHostPorts(kernel, kind, task),
       log,
       isComplete: () => this.#readiness.isComplete(),
       allowsCreation: () => this.#readiness.allowsCreation(),
@@ -280,14 +280,6 @@ function createServedCheck(dataplane: Dataplane): (address: string) => boolean {
     }
     return served.has(address);
   };
-}
-
-/**
- * Packets from IPVS skip DNAT, so only Docker's userland proxy can forward them from a local host port. If the proxy is
- * disabled, Docker sets route_localnet on its bridges, and enables hairpin mode so that a container can reach itself.
- */
-function isDockerProxyDisabled(kernel: Kernel): boolean {
-  return kernel.sysctl("net/ipv4/conf/docker0/route_localnet") === "1";
 }
 
 /** Removes all recorded data planes except `activeKind`. Returns true if there were any. */

@@ -5,7 +5,7 @@ import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { FAMILIES, type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";
-import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
+import { buildLocalUdpNat, LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 import { IPVS_TABLE } from "./table-names.ts";
 
 const TABLE = `inet ${IPVS_TABLE}`;
@@ -54,6 +54,16 @@ const CHAINS: readonly Chain[] = [
       untranslated: `${FAMILY_KEYWORD[family]} daddr @${SET[family]} return`,
       translated: `ct original ${FAMILY_KEYWORD[family]} daddr @${SET[family]} goto translated`,
     })),
+  },
+  {
+    name: "local",
+    hook: "type nat hook input priority 100 ;",
+    rules: perFamily((family) => {
+      const word = FAMILY_KEYWORD[family];
+      return {
+        udp: `ct original ${word} daddr @${SET[family]} ${word} daddr != @${SET[family]} ${buildLocalUdpNat(word)}`,
+      };
+    }),
   },
   // Packets that IPVS did not consume are for ports with no service. Host processes must not answer them.
   {

@@ -24,3 +24,12 @@ export const MASQUERADE_RULES: readonly MasqueradeRule[] = [
   { name: "turned", text: "iif . oif @links masquerade" },
   { name: "bridged", text: "iif 0 masquerade" },
 ];
+
+/**
+ * Returns the input NAT statement for load-balanced UDP flows to a process on this node. It makes the node the client.
+ * Many servers that listen on all addresses, including the userland proxy before Docker 28, let the kernel select the
+ * source of a reply. A reply to a container would then come from its bridge's address, and would not match the flow.
+ */
+export function buildLocalUdpNat(family: "ip" | "ip6"): string {
+  return `meta l4proto udp snat ${family} to ${family} daddr`;
+}

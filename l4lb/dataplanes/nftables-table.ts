@@ -1,7 +1,7 @@
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
-import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
+import { buildLocalUdpNat, LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 import { L4LB_TABLE } from "./table-names.ts";
 
 /** Each rule's name is stored as its comment, so drift detection need not parse rules. */
@@ -65,13 +65,17 @@ function serviceFields(family: Family): string {
  * number of services.
  */
 function buildChains(specs: readonly MapSpec[], refuses: boolean): Chain[] {
-  const toVip = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
-  const rejectRules = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "refuse"));
-  const fromVip = (chain: string) =>
-    FAMILIES.map((family) => {
-      const { name, text } = buildDispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain);
-      return { name: `dnat ${name}`, text: `ct status dnat ${text}` };
-    });
+  const toVip = FAMILIES.map((family) => buildDispatchRule(family, "choose"));
+  const rejectRules = FAMILIES.map((family) => buildDispatchRule(family, "refuse"));
+  const isBalanced = (family: Family) => `ct status dnat ct original ${FAMILY_KEYWORD[family]} daddr @vips${family}`;
+  const toLocalBackend = FAMILIES.flatMap((family) => [
+    { name: `note${family}`, text: `${isBalanced(family)} jump note${family}` },
+    { name: `udp${family}`, text: `${isBalanced(family)} ${buildLocalUdpNat(FAMILY_KEYWORD[family])}` },
+  ]);
+  const toOtherBackend = FAMILIES.map((family) => ({
+    name: `dnat translated${family}`,
+    text: `${isBalanced(family)} goto translated${family}`,
+  }));
   const refusals = [
     { name: "forward", hook: "type filter hook forward priority -10 ;", rules: rejectRules },
     { name: "sending", hook: "type filter hook output priority -10 ;", rules: rejectRules },
@@ -83,15 +87,15 @@ function buildChains(specs: readonly MapSpec[], refuses: boolean): Chain[] {
     // Run before the host port chains (-100), so that they cannot capture virtual IP traffic.
     { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: toVip },
     { name: "output", hook: "type nat hook output priority -110 ;", rules: toVip },
-    { name: "input", hook: "type nat hook input priority 90 ;", rules: fromVip("note") },
-    { name: "postrouting", hook: "type nat hook postrouting priority 90 ;", rules: fromVip("translated") },
+    { name: "input", hook: "type nat hook input priority 90 ;", rules: toLocalBackend },
+    { name: "postrouting", hook: "type nat hook postrouting priority 90 ;", rules: toOtherBackend },
     ...(refuses ? refusals : []),
   ];
 }
 
-function buildDispatchRule(family: Family, address: string, chain: string): Rule {
+function buildDispatchRule(family: Family, chain: string): Rule {
   const target = chain === "refuse" ? chain : `${chain}${family}`;
-  return { name: target, text: `${address} @vips${family} goto ${target}` };
+  return { name: target, text: `${FAMILY_KEYWORD[family]} daddr @vips${family} goto ${target}` };
 }
 
 /**

@@ -64,6 +64,7 @@ vipBehaviour({
   unavailable: () => (process.getuid?.() === 0 ? undefined : "making network namespaces needs root"),
   open: (node) => openNftablesDataplane(withSyncConntrack(node), systemClock, isExclusiveInSuite),
   sharesAddresses: true,
+  translatesLocalUdp: true,
   damages: DAMAGES,
   foreign: {
     make(node) {

@@ -19,6 +19,8 @@ export interface VipHarness {
   readonly countsReused?: false;
   /** True if backends see the node's address instead of a container's. */
   readonly masqueradesAll?: true;
+  /** True if a UDP backend on the node sees the node as its client. */
+  readonly translatesLocalUdp?: true;
   /** True if `open` passes `isExclusiveInSuite` to the data plane. */
   readonly sharesAddresses?: true;
   /** True for IPVS without nftables, where a service without backends on a shared IPv4 address drops connections. */

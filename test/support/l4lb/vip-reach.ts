@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { Family } from "../../../lib/address.ts";
+import { type Family, parseIp } from "../../../lib/address.ts";
 import { skipBecause } from "../needs-root.ts";
 import { ADDRESS, BACKEND_PORT, setBridgedFirewall } from "../vip-network.ts";
 import type { Peer } from "../vip-peers.ts";
@@ -36,6 +36,18 @@ export function reachCases(current: () => VipFixture): void {
       } finally {
         setBridgedFirewall(network.node, false);
       }
+    });
+
+    it(`a container gets replies from a UDP server on all addresses of its node (IPv${family})`, async function () {
+      const { peers, want, harness } = current();
+      if (!harness.translatesLocalUdp) skipBecause(this, "the data plane runs without nftables rules");
+      const server = { protocol: "udp", address: family === 4 ? "0.0.0.0" : "::", port: 9000 + family } as const;
+      await peers.node.serve(server);
+      // The container reaches this address of the node through another interface.
+      const backend = { ip: parseIp(ADDRESS[family].gateway), port: server.port, weight: 1 };
+      want(service(name("udp"), [], { backends: [backend] }));
+      expect(await peers.client.probeUdp({ address, port: 80 })).to.match(new RegExp(`^${server.address} hello `));
+      await peers.node.end(server);
     });
 
     it(`a remote backend sees the source address of the container or node (IPv${family})`, async () => {

@@ -33,7 +33,7 @@ describe("task endpoints", () => {
       { mode: "bridge", runtime: "docker", addresses: V4 },
       MAPPED,
       ["10.0.0.1:31000"],
-      ["10.0.0.1:31000"],
+      ["172.17.0.5:80"],
     ],
     [
       "overlay without host port",
@@ -54,7 +54,7 @@ describe("task endpoints", () => {
       { addresses: DUAL, runtime: "docker" },
       MAPPED,
       ["10.0.0.1:31000", "[fd00::1]:31000"],
-      ["10.0.0.1:31000", "[fd00::1]:31000"],
+      ["9.0.1.6:80", "[fd01:b::6]:80"],
     ],
     [
       "mapped port of a container without known address",

@@ -385,7 +385,7 @@ describe("VipTable consistency", () => {
 });
 
 describe("a local Docker task behind a host port", () => {
-  it("is a backend at its container address only while Docker's proxy must be bypassed", () => {
+  it("is a backend at its container address unless local clients need the host port", () => {
     const task = sampleTask({
       mode: "bridge",
       runtime: "docker",
@@ -395,14 +395,14 @@ describe("a local Docker task behind a host port", () => {
     });
     const view = new FactView();
     view.apply([put(taskFact("n1", task))]);
-    const backends = (address: string, isBypassed: boolean): string[] => {
+    const backends = (address: string, needsHostPorts: boolean): string[] => {
       const options = { node: "n1", addresses: [address], pools: POOLS, drainMs: 0, now: () => 0 };
-      const table = new VipTable({ ...options, bypassesDocker: () => isBypassed });
+      const table = new VipTable({ ...options, needsHostPorts: () => needsHostPorts });
       table.begin(view.snapshot());
       return [...table.rows].flatMap(({ service }) => service.backends.map(backendName));
     };
-    expect(backends("10.0.0.1", true)).to.deep.equal(["172.17.0.5:80"]);
-    expect(backends("10.0.0.1", false)).to.deep.equal(["10.0.0.1:31000"]);
-    expect(backends("10.0.0.2", true)).to.deep.equal(["10.0.0.1:31000"]);
+    expect(backends("10.0.0.1", false)).to.deep.equal(["172.17.0.5:80"]);
+    expect(backends("10.0.0.1", true)).to.deep.equal(["10.0.0.1:31000"]);
+    expect(backends("10.0.0.2", false)).to.deep.equal(["10.0.0.1:31000"]);
   });
 });
