@@ -1,0 +1,22 @@
+import { MAX_UPTIME_MS } from "../hosts/host.ts";
+import type { QemuHost } from "../hosts/qemu-host.ts";
+import { QEMU_NEEDS } from "../hosts/serial-shell.ts";
+import { describePeer } from "../support/peer-needs.ts";
+import { bootWithPrograms, expectGuestSuites } from "./guest-programs.ts";
+
+describePeer("the connectivity matrix on Debian's stock kernel", QEMU_NEEDS, function () {
+  this.timeout(MAX_UPTIME_MS);
+  let vm: QemuHost;
+
+  before(async () => {
+    vm = await bootWithPrograms(["connectivity-guest.ts"]);
+  });
+  after(() => vm?.stop());
+
+  it("holds with IPVS", () =>
+    expectGuestSuites(
+      vm,
+      "connectivity-guest.ts",
+      "modprobe --all br_netfilter ip_vs overlay; export TEST_LEVEL=full",
+    ));
+});
