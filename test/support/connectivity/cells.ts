@@ -81,7 +81,8 @@ function explainDockerLimit(cell: Cell, usesHostPort: boolean, dockerRelease: nu
   if (client === "host process") return undefined;
   if (client === "Docker on a user bridge" && !(usesHostPort && hasProxy))
     return "only Docker's userland proxy connects two of Docker's bridges";
-  if (!usesHostPort && !isOnBridge) return "Docker opens its bridge to other networks only through host ports";
+  if (!usesHostPort && !isOnBridge && dockerRelease >= 28)
+    return "since Docker 28, its bridge is open to other networks only through host ports";
   if (!usesHostPort && client === "the task itself" && isTranslated && hasProxy)
     return "with the userland proxy, Docker's bridge returns no packet to its sender";
   const usesProxy = usesHostPort && hasProxy && (isOnBridge || client === "Docker on a user bridge");
