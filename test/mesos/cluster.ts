@@ -5,7 +5,7 @@ import { startDocker, WORK_DIR } from "../support/manual-hosts.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "../support/wait.ts";
 import { configureZooKeeper } from "../support/zookeeper-server.ts";
-import { readAgentFlags, readCommands } from "./guide.ts";
+import { quoteGuide, readAgentFlags, readCommands } from "./guide.ts";
 import { MESOS, MesosHost, NAME_SERVER } from "./host.ts";
 import { IMAGE } from "./task-info.ts";
 
@@ -38,10 +38,10 @@ export class MesosCluster {
     await this.startZooKeeper();
     for (const port of MASTER_PORTS) await this.startMaster(port);
     await Promise.all(this.agents.map((host) => this.#boot(host)));
-    const output = await master.must(`dcos-net init --private-ranges --advertise-addr ${master.address}`);
+    const [init] = quoteGuide(/^ *(dcos-net init .*) zk:/gm);
+    const output = await master.must(`${init} ${ZOOKEEPER_URL} --advertise-addr ${master.address}`);
     const joinCommand = /dcos-net join .*/.exec(output)?.[0];
     if (joinCommand === undefined) throw new Error(`init printed no join command: ${output}`);
-    await master.configure({ mesos_master: ZOOKEEPER_URL });
     await Promise.all(this.agents.map((host) => this.#install(host, joinCommand)));
   }
 
@@ -96,7 +96,9 @@ export class MesosCluster {
       "--resources='cpus:64;mem:65536;disk:1024'",
       `--executor_registration_timeout=${HANG_MS}ms --executor_reregistration_timeout=15secs`,
       // With cgroup v1, the Linux launcher of Mesos 1.12 aborts unless a cgroup isolator is enabled.
-      ...readAgentFlags().map((flag) => flag.replace("--isolation=", "--isolation=cgroups/pids,")),
+      ...readAgentFlags()
+        .filter((flag) => !flags.some((other) => other.startsWith(flag.replace(/=.*/, "="))))
+        .map((flag) => flag.replace("--isolation=", "--isolation=cgroups/pids,")),
       ...flags,
     ]);
     await until(() => countRegistrations() > earlier, `the registration of ${host.name}`);
@@ -134,6 +136,5 @@ export class MesosCluster {
     await host.must(`docker import ${ROOTFS_TAR} ${IMAGE}; mkdir ${WORK_DIR}; ${joinCommand}`);
     for (const command of readCommands()) await host.must(`cd ${WORK_DIR}\n${command}`);
     await this.startAgent(host);
-    await host.configure({ mesos_agent: `http://${host.address}:5051` });
   }
 }

@@ -1,10 +1,14 @@
 import { expect } from "chai";
 import { WORK_DIR } from "../support/manual-hosts.ts";
-import { retry } from "../support/wait.ts";
+import { skipBecause } from "../support/needs-root.ts";
+import { namedProgram } from "../support/peer-needs.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import { directTarget } from "./client.ts";
 import { quoteGuide } from "./guide.ts";
-import { afterTest, cluster, describeMesos, launchClient, launchEachKind, scheduler } from "./suite.ts";
-import { KINDS } from "./task-info.ts";
+import { afterTest, cluster, describeMesos, enterTask, launchClient, launchEachKind, scheduler } from "./suite.ts";
+import { IMAGE, KINDS } from "./task-info.ts";
+
+const COMPOSE = namedProgram("MESOS_COMPOSE");
 
 describeMesos("the guide", () => {
   it("runs the mesos-execute example", async () => {
@@ -32,16 +36,58 @@ describeMesos("the guide", () => {
 
     it(`publishes the host port of a ${kind} task`, async () => {
       const task = await scheduler.launch(cluster.b, { name: "web", kind, hostPort: 31_000 });
-      const client = await launchClient(cluster.a);
-      await client.expectAnswers({ address: cluster.b.address, port: 31_000 }, [task.id]);
-      await client.expectService("web", [task]);
+      for (const client of [await launchClient(cluster.a), await launchClient(cluster.b), await enterTask(task)]) {
+        await client.expectAnswers({ address: cluster.b.address, port: 31_000 }, [task.id]);
+        await client.expectService("web", [task]);
+      }
     });
 
     it(`reaches a ${kind} task on the host's network`, async () => {
       const task = await scheduler.launch(cluster.b, { name: "web", kind, networks: [] });
       await (await launchClient(cluster.a)).expectService("web", [task]);
     });
+
+    it(`resolves virtual IPs and .mesos names in a ${kind} task on the host's network`, async () => {
+      const task = await scheduler.launch(cluster.b, { name: "web", kind });
+      const client = await launchClient(cluster.a, { kind, networks: [] });
+      await client.expectService("web", [task]);
+      await retry(async () => expect(await client.resolve("leader.mesos")).to.deep.equal([cluster.master.address]));
+    });
   }
+
+  it("runs the mesos-compose example", async function () {
+    if (COMPOSE.unavailable !== undefined) skipBecause(this, COMPOSE.unavailable);
+    const { a, agents } = cluster;
+    const { host } = new URL(await retry(() => cluster.findLeader()));
+    const [submit = "", connect = ""] = quoteGuide(/^ *(curl .*(?:compose|\.mc\.).*)/gm).map((command) =>
+      command.replace("10.0.0.1", a.address),
+    );
+    for (const each of agents) {
+      await each.must(`docker tag ${IMAGE} busybox`);
+      await each.configure({ l7: "on" });
+      afterTest(() => each.configure({ l7: undefined }));
+    }
+    await a.startDaemon("redis", ["redis-server --bind 127.0.0.1 --dir /run --save ''"]);
+    afterTest(() => a.stopDaemon("redis"));
+    await retry(() => a.must("redis-cli ping"));
+    await a.startDaemon("mesos-compose", [
+      `env MESOS_MASTER=${host} HEARTBEAT_INTERVAL=1s DEFAULT_DISK=1`,
+      COMPOSE.path,
+    ]);
+    afterTest(async () => {
+      await a.stopDaemon("mesos-compose");
+      const id = await a.must(`curl -sS http://${host}/state | jq -j '.frameworks[] | select(.name == "mc").id'`);
+      await cluster.operate("TEARDOWN", { framework_id: { value: id } });
+    });
+    await scheduler.withoutOffers(async () => {
+      await retry(() => a.must(`cd ${WORK_DIR}; ${submit}`));
+      for (const each of agents) {
+        for (const request of [connect, "curl --fail --header 'Host: shop.example.com' http://127.0.0.1/"])
+          await retry(async () => expect(await each.must(`${request} -sS -m ${PROBE_SECONDS}`)).to.include("hello"));
+        await retry(() => each.must("dcos-net status"));
+      }
+    });
+  });
 
   it("prefers the operator's --default_container_dns", async () => {
     const dns = { mesos: [{ network_mode: "CNI", dns: { nameservers: [cluster.master.address] } }] };

@@ -3,7 +3,17 @@ import { expect } from "chai";
 import { PROBE_MS, PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 import { directTarget, listIds } from "./client.ts";
 import { quoteGuide } from "./guide.ts";
-import { afterTest, cluster, describeMesos, expectFinding, launchClient, launchEachKind, scheduler } from "./suite.ts";
+import {
+  afterTest,
+  cluster,
+  describeMesos,
+  enterTask,
+  expectFinding,
+  launchClient,
+  launchEachKind,
+  protectWeb,
+  scheduler,
+} from "./suite.ts";
 import { CONTAINERIZERS, KINDS } from "./task-info.ts";
 
 const BLOCKED = ["refused", "unreachable", "timeout"];
@@ -43,6 +53,25 @@ describeMesos("security", () => {
       afterTest(() => cluster.restartAgent(host));
     }
     await expectRestrictedNetworks("closed");
+  });
+
+  it("gives a Docker task one overlay address, to which its policy applies", async () => {
+    // Clusterd's Docker executor runs the first CNI file of the network that it finds, unless that file is a list.
+    await cluster.b.must("mkdir -p /run/only-conf; cp /etc/cni/net.d/*.conf /run/only-conf");
+    await cluster.restartAgent(cluster.b, ["--network_cni_config_dir=/run/only-conf"]);
+    afterTest(() => cluster.restartAgent(cluster.b));
+    await protectWeb();
+    const tasks = [];
+    // `status` reports a plugin after three failed calls in a row.
+    for (const _ of [1, 2, 3]) tasks.push(await scheduler.launch(cluster.b, { name: "web", kind: "docker" }));
+    await retry(() => cluster.b.must("dcos-net status"));
+    await (await launchClient(cluster.a)).expectService("web", tasks);
+    const stranger = await launchClient(cluster.a, { name: "stranger" });
+    for (const task of tasks) {
+      const links = await (await enterTask(task)).run(["ip", "-4", "-brief", "address", "show", "scope", "global"]);
+      expect(links.match(/\S+(?=\/\d)/g)).to.deep.equal(task.addresses.slice(0, 1));
+      await stranger.expectAnswers(directTarget(task), ["refused"]);
+    }
   });
 
   it("keeps and reports the tasks that an agent's ACL hides", async () => {

@@ -42,7 +42,12 @@ export function afterTest(cleanup: () => Promise<unknown>): void {
 }
 
 export async function launchClient(host: MesosHost, spec: Partial<TaskSpec> = {}): Promise<Client> {
-  const client = await Client.enter(await scheduler.launch(host, { name: "client", kind: "mesos", ...spec }));
+  return await enterTask(await scheduler.launch(host, { name: "client", kind: "mesos", ...spec }));
+}
+
+/** Makes a task a client until the end of the test. */
+export async function enterTask(task: Task): Promise<Client> {
+  const client = await Client.enter(task);
   clients.push(client);
   return client;
 }
