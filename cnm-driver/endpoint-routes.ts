@@ -10,6 +10,7 @@ import {
   parseIp,
   parsePrefix,
 } from "../lib/address.ts";
+import { isBoundIpv6Only } from "./ipv6-only.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
@@ -41,7 +42,8 @@ export function listInterfaceAddresses(
  * needs a route to the range of each of its other networks. Without closed overlays or address binding, any gateway
  * reaches every overlay. The route is then omitted, because Docker refuses to connect a container to a subnet that
  * overlaps one of its routes.
- * An internal network has no default route, so it also needs routes to `serviceRanges`.
+ * An internal network has no default route, so it also needs routes to `serviceRanges`. So does an open IPv6-only
+ * network, whose default route can arrive just after the container has started.
  */
 export function listEndpointRoutes(
   network: NetworkRecord,
@@ -69,7 +71,8 @@ export function listEndpointRoutes(
       ? []
       : [{ destination: local }, ...remote.filter(({ destination }) => destination !== local)];
   });
-  return [...ownRoutes, ...(network.internal ? serviceRanges(overlay).flatMap(viaGateway) : [])];
+  const needsServiceRoutes = network.internal || (isBoundIpv6Only(network) && overlay.closed !== true);
+  return [...ownRoutes, ...(needsServiceRoutes ? serviceRanges(overlay).flatMap(viaGateway) : [])];
 }
 
 /** Returns the routing fields of the response to Join. */

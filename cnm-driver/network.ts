@@ -20,6 +20,7 @@ import type { GatewayTakeover } from "./gateway/takeover.ts";
 import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
+import { needsFallbackGateway } from "./ipv6-only.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
 import {
   buildEndpointRecord,
@@ -258,7 +259,8 @@ export class NetworkDriver {
       if (sibling.network === network.id) this.destroyEndpoint(sibling);
     }
     const routes = sandboxes.planRoutes(network, joining);
-    const joined = { ...joining, routes: routes.map(({ destination }) => destination) };
+    const ports = this.#chooseFallbackPorts(network, joining, body);
+    const joined = { ...joining, ports, routes: routes.map(({ destination }) => destination) };
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, buildFirewallSpec(network, joined, overlay));
@@ -285,12 +287,13 @@ export class NetworkDriver {
   }
 
   program(body: ConfigObject, overlays: readonly DockerOverlay[]): object {
-    const { store, kernel, files } = this.#dependencies;
+    const { store, kernel, files, sandboxes } = this.#dependencies;
     const request = readEndpointRequest(body);
     const portRequests = readPortRequests(body);
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
     if (network.internal || portRequests.length + endpoint.ports.length === 0) return {};
+    if (hasIpv6(endpoint)) for (const sibling of sandboxes.listSiblings(endpoint)) this.#closeFallbackPorts(sibling);
     closePorts(kernel, files, network.overlay, endpoint.id);
     const ports = chooseHostPorts(this.#dependencies, portRequests, network.hostBinding);
     const programmed = { ...endpoint, ports };
@@ -324,6 +327,27 @@ export class NetworkDriver {
     this.#releaseLeases(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
     if (endpoint.joined) this.#handleLeft(endpoint);
+  }
+
+  /** Returns the host ports of a joining endpoint, which has some only if Docker will not call `program` for it. */
+  #chooseFallbackPorts(network: NetworkRecord, endpoint: EndpointRecord, body: ConfigObject): EndpointRecord["ports"] {
+    const { sandboxes } = this.#dependencies;
+    const { sandbox, gateway, ports } = endpoint;
+    if (!needsFallbackGateway(network) || sandbox === undefined || gateway || ports.length > 0) return ports;
+    const requests = readPortRequests(body);
+    if (requests.length === 0 || sandboxes.exists(sandbox)) return ports;
+    const isPublished = sandboxes.listSiblings(endpoint).some((other) => other.ports.length > 0 && hasIpv6(other));
+    return isPublished ? ports : chooseHostPorts(this.#dependencies, requests, network.hostBinding);
+  }
+
+  /** Releases an IPv6-only endpoint's host ports, because Docker has chosen another IPv6 gateway for the container. */
+  #closeFallbackPorts(endpoint: EndpointRecord): void {
+    const { store, kernel, files } = this.#dependencies;
+    const network = store.network(endpoint.network);
+    if (network === undefined || !needsFallbackGateway(network) || endpoint.gateway) return;
+    if (endpoint.ports.length === 0) return;
+    closePorts(kernel, files, network.overlay, endpoint.id);
+    store.putEndpoint({ ...endpoint, ports: [] });
   }
 
   #handleLeft(endpoint: EndpointRecord): void {
@@ -419,6 +443,10 @@ export function buildBridgeSpec(network: NetworkRecord, overlayMtu: number): Par
     proxyArp: network.isFlat === true || network.isOneSubnet === true,
     gateways: network.pools.map(({ pool, gateway }) => ({ ip: parseIp(gateway), length: parsePrefix(pool).length })),
   };
+}
+
+function hasIpv6({ addresses }: EndpointRecord): boolean {
+  return addresses.some((address) => address.includes(":"));
 }
 
 /** Returns all overlay ranges, or an empty list if the network's overlay no longer exists on this node. */

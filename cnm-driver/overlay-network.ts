@@ -1,4 +1,4 @@
-import { equalPrefix, formatIp, formatPrefix, tryParsePrefix } from "../lib/address.ts";
+import { equalPrefix, type Family, formatIp, formatPrefix, tryParsePrefix } from "../lib/address.ts";
 import { NULL_IPAM } from "./binding.ts";
 import { DRIVER, type EngineNetwork, MANAGED, type NetworkSpec } from "./engine.ts";
 import { type DockerOverlay, describePools, isFlat } from "./overlay.ts";
@@ -10,11 +10,6 @@ export interface NetworkPlan {
   readonly create: readonly NetworkSpec[];
   /** Descriptions of conflicts that the operator must resolve. */
   readonly conflicts: readonly string[];
-  /**
-   * Reasons why this Docker version cannot use an overlay. These reasons are separate from `conflicts`, so that the
-   * default `dcos6` overlay does not cause a warning.
-   */
-  readonly skipped: readonly string[];
 }
 
 const DETACH = "stop or disconnect all of the network's Docker containers on this host";
@@ -35,7 +30,6 @@ export function planNetworks(
   const remove: string[] = [];
   const create: NetworkSpec[] = [];
   const conflicts: string[] = [];
-  const skipped: string[] = [];
   for (const overlay of overlays) {
     const present = networks.find(({ name }) => name === overlay.name);
     if (present !== undefined && matchesOverlay(present, overlay)) continue;
@@ -45,16 +39,14 @@ export function planNetworks(
       continue;
     }
     if (present !== undefined) remove.push(present.id);
-    const limitation = checkIpv6OnlySupport(overlay, apiVersion);
-    if (limitation === undefined) create.push(buildNetworkSpec(overlay, apiVersion));
-    else skipped.push(limitation);
+    create.push(buildNetworkSpec(overlay, apiVersion));
   }
   for (const network of networks.filter(isManaged)) {
     if (overlays.some(({ name }) => name === network.name)) continue;
     if (network.endpoints.length === 0) remove.push(network.id);
     else conflicts.push(`network ${network.name} belongs to a deleted overlay but still has containers: ${DETACH}`);
   }
-  return { remove, create, conflicts, skipped };
+  return { remove, create, conflicts };
 }
 
 /** Returns true if the network is managed and no longer matches an overlay, so that it is removed once it is empty. */
@@ -72,7 +64,9 @@ function matchesOverlay(network: EngineNetwork, overlay: DockerOverlay): boolean
   const hasSameAccess = internal === (overlay.internal === true);
   if (ipamDriver === NULL_IPAM) {
     const isBound = driver === DRIVER && (options["network"] ?? options["overlay"]) === overlay.name;
-    return isBound && hasSameAccess && ((overlay.closed === true && !isFlat(overlay)) || !isManaged(network));
+    // An IPv6-only network that an older engine needed keeps working after an upgrade of the engine.
+    const mayBeBound = (overlay.closed === true && !isFlat(overlay)) || !hasFamily(overlay, 4);
+    return isBound && hasSameAccess && (mayBeBound || !isManaged(network));
   }
   if (overlay.closed === true && (ipamDriver !== DRIVER || !hasSameAccess)) return false;
   const subnets = pools.map(({ subnet }) => tryParsePrefix(subnet));
@@ -95,10 +89,8 @@ export function findNetworkConflict(overlay: DockerOverlay, networks: readonly E
   return `network ${name} must be recreated with ${describePools(overlay)} but still has containers: ${DETACH}`;
 }
 
-function checkIpv6OnlySupport({ name, pools }: DockerOverlay, apiVersion: string): string | undefined {
-  if (pools.some(({ pool }) => pool.ip.family === 4)) return undefined;
-  if (isDocker28(apiVersion)) return undefined;
-  return `overlay ${name} is IPv6-only, which this Docker version (API ${apiVersion}) does not support: use Docker 28 or later`;
+function hasFamily({ pools }: DockerOverlay, family: Family): boolean {
+  return pools.some(({ pool }) => pool.ip.family === family);
 }
 
 function isDocker28(apiVersion: string): boolean {
@@ -109,11 +101,12 @@ function isDocker28(apiVersion: string): boolean {
 
 function buildNetworkSpec(overlay: DockerOverlay, apiVersion: string): NetworkSpec {
   const { name, pools, closed, internal = false } = overlay;
-  const ipv4 = pools.some(({ pool }) => pool.ip.family === 4);
-  const ipv6 = pools.some(({ pool }) => pool.ip.family === 6);
-  // Older engines still configure the IPv6 address that the driver returns.
-  if (closed === true && !isFlat(overlay))
-    return { name, overlay: name, pools: [], internal, ipv4, ipv6: ipv6 && isDocker28(apiVersion) };
+  const [ipv4, ipv6] = [hasFamily(overlay, 4), hasFamily(overlay, 6)];
+  const isOldEngine = !isDocker28(apiVersion);
+  if ((closed === true && !isFlat(overlay)) || (isOldEngine && !ipv4)) {
+    // Older engines accept only IPv4 with the `null` IPAM driver, but configure any address that the driver returns.
+    return { name, overlay: name, pools: [], internal, ipv4: ipv4 || isOldEngine, ipv6: ipv6 && !isOldEngine };
+  }
   return {
     name,
     overlay: name,

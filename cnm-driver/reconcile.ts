@@ -29,7 +29,6 @@ export class Reconciler {
   #conflicts = "";
   /** The last result for each overlay, and the pools to which the result applies. */
   readonly #results = new Map<string, { readonly pools: string; readonly problem: string | undefined }>();
-  #skipped: readonly string[] = [];
   /** Ids of the endpoints that had no running container at the last pass. */
   #idle: ReadonlySet<string> = new Set();
   #isReachable = true;
@@ -54,7 +53,7 @@ export class Reconciler {
     return this.#conflicts === "" ? undefined : this.#conflicts;
   }
 
-  /** Returns undefined once the overlay's Docker network is up to date, or if Docker cannot have such a network. */
+  /** Returns undefined once the overlay's Docker network is up to date. */
   findDelay(overlay: DockerOverlay): NetworkDelay | undefined {
     const result = this.#results.get(overlay.name);
     if (result?.pools !== describePools(overlay)) {
@@ -93,10 +92,6 @@ export class Reconciler {
       if (missing.has(overlay.name)) this.#results.delete(overlay.name);
       else this.#recordResult(overlay, findNetworkConflict(overlay, networks));
     }
-    for (const reason of plan.skipped) {
-      if (!this.#skipped.includes(reason)) this.#log.info("Docker network skipped", { reason });
-    }
-    this.#skipped = plan.skipped;
     for (const id of plan.remove) {
       await this.#engine.remove(id);
       this.#log.info("Docker network removed", { network: id.slice(0, 12) });

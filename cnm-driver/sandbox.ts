@@ -1,18 +1,23 @@
 import type { Kernel } from "../kernel/kernel.ts";
+import { openRuntimeNetns } from "../kernel/runtime-netns.ts";
 import type { Prefix } from "../lib/address.ts";
-import { messageOf, NetError } from "../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../lib/error.ts";
+import { pollUntil } from "../lib/poll.ts";
 import type { Services } from "../lib/services.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Attachment, type AttachmentObserver, toAttachment } from "./attachment.ts";
 import { BINDING_OPTIONS } from "./binding.ts";
 import { hasPair } from "./endpoint-link.ts";
-import { addSandboxRoutes, type EndpointRoute, listEndpointRoutes } from "./endpoint-routes.ts";
+import { addSandboxRoutes, type EndpointRoute, listEndpointRoutes, listGateways } from "./endpoint-routes.ts";
+import { addFallbackRoute, needsFallbackGateway } from "./ipv6-only.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import type { DockerStore } from "./store.ts";
 
 /** Docker holds the container's lock during Join, so the observer must not delay the call for long. */
 const OBSERVER_WAIT_MS = 3000;
+/** The time that Docker may need to configure a container after Join. */
+const START_TIMEOUT_MS = 60_000;
 
 export interface SandboxDependencies extends Pick<Services, "log" | "clock"> {
   readonly kernel: Kernel;
@@ -56,6 +61,13 @@ export class Sandboxes {
     return !hasPair(this.#dependencies.kernel, id) || this.#observer?.isAbandoned?.(id) === true;
   }
 
+  /** Returns false during the start of a container before Docker 28, which creates the namespace after Join. */
+  exists(sandbox: string): boolean {
+    const { kernel, findEngineRoot } = this.#dependencies;
+    using netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
+    return netns !== undefined;
+  }
+
   /** Returns the other endpoints in an endpoint's sandbox. */
   listSiblings({ id, sandbox }: EndpointRecord): EndpointRecord[] {
     if (sandbox === undefined) return [];
@@ -86,6 +98,7 @@ export class Sandboxes {
   async joined(network: NetworkRecord, endpoint: EndpointRecord): Promise<void> {
     // The container may have started before the first closed overlay existed, and then lacks routes.
     this.#addMissingRoutes(endpoint, endpoint.routes ?? []);
+    if (needsFallbackGateway(network) && endpoint.gateway === undefined) void this.#addFallbackRoute(network, endpoint);
     const attachment = toAttachment(network, endpoint);
     if (attachment === undefined || this.#observer === undefined) return;
     try {
@@ -106,6 +119,17 @@ export class Sandboxes {
     } catch (error) {
       this.#warn("Docker endpoint teardown incomplete", endpoint, error);
     }
+  }
+
+  async #addFallbackRoute(network: NetworkRecord, endpoint: EndpointRecord): Promise<void> {
+    const { store, kernel, clock, findEngineRoot } = this.#dependencies;
+    const [gateway] = listGateways(network, endpoint);
+    if (gateway === undefined || endpoint.sandbox === undefined) return;
+    const isDone = (): boolean =>
+      store.endpoint(endpoint.id)?.joined !== true ||
+      tryOr(() => addFallbackRoute(kernel, endpoint, gateway, findEngineRoot), false);
+    if (!(await pollUntil(clock, START_TIMEOUT_MS, isDone)))
+      this.#warn("Docker endpoint routes not added", endpoint, "the container's interface was not configured in time");
   }
 
   /** Adds the routes that an endpoint's siblings need, except for the destinations in `provided`. */

@@ -34,5 +34,6 @@ export const dockerFeature: Feature<DockerService> = {
     releaseOwnership(context);
   },
   canKeepResources: true,
+  handOver: async (context) => (await import("./rollback.ts")).listIpv6OnlyLosses(context),
   resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),
 };

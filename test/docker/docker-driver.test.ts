@@ -41,19 +41,8 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     "gets a network for a new overlay, and loses a removed overlay's network once it is unused",
     async () => {
       const extra = { name: "extra", subnet: "10.65.0.0/16", prefix: 24 };
-      const only6 = { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 };
-      await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra, only6] });
+      await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra] });
       await node.until("the new network is there", async () => (await node.networks()).includes("extra"));
-      if (engine.release < 28) {
-        await node.until("the agent says what is missing", async () =>
-          (await node.logs()).includes("only6 is IPv6-only"),
-        );
-      } else {
-        await node.until("IPv6 suffices", async () => (await node.networks()).includes("only6"));
-        await node.run("six", "--network", "only6");
-        await node.until("the other node is reached", () => node.pings("six", "fd06:b::1:0:0:1", PROBE_SECONDS));
-        await node.docker("rm", "--force", "six");
-      }
       await node.docker("network", "create", "--driver", "dcos", "--ipam-driver", "dcos", ...EXTRA_OPTIONS, "by-hand");
       await node.run("web", "--network", "extra");
       await node.run("other", "--network", "by-hand");

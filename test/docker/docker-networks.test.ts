@@ -1,13 +1,17 @@
 import { expect } from "chai";
-import { CLUSTER, DockerNode } from "../support/cnm-driver/docker-node.ts";
+import { CLUSTER, DockerNode, IMAGE } from "../support/cnm-driver/docker-node.ts";
 import { describeDockers } from "../support/docker-engines.ts";
 import { restAtFullLevel } from "../support/level.ts";
+import { NODE } from "../support/peer-machine.ts";
+import { PROBE_SECONDS } from "../support/wait.ts";
 
 const OVERLAYS = [
   ...CLUSTER.overlays,
   { name: "front", subnet: "10.70.0.0/20", prefix: 24, subnet6: "fd07:b::/64", prefix6: 80, closed: true },
   { name: "back", subnet: "10.71.0.0/20", prefix: 24, closed: true, internal: true },
   { name: "shop_db", subnet: "10.72.0.0/20", prefix: 24, closed: true, internal: true, project: "shop" },
+  { name: "only4", subnet: "10.73.0.0/20", prefix: 24 },
+  { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 },
 ];
 const CREATE = ["network", "create", "--driver", "dcos", "--ipam-driver", "null"];
 
@@ -27,6 +31,8 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
 
   const listRoutes = (name: string) => node.docker("exec", name, "busybox", "ip", "route");
   const fetchHostPort = () => node.machine.must(["curl", "--silent", "http://127.0.0.1:8080/"]);
+  const fetchHostPort6 = () =>
+    node.machine.must(["ip", "netns", "exec", "internet", "curl", "--silent", `http://[${NODE.v6}]:8080/`]);
 
   it("join several networks, publish ports and keep their addresses after a restart", async () => {
     expect(await node.networks()).not.to.include("shop_db");
@@ -56,7 +62,39 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
     await node.docker("network", "rm", "shop_db");
   });
 
+  it("have a default route and host ports on an IPv6-only overlay", async () => {
+    await node.until("the network exists", async () => (await node.networks()).includes("only6"));
+    await node.run("six", "--network", "only6", "-p", "8080:80");
+    expect(await node.address("six", "only6", true)).to.match(/^fd06:b:/);
+    expect(await node.pings("six", "fd06:b::1:0:0:1"), "the other node").to.equal(true);
+    await node.until("another overlay is reached", () => node.pings("six", "fd01:b::1:0:0:1", PROBE_SECONDS));
+    expect(await fetchHostPort6()).to.equal("six\n");
+  });
+
   restAtFullLevel();
+
+  it("share an IPv6-only overlay with networks that have a gateway", async () => {
+    for (const other of ["dcos", "only4"]) {
+      await node.run("six", "--network", "only6", "-p", "8080:80");
+      await node.docker("network", "connect", other, "six");
+      // Docker attaches the networks in random order.
+      for (let start = 0; start < 4; start++) {
+        await node.until("the host port answers", async () => (await fetchHostPort()) === "six\n");
+        await node.until("the host port answers over IPv6", async () => (await fetchHostPort6()) === "six\n");
+        await node.docker("restart", "--time", "0", "six");
+      }
+      await node.docker("network", "disconnect", other, "six");
+      await node.until("another overlay is reached", () => node.pings("six", "fd01:b::1:0:0:1", PROBE_SECONDS));
+      await node.clear();
+    }
+  });
+
+  it("cannot take a host port that is in use on an IPv6-only overlay", async () => {
+    await node.run("six", "--network", "only6", "-p", "8080:80");
+    const refusal = await node.refusal("run", "--network", "only6", "-p", "8080:80", IMAGE, "sleep", "1");
+    expect(refusal).to.include("host port 8080/tcp");
+    expect(await fetchHostPort6()).to.equal("six\n");
+  });
 
   it("keep their addresses after a parallel restart and after an engine restart", async () => {
     const names = ["one", "two", "three"];

@@ -8,6 +8,7 @@ import { serializeNetwork } from "../../../cluster/allocation/stored.ts";
 import type { OverlaySpec } from "../../../cluster/definition/kinds/overlay.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import { loadOverlayNetwork } from "../../../cluster/prepare.ts";
+import { isBoundIpv6Only } from "../../../cnm-driver/ipv6-only.ts";
 import { DockerStore } from "../../../cnm-driver/store.ts";
 import { isBefore, type Release } from "../../../lib/releases.ts";
 
@@ -72,7 +73,7 @@ function checkDockerNetworks({ config, files, log }: RollbackContext): RollbackE
   if (files.stat(config.docker_dir) === undefined) return [];
   return new DockerStore(files, config.docker_dir, log)
     .networks()
-    .filter(({ isBound, isFlat }) => isBound || isFlat)
+    .filter((network) => (network.isBound || network.isFlat) && !isBoundIpv6Only(network))
     .map(({ id, overlay }) => ({
       loss: `the Docker cluster network ${id.slice(0, 12)} on ${overlay}: containers can no longer start on it`,
     }));

@@ -42,13 +42,12 @@ describe("the Docker networks of overlays", () => {
         },
       ],
       conflicts: [],
-      skipped: [],
     });
   });
 
   it("are unchanged if they match, regardless of their creator", () => {
     for (const labels of [{ [MANAGED]: "true" }, {}]) {
-      expect(plan([network({ labels })])).to.deep.equal({ remove: [], create: [], conflicts: [], skipped: [] });
+      expect(plan([network({ labels })])).to.deep.equal({ remove: [], create: [], conflicts: [] });
     }
   });
 
@@ -72,10 +71,26 @@ describe("the Docker networks of overlays", () => {
     expect(conflicts.join()).to.include("driver bridge");
   });
 
-  it("require Docker 28 if they are IPv6-only", () => {
+  describe("that are IPv6-only", () => {
     const six = { ...DCOS, pools: DCOS.pools.filter(({ pool }) => pool.ip.family === 6) };
-    expect(planNetworks([six], [], "1.41").skipped.join()).to.include("use Docker 28 or later");
-    expect(planNetworks([six], [], "1.41")).to.deep.include({ create: [], conflicts: [] });
-    expect(planNetworks([six], [], "1.48").create[0]).to.include({ ipv4: false, ipv6: true });
+    const bound = network({ ipamDriver: "null", options: { overlay: "dcos" } }, []);
+
+    it("are bound to the overlay before Docker 28", () => {
+      for (const overlay of [six, { ...six, closed: true }])
+        expect(plan([], [overlay]).create[0]).to.deep.include({ pools: [], ipv4: true, ipv6: false });
+      const [native] = planNetworks([six], [], "1.48").create;
+      expect(native).to.include({ ipv4: false, ipv6: true });
+      expect(native?.pools).to.have.length(1);
+    });
+
+    it("stay after an upgrade of the engine", () => {
+      for (const version of ["1.41", "1.48"])
+        expect(planNetworks([six], [bound], version)).to.deep.equal({ remove: [], create: [], conflicts: [] });
+    });
+
+    it("are recreated if the overlay gets an IPv4 range", () => {
+      const { remove, create } = plan([bound]);
+      expect([remove, create[0]?.pools.length]).to.deep.equal([[bound.id], 2]);
+    });
   });
 });
