@@ -39,6 +39,7 @@ export interface IdleEndpoint {
 
 /** A running container as reported by Docker. */
 export interface EngineContainer {
+  readonly name: string;
   readonly ports: readonly RecordedPort[];
   readonly endpoints: readonly EngineEndpoint[];
 }
@@ -245,8 +246,10 @@ function decode(network: Docker.NetworkInspectInfo): EngineNetwork {
   };
 }
 
-function decodeContainer({ Ports, NetworkSettings }: Docker.ContainerInfo): EngineContainer {
+function decodeContainer({ Id, Names, Ports, NetworkSettings }: Docker.ContainerInfo): EngineContainer {
   return {
+    // The other names, such as /client/alias, come from links.
+    name: Names?.find((name) => name.lastIndexOf("/") === 0)?.slice(1) ?? Id.slice(0, 12),
     ports: (Ports ?? []).flatMap(decodePort),
     endpoints: Object.entries(NetworkSettings.Networks).map(([network, settings]) => ({
       id: settings.EndpointID,

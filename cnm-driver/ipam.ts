@@ -8,7 +8,7 @@ import { NetError } from "../lib/error.ts";
 import { type AddressHistory, buildHistoryKey } from "./address-history.ts";
 import { BINDING_OPTIONS } from "./binding.ts";
 import { buildDynamicRangeSets, flatPoolExhaustedError, requireStaticAddress } from "./flat-pool.ts";
-import { buildRangeSets, type LeaseLocation, openLeaseStore } from "./lease.ts";
+import { buildRangeSets, endpointOwnerId, type LeaseLocation, openLeaseStore } from "./lease.ts";
 import { type DockerOverlay, type DockerPool, describePools, requireOverlay } from "./overlay.ts";
 import { formatPoolId, type PoolName, parsePoolId } from "./pool-id.ts";
 import {
@@ -339,11 +339,6 @@ function resolveGateway({ pool, gateway }: DockerPool, requested: Ip | undefined
 
 function buildAddressResponse(ip: Ip, pool: Prefix): object {
   return { Address: formatPrefix({ ip, length: pool.length }), Data: {} };
-}
-
-/** Returns the lease owner ID for an endpoint. */
-function endpointOwnerId(endpoint: string): string {
-  return `docker-${endpoint}`;
 }
 
 /** Builds a unique lease owner ID that includes the container name if Docker provides it. */

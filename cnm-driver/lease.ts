@@ -26,6 +26,11 @@ export function leaseNetwork(overlay: string, family: 4 | 6): string {
   return family === 4 ? `${overlay}.docker` : `${overlay}.docker6`;
 }
 
+/** Returns the lease owner ID for an endpoint. */
+export function endpointOwnerId(endpoint: string): string {
+  return `docker-${endpoint}`;
+}
+
 /** Opens an overlay's Docker lease store for one address family. */
 export function openLeaseStore(location: LeaseLocation, overlay: string, family: 4 | 6): LeaseStore {
   const { dataDir, bootId } = location;

@@ -125,6 +125,16 @@ export class DockerStore {
   }
 }
 
+/** Reads the network records without changing the directory, which a running agent may be using. */
+export function readNetworkRecords(files: Files, directory: string): NetworkRecord[] {
+  return files.list(directory).flatMap((name) => {
+    const [, id] = /^network-(\w+)\.json$/.exec(name) ?? [];
+    const bytes = id === undefined ? undefined : files.read(`${directory}/${name}`, RECORD_LIMIT);
+    if (id === undefined || bytes === undefined) return [];
+    return decode<NetworkRecord>(decoder.decode(bytes), `${directory}/${name}`, id);
+  });
+}
+
 function encodeRecord(content: object): string {
   return `${JSON.stringify({ version: VERSION, sha256: checksum(content), content })}\n`;
 }

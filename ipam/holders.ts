@@ -4,6 +4,8 @@ import type { HeldLease } from "./directory.ts";
 /** A container and how many addresses it holds. */
 export interface HolderCount {
   readonly id: string;
+  /** The container's name, if it is known and differs from the ID. */
+  readonly name?: string;
   readonly addresses: number;
 }
 
@@ -36,10 +38,10 @@ export function findLargestHolders(
 export function formatHolders(holders: readonly HolderCount[]): string {
   if (holders.length === 0) return "no container holds an address";
   if (holders.every(({ addresses }) => addresses === 1)) {
-    return `one address per container, oldest holders: ${holders.map(({ id }) => id).join(", ")}`;
+    return `one address per container, oldest holders: ${holders.map(({ id, name = id }) => name).join(", ")}`;
   }
   const counts = holders.map(
-    ({ id, addresses }) => `${id} (${addresses} ${addresses === 1 ? "address" : "addresses"})`,
+    ({ id, name = id, addresses }) => `${name} (${addresses} ${addresses === 1 ? "address" : "addresses"})`,
   );
   return `largest holders: ${counts.join(", ")}`;
 }

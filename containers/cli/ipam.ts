@@ -5,7 +5,7 @@ import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
 import { collectGarbage, releaseSelected } from "../../ipam/gc.ts";
-import { formatHolders } from "../../ipam/holders.ts";
+import { formatHolders, type HolderCount } from "../../ipam/holders.ts";
 import { leasesForInterface, type Owner } from "../../ipam/lease.ts";
 import { type RangeSet, rangeFor } from "../../ipam/range.ts";
 import { type LeaseStore, openStore } from "../../ipam/store.ts";
@@ -17,6 +17,7 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { findLeakedLeases } from "../leaked-leases.ts";
 import { readConfiguredNetworks } from "./cni-networks.ts";
+import { readDockerHolderNames, readDockerRanges } from "./docker-leases.ts";
 
 const LOCK_WAIT_MS = 10_000;
 
@@ -119,13 +120,26 @@ function inspectEach<T>(app: App, names: readonly string[], inspect: (name: stri
   });
 }
 
-function showUsage(app: App, options: Options): void {
+async function showUsage(app: App, options: Options): Promise<void> {
   const directory = resolveLeaseDirectory(app, options);
   for (const problem of directory.problems) app.out.note(`skipped: ${problem}`);
-  const usages = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
-    computeUsage(openLeaseStore(app, directory.dataDir, name), directory.ranges.get(name)),
+  const dockerRanges = readDockerRanges(app, directory.dataDir);
+  const counted = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
+    computeUsage(openLeaseStore(app, directory.dataDir, name), directory.ranges.get(name) ?? dockerRanges.get(name)),
   );
+  const hasDockerLeases = counted.some(({ network, used }) => used > 0 && /\.docker6?$/.test(network));
+  const names = hasDockerLeases ? await readDockerHolderNames(app) : new Map<string, string>();
+  const usages = counted.map((usage) => addHolderNames(usage, names));
   show(app.out, options.json === true, usages.map(toJsonUsage), () => formatUsage(usages));
+}
+
+function addHolderNames(usage: Usage, names: ReadonlyMap<string, string>): Usage {
+  const addName = (holder: HolderCount): HolderCount => {
+    const name = names.get(holder.id);
+    return name === undefined ? holder : { ...holder, name };
+  };
+  const sets = usage.sets.map((set) => ({ ...set, holders: set.holders.map(addName) }));
+  return { ...usage, holders: usage.holders.map(addName), sets };
 }
 
 /** Converts sizes to strings, because IPv6 range sizes exceed the precision of JSON numbers. */
