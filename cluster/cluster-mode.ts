@@ -1,6 +1,7 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { ContainerInspection } from "../facts/sources/docker-container.ts";
+import type { FindLocalPorts } from "../facts/sources/docker-ports.ts";
 import { SnapshotTail } from "../gossip/snapshot-tail.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
@@ -79,6 +80,7 @@ export interface ClusterModeOptions extends Pick<Services, "files" | "log" | "cl
   readonly bootId: string;
   readonly kernel: Kernel;
   readonly lookUpHost: HostLookup;
+  readonly findLocalPorts?: FindLocalPorts;
   readonly probeHost: DcosClusterOptions["probeHost"];
   readonly readExhibitor: MasterListOptions["readExhibitor"];
   /** Tests whether another host accepts a TCP connection at one of these endpoints. */
@@ -399,6 +401,7 @@ export class ClusterMode implements ClusterSource {
       config,
       agent,
       overlays: this.#ownSubnets,
+      findLocalPorts: this.#options.findLocalPorts,
       bootId,
       previousBoot,
       files,

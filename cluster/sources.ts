@@ -18,13 +18,14 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
     config.task_dir === ""
       ? undefined
       : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, overlays, clock, random, hasMasterStream }) =>
+  ({ config, agent, overlays, findLocalPorts, clock, random, hasMasterStream }) =>
     config.docker_tasks === "on"
       ? new DockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
           isInstalled: createDockerDetector(config.docker_socket),
           agent,
           overlays,
+          findLocalPorts,
           hasEndpoints: config.migration_mode !== "dcos",
           followsMesos: () => config.mesos_agent !== "" || hasMasterStream(),
           clock,

@@ -3,6 +3,7 @@ import { createPublishingSink, type PublishingSink } from "../facts/publish-sour
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
 import type { ContainerInspection } from "../facts/sources/docker-container.ts";
+import type { FindLocalPorts } from "../facts/sources/docker-ports.ts";
 import type { LocalOverlays } from "../facts/sources/overlays.ts";
 import { type EndpointDelta, isPolled, type Source, type SourceSink, type TaskDelta } from "../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
@@ -26,6 +27,7 @@ export interface SourceOptions extends Pick<Services, "files" | "clock" | "rando
   /** The agent ID and addresses to record in local tasks. */
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
+  readonly findLocalPorts?: FindLocalPorts | undefined;
   readonly bootId: string;
   /** Returns true while any node in the cluster receives updates from a Mesos master. */
   readonly hasMasterStream: () => boolean;

@@ -32,6 +32,7 @@ export class Reconciler {
   /** Ids of the endpoints that had no running container at the last pass. */
   #idle: ReadonlySet<string> = new Set();
   #isReachable = true;
+  #listed: readonly EngineNetwork[] = [];
   /** The IDs of the networks whose endpoints the next pass checks. Undefined selects all networks. */
   #due: ReadonlySet<string> | undefined;
   #rotation = 0;
@@ -51,6 +52,11 @@ export class Reconciler {
   /** Conflicts found in the last pass, if any. */
   get conflicts(): string | undefined {
     return this.#conflicts === "" ? undefined : this.#conflicts;
+  }
+
+  /** Docker's networks at the last pass that reached Docker. */
+  get listed(): readonly EngineNetwork[] {
+    return this.#listed;
   }
 
   /** Returns undefined once the overlay's Docker network is up to date. */
@@ -76,6 +82,7 @@ export class Reconciler {
     const recorded = new Set(this.#driver.store.networks().map(({ id }) => id));
     const networks = await this.#listNetworks(overlays);
     if (networks === undefined) return this.skip(overlays);
+    this.#listed = networks;
     this.#scheduleChecks(networks);
     const plan = planNetworks(overlays, networks, await this.#engine.apiVersion());
     // If a record disappears during the pass, Docker has deleted the network since the listing.

@@ -1,5 +1,5 @@
-import { type Route, selectReach } from "../facts/reach.ts";
-import { discoveryName, type Task } from "../facts/task.ts";
+import { type Reach, type Route, selectReach } from "../facts/reach.ts";
+import { discoveryName, type Task, type TaskPort } from "../facts/task.ts";
 import { dcosFragment, dcosLabel } from "../lib/dcos-label.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
 import { isUnder, LABEL_BYTES, type Name, replaceSuffix } from "./name.ts";
@@ -183,7 +183,7 @@ function buildNodeRecords({ name, addresses: list }: NamedNode): DnsRecord[] {
 function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
   const { shared, instance, framework } = labelsOf(task);
-  const { addresses } = selectReach(task, undefined, KINDS[kind]);
+  const { addresses } = selectNamed(task, undefined, kind);
   const records = buildAddressRecords(`${shared}.${framework}.${zone}`, addresses);
   return records.concat(buildAddressRecords(`${instance}.${framework}.${zone}`, addresses));
 }
@@ -191,11 +191,11 @@ function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[
 function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
   const { shared, instance, framework } = labelsOf(task);
-  const all = selectReach(task, undefined, KINDS[kind]).addresses;
+  const all = selectNamed(task, undefined, kind).addresses;
   const name = `${instance}.${framework}.${zone}`;
   const records: DnsRecord[] = [];
   for (const [index, port] of task.ports.entries()) {
-    const { addresses, port: number } = selectReach(task, port, KINDS[kind]);
+    const { addresses, port: number } = selectNamed(task, port, kind);
     if (number === undefined || addresses.length === 0) continue;
     // A port that is served on only some of the task's networks needs a target of its own.
     const target = Bun.deepEquals(addresses, all) ? name : `port${index}.${name}`;
@@ -207,6 +207,14 @@ function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
       records.push({ name: `${serviceLabel(dcosLabel(port.name))}.${service}`, ttl: TTL, data });
   }
   return records;
+}
+
+/** As in DC/OS, `containerip` names have addresses that only the task's node can reach, except for host-local ones. */
+function selectNamed(task: Task, port: TaskPort | undefined, kind: Kind): Reach {
+  const reach = selectReach(task, port, KINDS[kind]);
+  if (!task.addresses.some(({ isHostLocal }) => isHostLocal)) return reach;
+  const hidden = task.addresses.flatMap(({ address, isHostLocal }) => (isHostLocal ? address : []));
+  return { ...reach, addresses: reach.addresses.filter((address) => !hidden.includes(address)) };
 }
 
 /** Returns the address names that a task shares with the other tasks of its name. */

@@ -1,4 +1,4 @@
-import { contains, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { contains, type Prefix, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
 import { memoLast } from "../lib/memo.ts";
 import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
@@ -49,9 +49,12 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
   const mapped = task.ports.filter(({ host }) => host !== undefined).length;
   const overlayPath = chooseOverlayPath(from);
   if (onOverlay.length === task.addresses.length && (overlayPath === "overlay" || mapped === 0)) return task;
-  if (onOverlay.length === 0 && task.mode === "bridge" && mapped === task.ports.length) return task;
+  const host = onOverlay.length === task.addresses.length ? undefined : findHost(task);
+  const usesOnlyHostPorts = onOverlay.length === 0 && task.mode === "bridge" && mapped === task.ports.length;
+  if (usesOnlyHostPorts && !task.addresses.some(({ address }) => isInLocalSubnet(address, host))) return task;
   const addresses = task.addresses.map((entry): TaskAddress => {
-    const path = onOverlay.includes(entry) ? overlayPath : findLocalPath(entry.address, from, findHost(task));
+    if (isConfinedToHost(entry.address, from, host)) return { ...entry, path: "conflict", isHostLocal: true };
+    const path = onOverlay.includes(entry) ? overlayPath : findLocalPath(entry.address, from, host);
     return path === undefined ? entry : { ...entry, path };
   });
   return addresses.some(({ path }) => path !== undefined) ? { ...task, addresses } : task;
@@ -81,6 +84,19 @@ function findLocalPath(address: string, from: Viewpoint, host: NodeBody | undefi
   // Two hosts with the same gateway address have separate copies of the network.
   if (here.some((gateway) => there.includes(gateway))) return from.assumesRouted ? "doubtful" : "conflict";
   return here.length + there.length > 0 ? "bridge" : undefined;
+}
+
+/** `task_reach` can declare a local network as routed, but no route leads past this node's own copy of the subnet. */
+function isConfinedToHost(address: string, from: Viewpoint, host: NodeBody | undefined): boolean {
+  if (!isInLocalSubnet(address, host)) return false;
+  return !from.assumesRouted || listGateways(address, from.interfaces, from.addresses).length > 0;
+}
+
+/** Returns true if the node reports the address's network as existing only on its own host. */
+export function isInLocalSubnet(address: string, host: NodeBody | undefined): boolean {
+  const subnets = host?.reserved?.localSubnets;
+  const ip = subnets && tryParseIp(address);
+  return ip !== undefined && subnets?.some((subnet) => contains(parsePrefix(subnet), ip)) === true;
 }
 
 /** Returns a node's interfaces in the subnet of an address, unless that subnet connects the node to the cluster. */

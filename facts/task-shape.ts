@@ -34,7 +34,7 @@ export const label = text(LIMIT.text);
 
 const framework = interned(object<Framework>({ id: label, name: label }));
 const agent = interned(object<TaskAgent>({ id: label, addresses: list(ipText, LIMIT.addresses) }));
-const address = object<Omit<TaskAddress, "path">>({ address: ipText, network: maybe(interned(label)) });
+const address = object<Pick<TaskAddress, "address" | "network">>({ address: ipText, network: maybe(interned(label)) });
 
 const discoveryPort = object<DiscoveryPort>({
   protocol,

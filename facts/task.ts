@@ -37,6 +37,8 @@ export interface TaskAddress {
   readonly network?: string;
   /** Set by each node's view where it matters (task-paths.ts), and never published. */
   readonly path?: AddressPath;
+  /** Set with the path `conflict` if the task's node reports the network as local. No name then has the address. */
+  readonly isHostLocal?: true;
 }
 
 /**
@@ -45,7 +47,7 @@ export interface TaskAddress {
  *   so only while it requires encryption.
  * - `bridge`: only if the operator has added routes, because the subnet belongs to a host's own interface.
  * - `doubtful`: like `conflict` by all signs, but `task_reach` declares the network as routed.
- * - `conflict`: not at all, because the address would lead to a local container.
+ * - `conflict`: not at all, because the address exists only on its host, and may lead to a local container.
  */
 export type AddressPath = "overlay" | "preferred" | "encrypted" | "bridge" | "doubtful" | "conflict";
 

@@ -19,7 +19,14 @@ import type { NodeBody } from "./kinds/node.ts";
 import type { HostState } from "./reachable.ts";
 import { Table } from "./table.ts";
 import type { Task, TaskAgent } from "./task.ts";
-import { addPaths, buildViewpoint, needsTunnel, type ReachSettings, type Viewpoint } from "./task-paths.ts";
+import {
+  addPaths,
+  buildViewpoint,
+  isInLocalSubnet,
+  needsTunnel,
+  type ReachSettings,
+  type Viewpoint,
+} from "./task-paths.ts";
 import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
@@ -267,10 +274,17 @@ export class FactView {
     this.#tasks.touchAll();
   }
 
-  readonly #findHost = ({ agent }: Task): NodeBody | undefined => {
-    const [owner] = agent.addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]).sort();
+  /** Returns true if only the host with `hostAddresses` can reach `address`. */
+  isHostLocal(address: string, hostAddresses: readonly string[]): boolean {
+    return !this.#reach.assumesRouted && isInLocalSubnet(address, this.#findNodeAt(hostAddresses));
+  }
+
+  readonly #findHost = ({ agent }: Task): NodeBody | undefined => this.#findNodeAt(agent.addresses);
+
+  #findNodeAt(addresses: readonly string[]): NodeBody | undefined {
+    const [owner] = addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]).sort();
     return owner === undefined ? undefined : this.#nodes.shown.get(owner)?.fact.body;
-  };
+  }
 
   /** Nodes and tasks have typed tables, because the view derives the state of nodes and tasks from them. */
   #tableFor({ kind, choose }: RegisteredKind): AnyTable {
@@ -407,8 +421,11 @@ export class FactView {
     for (const agentKey of agentKeys) this.#touchAgent(agentKey);
     if (master) for (const agentKey of this.#fromMasters.buckets()) this.#touchAgent(agentKey);
     if (epoch) this.#byKind.get("assignment")?.touchAll();
-    if (agentKeys.length === 0 && Bun.deepEquals(before?.body.reserved?.interfaces, after?.body.reserved?.interfaces))
-      return;
+    const listNetworks = (fact: NodeFact | undefined) => [
+      fact?.body.reserved?.interfaces,
+      fact?.body.reserved?.localSubnets,
+    ];
+    if (agentKeys.length === 0 && Bun.deepEquals(listNetworks(before), listNetworks(after))) return;
     // The paths to a node's tasks depend on its interfaces.
     for (const { key } of this.ownedBy(owner, "task")) this.#tasks.touch(key);
     if (after !== undefined) this.#touchNode(after);

@@ -4,6 +4,7 @@ import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
 import { lookUpHost as resolveHost } from "../host/host-lookup.ts";
 import { hasUnfinishedLeave, leaveMarkerPath } from "../host/membership-files.ts";
 import { bootId } from "../host/process.ts";
+import { LOCAL_NETWORKS } from "./local-networks.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
 import { probeMesosHost, probePeers } from "./peer-probe.ts";
 import { clusterRoutes } from "./routes.ts";
@@ -52,5 +53,15 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
   const readExhibitor = async (url: string) => (await import("./exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
   const probeHost = (address: string) => probeMesosHost(kernel, clock, address);
-  return startClusterMode({ ...options, probeHost, reachesAny, lookUpHost, readExhibitor, kernel, clock });
+  const findLocalPorts = (endpoint: string) => LOCAL_NETWORKS.read(context.state)?.findPorts(endpoint);
+  return startClusterMode({
+    ...options,
+    findLocalPorts,
+    probeHost,
+    reachesAny,
+    lookUpHost,
+    readExhibitor,
+    kernel,
+    clock,
+  });
 }

@@ -3,9 +3,11 @@ import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
+import { getJson } from "../../agent/http/route-builders.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NETWORKS_STATE } from "../../overlay/agent/state.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
+import { DOCKER_RULES, USER_NETWORKS } from "./rules.ts";
 import { DOCKER_SETTINGS } from "./settings.ts";
 import type { DockerService } from "./start.ts";
 
@@ -33,6 +35,14 @@ export const dockerFeature: Feature<DockerService> = {
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
     releaseOwnership(context);
   },
+  routes: (state) => [
+    getJson("/v1/local-networks", async () => {
+      const networks = USER_NETWORKS.read(state);
+      await networks?.refresh();
+      return networks?.current().local ?? [];
+    }),
+  ],
+  findings: { rules: DOCKER_RULES, observe: (state) => ({ dockerNetworks: USER_NETWORKS.read(state)?.current() }) },
   canKeepResources: true,
   handOver: async (context) => (await import("./rollback.ts")).listIpv6OnlyLosses(context),
   resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),

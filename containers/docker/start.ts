@@ -1,3 +1,4 @@
+import { LOCAL_NETWORKS } from "../../agent/cluster/local-networks.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { RunningFeature } from "../../agent/feature.ts";
 import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
@@ -23,18 +24,25 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { REST_MS } from "../../lib/rest.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
 import { CONTAINER_ENGINE, type ContainerEngine } from "../../overlay/agent/inputs.ts";
 import { listServiceRanges } from "../../overlay/agent/service-ranges.ts";
 import { listHostListeners } from "./host-listeners.ts";
+import { createLocalNetworks } from "./local-networks.ts";
 import { buildDockerOverlays } from "./overlays.ts";
+import { USER_NETWORKS } from "./rules.ts";
 import { removeAbandonedEndpoints } from "./uninstalled.ts";
+import { assessUserNetworks } from "./user-networks.ts";
 
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
 const BACKOFF_MS = { first: 1000, max: 10_000 };
+/** Docker lists a network shortly after the driver has created it. */
+const LISTING_WAIT_MS = 2000;
+const LISTING_POLL_MS = 200;
 
 export interface DockerDependencies
   extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress" | "notifyStateChanged"> {
@@ -53,6 +61,7 @@ interface DockerParts {
   readonly gatewayNetwork: GatewayNetwork;
   delayJoin?: () => Promise<void>;
   requestPass?: () => void;
+  onNetworkCreated?: () => void;
 }
 
 /**
@@ -89,7 +98,9 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const socket = openPluginSocket(config.docker_plugin_socket, async (method, text) => {
     if (method.endsWith("NetworkDriver.Join")) await parts.delayJoin?.();
-    return driver.answer(method, text);
+    const response = await driver.answer(method, text);
+    if (method.endsWith("NetworkDriver.CreateNetwork")) parts.onNetworkCreated?.();
+    return response;
   });
   log.info("Docker plugin listens", { socket: config.docker_plugin_socket });
   return new DockerService(dependencies, clock, driver, socket, parts);
@@ -102,7 +113,7 @@ function describePortHolder(address: string, port: number): string | undefined {
 
 /** The running Docker driver. */
 export class DockerService implements RunningFeature, ContainerEngine {
-  readonly state: SlotValues = CONTAINER_ENGINE.provide(() => this);
+  readonly state: SlotValues;
   readonly #driver: DockerDriver;
   readonly #socket: PluginSocket;
   readonly #reconciler: Reconciler;
@@ -116,7 +127,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
   #remoteAddresses: ReadonlySet<string> | undefined;
 
   constructor(
-    { config, kernel, files, log, retries }: DockerDependencies,
+    { config, kernel, files, log, retries, notifyStateChanged }: DockerDependencies,
     clock: Clock,
     driver: DockerDriver,
     socket: PluginSocket,
@@ -156,6 +167,30 @@ export class DockerService implements RunningFeature, ContainerEngine {
       }),
     ];
     parts.requestPass = () => this.#loops[1].requestUrgently();
+    const localNetworks = createLocalNetworks(driver.store);
+    const userNetworks = {
+      current: () => assessUserNetworks(reconciler.listed, driver.store),
+      refresh: () => this.#awaitListing(clock),
+    };
+    parts.onNetworkCreated = () => void userNetworks.refresh().then(notifyStateChanged);
+    this.state = {
+      ...CONTAINER_ENGINE.provide(() => this),
+      ...LOCAL_NETWORKS.provide(() => localNetworks),
+      ...USER_NETWORKS.provide(() => userNetworks),
+    };
+  }
+
+  /** Waits until the reconciler has seen the networks that are local or use the dcos IPAM driver. */
+  async #awaitListing(clock: Clock): Promise<void> {
+    const isListed = (): boolean => {
+      const listed = new Set(this.#reconciler.listed.map(({ id }) => id));
+      const isComplete = this.#driver.store
+        .networks()
+        .every(({ id, isLocal, foreignIpam }) => listed.has(id) || (foreignIpam && !isLocal));
+      if (!isComplete) this.parts.requestPass?.();
+      return isComplete;
+    };
+    await pollUntil(clock, LISTING_WAIT_MS, isListed, { fixedMs: LISTING_POLL_MS });
   }
 
   overlayApplied({ cluster, node, networks }: AppliedOverlay): void {

@@ -28,6 +28,7 @@ const REFRESH_DELAY_MS = 5000;
 export interface MesosDnsOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly config: MesosDnsConfig;
   readonly sourceRule: SourceRule;
+  readonly isHostLocal?: RecordOptions["isHostLocal"];
   /** HTTP client for the masters. By default, it is built from the configuration. */
   readonly caller?: Caller;
   /** Called when a name's records change. The list is empty if the name was removed. */
@@ -114,7 +115,7 @@ export class MesosDns {
   }
 
   async #buildRecordOptions(masters: readonly HostPort[], state: MesosState): Promise<RecordOptions> {
-    const { config, sourceRule } = this.#options;
+    const { config, sourceRule, isHostLocal } = this.#options;
     const resolve = await resolveHosts([
       state.leader.host,
       ...masters.map(({ host }) => host),
@@ -126,6 +127,7 @@ export class MesosDns {
       labels: configuredLabelMode(config),
       sources: config.IPSources,
       sourceRule,
+      isHostLocal,
       masters,
       server: config.SOAMname,
       serverAddresses: listensOnAllAddresses(config) ? listHostAddresses() : [config.Listener],

@@ -231,12 +231,13 @@ export class RunningDns implements RunningFeature {
   }
 
   #makeMesosDns(config: MesosDnsConfig): MesosDns {
-    const { clock, files, log } = this.#dependencies;
+    const { clock, files, log, source } = this.#dependencies;
     const { MesosDns } = require("./mesos-dns.ts") as typeof import("./mesos-dns.ts");
     return new MesosDns({
       clock,
       config,
       sourceRule: "together",
+      isHostLocal: (address, agentAddresses) => source.facts.view.isHostLocal(address, agentAddresses),
       files,
       log,
       caller: createEmbeddedCaller(config, createMesosCaller(this.#dependencies.config, files, clock)),

@@ -15,6 +15,8 @@ export interface RecordOptions {
   readonly labels: LabelMode;
   readonly sources: readonly IpSource[];
   readonly sourceRule: SourceRule;
+  /** Returns true if a task's address is on a network that exists only on its agent's host. */
+  readonly isHostLocal?: ((address: string, agentAddresses: readonly string[]) => boolean) | undefined;
   /** Masters in order. The first master is treated as the leader until the actual leader is known. */
   readonly masters: readonly HostPort[];
   /** The name server's fully qualified name, with a trailing dot. */
@@ -179,9 +181,10 @@ function addNames(
 function selectTaskAddresses(
   { addresses }: StateTask,
   agentAddresses: readonly string[],
-  { sources, sourceRule }: RecordOptions,
+  { sources, sourceRule, isHostLocal }: RecordOptions,
 ): readonly string[] {
-  const lists = sources.map((source) => (source === "host" ? agentAddresses : addresses[source]));
+  const isUsable = (address: string): boolean => isHostLocal?.(address, agentAddresses) !== true;
+  const lists = sources.map((source) => (source === "host" ? agentAddresses : addresses[source].filter(isUsable)));
   if (sourceRule === "first") return lists.find((each) => each.length > 0) ?? [];
   const all = lists.flat();
   const v4 = all.find((address) => !address.includes(":"));

@@ -248,6 +248,8 @@ paths:
       summary: Show an overlay network and each node's subnets
       parameters: [{ name: name, in: path, required: true, schema: { type: string } }]
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/local-networks:
+    get: { operationId: localNetworks, summary: List this host's local Docker networks, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/migration:
     get: { operationId: migration, summary: Show the migration state of every DC/OS host, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
     post:

@@ -126,6 +126,8 @@ export interface Enforcement {
 export interface NodeReserved {
   /** Interface addresses with their prefix lengths, except those in the ranges of the overlays and the tunnel. */
   readonly interfaces: readonly string[];
+  /** The subnets of the Docker driver's networks that exist only on this host. Absent if none, and before 0.5.0. */
+  readonly localSubnets?: readonly string[];
   /** The listen addresses of the DNS server. */
   readonly dns: readonly string[];
   /** The addresses of the upstream resolvers. */
@@ -266,6 +268,7 @@ const nodeBody = object<NodeBody>({
   reserved: maybe(
     object<NodeReserved>({
       interfaces: list(prefixText(), LIMIT.interfaceAddresses),
+      localSubnets: maybe(list(prefixText(), LIMIT.interfaceAddresses)),
       dns: list(ipText, LIMIT.addresses),
       upstreams: list(ipText, LIMIT.addresses),
       gateways: maybe(list(ipText, LIMIT.addresses)),

@@ -38,6 +38,7 @@ export interface ContainerInspection {
 
 interface NetworkInspection {
   readonly NetworkID?: string;
+  readonly EndpointID?: string;
   readonly IPAddress?: string;
   readonly GlobalIPv6Address?: string;
   readonly Aliases?: readonly string[] | null;
@@ -68,7 +69,9 @@ export function runsMesosTask(container: ContainerInspection): boolean {
 }
 
 /** Returns a container's canonical addresses, sorted by Docker network name. */
-export function containerAddresses({ NetworkSettings }: ContainerInspection): Required<Omit<TaskAddress, "path">>[] {
+export function containerAddresses({
+  NetworkSettings,
+}: ContainerInspection): Required<Pick<TaskAddress, "address" | "network">>[] {
   return Object.entries(NetworkSettings.Networks ?? {})
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>

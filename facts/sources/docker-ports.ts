@@ -9,6 +9,9 @@ export interface PortBinding {
 /** Bindings by Docker port name, such as `80/tcp`. */
 export type PortMap = Readonly<Record<string, readonly PortBinding[] | null | undefined>>;
 
+/** Returns the ports that the Docker driver has published for an endpoint of a host-local network, if any. */
+export type FindLocalPorts = (endpointId: string) => PortMap | undefined;
+
 /**
  * Returns a container's exposed and published ports, sorted. A port is treated as unpublished if `reachable` rejects
  * all of its bind addresses, for example because they are loopback addresses.

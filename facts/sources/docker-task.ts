@@ -12,7 +12,7 @@ import {
   isMesosContainer,
   isRunning,
 } from "./docker-container.ts";
-import { containerPorts } from "./docker-ports.ts";
+import { containerPorts, type FindLocalPorts } from "./docker-ports.ts";
 import type { LocalOverlays } from "./overlays.ts";
 
 /**
@@ -25,8 +25,9 @@ export function containerToTask(
   agent: LocalAgent,
   stopping: boolean,
   overlays: Pick<LocalOverlays, "find">,
+  findLocalPorts: FindLocalPorts = () => undefined,
 ): Task | undefined {
-  const container = omitGatewayPorts(inspected, overlays);
+  const container = addLocalPorts(omitGatewayPorts(inspected, overlays), overlays, findLocalPorts);
   const labels = container.Config.Labels ?? {};
   const state = containerState(container, stopping);
   if (state === undefined || isMesosContainer(container) || !shouldRegister(labels)) return undefined;
@@ -62,6 +63,21 @@ function omitGatewayPorts(container: ContainerInspection, overlays: Pick<LocalOv
   const addresses = containerAddresses(container);
   const isClosed = addresses.length > 0 && addresses.every(({ address }) => overlays.find(address)?.closed === true);
   return isClosed ? { ...container, NetworkSettings: { ...container.NetworkSettings, Ports: {} } } : container;
+}
+
+/** Docker does not report the driver's host ports, which are the only way to a container that is on no overlay. */
+function addLocalPorts(
+  container: ContainerInspection,
+  overlays: Pick<LocalOverlays, "find">,
+  findLocalPorts: FindLocalPorts,
+): ContainerInspection {
+  const { NetworkSettings } = container;
+  const ports = Object.values(NetworkSettings.Networks ?? {})
+    .map((network) => findLocalPorts(network?.EndpointID ?? ""))
+    .find((found) => found !== undefined);
+  if (ports === undefined || containerAddresses(container).some(({ address }) => overlays.find(address)))
+    return container;
+  return { ...container, NetworkSettings: { ...NetworkSettings, Ports: { ...NetworkSettings.Ports, ...ports } } };
 }
 
 function shouldRegister(labels: Readonly<Record<string, string>>): boolean {

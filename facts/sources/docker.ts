@@ -11,6 +11,7 @@ import type { LocalAgent } from "./agent.ts";
 import { type ContainerInspection, containerName, isRunning } from "./docker-container.ts";
 import { containerToEndpoint } from "./docker-endpoint.ts";
 import type { DockerEngine, EngineEvent } from "./docker-engine.ts";
+import type { FindLocalPorts } from "./docker-ports.ts";
 import { isStopSignal } from "./docker-signal.ts";
 import { containerToTask } from "./docker-task.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
@@ -33,6 +34,7 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
   readonly isInstalled?: () => Promise<boolean>;
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
+  readonly findLocalPorts?: FindLocalPorts | undefined;
   /** Whether to report endpoints. Default: true. */
   readonly hasEndpoints?: boolean;
   /** Returns true if another source reports the Mesos tasks of this host. */
@@ -218,11 +220,11 @@ export class DockerSource implements Source {
 
   /** Records a problem, and returns undefined, if the container has an invalid label. */
   #toTask(id: string, container: ContainerInspection | undefined): Task | undefined {
-    const { agent, overlays } = this.#options;
+    const { agent, overlays, findLocalPorts } = this.#options;
     try {
       const signals = [...(this.#signals.get(id) ?? [])];
       const isStopping = container !== undefined && signals.some((signal) => isStopSignal(signal, container));
-      const task = container && containerToTask(container, agent, isStopping, overlays);
+      const task = container && containerToTask(container, agent, isStopping, overlays, findLocalPorts);
       this.#problems.clear(id);
       return task;
     } catch (error) {

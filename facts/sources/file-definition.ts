@@ -109,7 +109,10 @@ export interface TaskDefinitions {
 }
 
 const label = text(LIMIT.text);
-const addressObject = object<Omit<TaskAddress, "path">>({ address: ipText, network: maybe(label) }, "strict");
+const addressObject = object<Pick<TaskAddress, "address" | "network">>(
+  { address: ipText, network: maybe(label) },
+  "strict",
+);
 
 /** An address alone, or with the name of its network. */
 const address: Parser<TaskAddress> = (value, at) =>

@@ -65,6 +65,16 @@ export interface NetworkEntry extends NetworkSpec {
   readonly containers: number;
 }
 
+/** An entry of `GET /v1/local-networks`: a Docker network of the dcos driver that exists only on this host. */
+export interface LocalNetworkEntry {
+  readonly name: string;
+  readonly subnets: readonly string[];
+  readonly internal: boolean;
+  readonly containers: number;
+  /** The shell command that replaces the network with a cluster network. */
+  readonly command: string;
+}
+
 export interface NetworkNode {
   readonly id: string;
   readonly name: string;

@@ -4,8 +4,9 @@ import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
+import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
-import type { NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";
+import type { LocalNetworkEntry, NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";
 
 const SPEC_OPTIONS = [
   "subnet",
@@ -38,7 +39,7 @@ export function addNetwork(program: Command, app: App): void {
     .option("--no-ipv4", "create an IPv6-only network")
     .action((name: string, options: ChangeOptions) => change(app, "create", name, options));
   withApi(network.command("ls"))
-    .description("list the overlay networks")
+    .description("list the overlay networks and, unless you pass --json, the Docker driver's local networks")
     .action((options: ApiOptions) => listNetworks(app, options));
   withApi(network.command("inspect"))
     .description("show a network and each node's subnets")
@@ -72,7 +73,19 @@ export function addNetwork(program: Command, app: App): void {
 
 async function listNetworks(app: App, options: ApiOptions): Promise<void> {
   const entries = (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[];
-  show(app.out, options.json === true, entries, formatNetworks);
+  // Programs expect every entry of the JSON list to be an overlay.
+  const local = options.json === true ? [] : await listLocalNetworks(app, options);
+  show(app.out, options.json === true, entries, () => formatNetworks(entries, local));
+}
+
+async function listLocalNetworks(app: App, options: ApiOptions): Promise<LocalNetworkEntry[]> {
+  try {
+    return (await queryAgent(app, options, "/v1/local-networks")) as LocalNetworkEntry[];
+  } catch (error) {
+    // An agent before 0.5.0 does not have the route.
+    if (error instanceof NetError && error.code === "unsupported") return [];
+    throw error;
+  }
 }
 
 async function inspectNetwork(app: App, name: string, options: ApiOptions): Promise<void> {
@@ -151,12 +164,24 @@ function describeAccess({ isolated, closed, internal }: NetworkSpec): string {
   return isolated ? "isolated" : "open";
 }
 
-function formatNetworks(entries: readonly NetworkEntry[]): string[] {
+function formatNetworks(entries: readonly NetworkEntry[], local: readonly LocalNetworkEntry[]): string[] {
   const rows = entries.map((entry) => {
     const { name, subnet = "-", subnet6 = "-", state, project = "-", nodeCount, containers } = entry;
     return [name, subnet, subnet6, state, describeAccess(entry), project, String(nodeCount), String(containers)];
   });
-  return table(["NAME", "IPV4", "IPV6", "STATE", "ACCESS", "PROJECT", "NODES", "CONTAINERS"], rows, [6, 7]);
+  const localRows = local.map(({ name, subnets, internal, containers }) => {
+    const ranges = [false, true].map((isV6) => subnets.filter((each) => each.includes(":") === isV6).join() || "-");
+    return [name, ...ranges, "local", internal ? "internal" : "-", "-", "1", String(containers)];
+  });
+  const header = ["NAME", "IPV4", "IPV6", "STATE", "ACCESS", "PROJECT", "NODES", "CONTAINERS"];
+  return [
+    ...table(header, [...rows, ...localRows], [6, 7]),
+    ...local.flatMap(({ name, command }) => [
+      "",
+      `Docker network ${name} is local to this host. For a cluster network, remove its containers and run:`,
+      `  ${command}`,
+    ]),
+  ];
 }
 
 function formatDetails(details: NetworkDetails): string[] {

@@ -2,6 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import type { Finding } from "../../agent/health/finding.ts";
 import type { ShortNameEntry } from "../../dns/api/short-names.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
@@ -12,7 +13,7 @@ import { eventually, mountsWith } from "../support/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
 const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ping", "bridge"] };
@@ -125,7 +126,138 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     await onHost(1, "dcos-net", "network", "rm", "flat");
   });
 
+  const runTask = (host: number, name: string, network: string, ...options: string[]) => {
+    const labels = ["--label", `dcos.task=${name}`, "--label", `VIP_0=/${name}:80`, "--expose", "80"];
+    return docker(
+      host,
+      "run",
+      "--detach",
+      "--name",
+      name,
+      "--network",
+      network,
+      ...labels,
+      ...options,
+      IMAGE,
+      ...nameServer(name),
+    );
+  };
+  const expectAnswer = (host: number, client: string, target: string, name: string) => {
+    const request = () =>
+      docker(
+        host,
+        "exec",
+        client,
+        "busybox",
+        "timeout",
+        String(PROBE_SECONDS),
+        "busybox",
+        "wget",
+        "-qO-",
+        `http://${target}`,
+      );
+    return eventually(
+      HANG_MS,
+      () => request().catch(String),
+      (answer) => answer === name,
+    );
+  };
+  const findFindings = async (host: number, kind: string): Promise<Finding[]> => {
+    const { findings } = JSON.parse(await onHost(host, "dcos-net", "status", "--json")) as { findings: Finding[] };
+    return findings.filter((finding) => finding.kind === kind);
+  };
+
+  it("keep the addresses of a local network from the other host, and report the network", async () => {
+    for (const host of [1, 2]) await docker(host, "network", "create", "--driver", "dcos", "solo");
+    const listing = await onHost(1, "dcos-net", "network", "ls");
+    expect(listing).to.match(/^solo +\S+ +- +local /m);
+    expect(await onHost(1, "dcos-net", "network", "ls", "--json")).not.to.include("solo");
+    const [finding] = await eventually(
+      HANG_MS,
+      () => findFindings(1, "docker-network-local"),
+      (found) => found.length > 0,
+    );
+    expect(finding).to.include({ severity: "notice", object: "Docker network solo" });
+
+    await Promise.all([runTask(1, "near", "solo"), runTask(2, "far", "solo", "--publish", "80")]);
+    await expectAnswer(1, "docker1", "far.docker.l4lb.thisdcos.directory", "far");
+    await expectAnswer(2, "docker2", "far.docker.l4lb.thisdcos.directory", "far");
+    const lookUp = async (host: number, name: string): Promise<string[]> => {
+      const query = ["busybox", "nslookup", "-type=a", `${name}.dcos.thisdcos.directory.`];
+      const output = await docker(host, "exec", `docker${host}`, ...query).catch(String);
+      return [...output.matchAll(/^Address: (\S+)$/gm)].map(([, address]) => address ?? "");
+    };
+    const own = await docker(2, "inspect", "--format", "{{.NetworkSettings.Networks.solo.IPAddress}}", "far");
+    expect(await lookUp(2, "far.docker.containerip")).to.deep.equal([own]);
+    expect(await lookUp(1, "far.docker.autoip")).to.deep.equal(["10.77.0.2"]);
+    expect(await lookUp(1, "far.docker.containerip")).to.deep.equal([]);
+    await eventually(
+      HANG_MS,
+      () => lookUp(2, "near.docker.agentip"),
+      (found) => found.length > 0,
+    );
+    for (const kind of ["containerip", "autoip"])
+      expect(await lookUp(2, `near.docker.${kind}`), kind).to.deep.equal([]);
+
+    await Promise.all([docker(1, "rm", "--force", "near"), docker(2, "rm", "--force", "far")]);
+    await docker(2, "network", "rm", "solo");
+    const command = /`(.*)`/.exec(finding?.remedy ?? "")?.[1] ?? "";
+    expect(listing).to.include(command);
+    await onHost(1, "sh", "-ec", command);
+    await eventually(
+      HANG_MS,
+      () => docker(2, "network", "ls"),
+      (text) => text.includes("solo"),
+    );
+    await Promise.all([runTask(1, "near", "solo"), runTask(2, "far", "solo")]);
+    await expectAnswer(1, "near", "far", "far");
+    await Promise.all([docker(1, "rm", "--force", "near"), docker(2, "rm", "--force", "far")]);
+    await docker(1, "network", "rm", "solo");
+    await onHost(1, "dcos-net", "network", "rm", "solo");
+  });
+
+  it("show the range and the containers of the Docker half", async () => {
+    const output = await onHost(1, "dcos-net", "ipam", "show", "--network", "dcos.docker");
+    expect(output).to.match(/^dcos\.docker +9\.0\.\d+\.129-9\.0\.\d+\.254 +125 +1 +0 +124 .*: docker1$/m);
+  });
+
   atFullLevel(() => {
+    it("report networks that share a subnet, and thereby defeat --internal", async () => {
+      const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos", "--ipam-opt", "overlay=dcos"];
+      await docker(1, ...create, "outer");
+      await docker(1, ...create, "--internal", "vault");
+      await Promise.all([runTask(1, "outer", "outer"), runTask(1, "vault", "vault")]);
+      const address = await docker(1, "inspect", "--format", "{{.NetworkSettings.Networks.vault.IPAddress}}", "vault");
+      await expectAnswer(1, "outer", address, "vault");
+      const list = () => findFindings(1, "docker-network-shared");
+      const found = await eventually(HANG_MS, list, ({ length }) => length === 2);
+      expect(found.map(({ severity, object }) => `${severity} ${object}`)).to.deep.equal([
+        "degraded Docker network vault",
+        "notice Docker network outer",
+      ]);
+      await docker(1, "rm", "--force", "outer", "vault");
+      await docker(1, "network", "rm", "outer", "vault");
+      await eventually(HANG_MS, list, ({ length }) => length === 0);
+    });
+
+    it("connect an IPv6-only overlay by address, name and virtual IP", async () => {
+      await onHost(1, ..."dcos-net network create six --open --no-ipv4 --ipv6".split(" "));
+      await Promise.all([runTask(1, "six1", "six"), runTask(2, "six2", "six")]);
+      const address = await docker(
+        2,
+        "inspect",
+        "--format",
+        "{{.NetworkSettings.Networks.six.GlobalIPv6Address}}",
+        "six2",
+      );
+      const names = ["six2.docker.containerip.dcos.thisdcos.directory", "six2.docker.l4lb.thisdcos.directory"];
+      for (const target of [`[${address}]`, "six2", ...names]) await expectAnswer(1, "six1", target, "six2");
+      await expectAnswer(2, "six2", "six2.docker.l4lb.thisdcos.directory", "six2");
+      await expectAnswer(1, "docker1", `[${address}]`, "six2");
+      await Promise.all([docker(1, "rm", "--force", "six1"), docker(2, "rm", "--force", "six2")]);
+      await onHost(1, "dcos-net", "network", "rm", "six");
+    });
+
     it("follow the creation and removal of a cluster-wide network", async () => {
       await onHost(2, "dcos-net", "network", "create", "red");
       await docker(2, "run", "--detach", "--name", "red", "--network", "red", IMAGE, ...nameServer("red"));

@@ -6,6 +6,7 @@ import type { UnreachableNode } from "../../agent/health/unreachable.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../containers/cni-server/rules.ts";
 import type { ComposeObservations } from "../../containers/compose/agent/rules.ts";
+import type { DockerObservations } from "../../containers/docker/rules.ts";
 import type { MesosTaskDnsObservations } from "../../containers/mesos-task-dns/rules.ts";
 import type { MigrationObservations } from "../../dcos/agent/findings.ts";
 import type { BlockingRule, DnsBlockingRule, Observations, PathObservation } from "../../diagnosis/observations.ts";
@@ -29,6 +30,7 @@ import type { PolicyLabelObservations } from "../../policy/agent/rules/policy-la
 import { CANARY_EXAMPLES } from "./canary-examples.ts";
 import { COMPOSE_EXAMPLES } from "./compose-examples.ts";
 import { ISOLATION_EXAMPLES } from "./diagnosis-isolation-examples.ts";
+import { DOCKER_EXAMPLES } from "./docker-examples.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate-examples.ts";
 
@@ -44,6 +46,7 @@ type Example = SettingsObservations &
   ErrorObservations &
   CniServerObservations &
   ComposeObservations &
+  DockerObservations &
   TunnelFilterObservations &
   ListenerObservations &
   CanaryObservations &
@@ -575,6 +578,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ...ENCRYPTION_EXAMPLES,
   ...ERROR_RATE_EXAMPLES,
   ...COMPOSE_EXAMPLES,
+  ...DOCKER_EXAMPLES,
   ...CANARY_EXAMPLES,
   "l7-refused": [
     {

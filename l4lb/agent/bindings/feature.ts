@@ -1,4 +1,5 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { LOCAL_NETWORKS } from "../../../agent/cluster/local-networks.ts";
 import type { Feature, FeatureFindings, RunningFeature } from "../../../agent/feature.ts";
 import { getJson, post } from "../../../agent/http/route-builders.ts";
 import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
@@ -48,8 +49,9 @@ export const bindingsFeature: Feature<RunningBindings> = {
         const host = { addresses, advertised: source.self.addresses, dns: DNS_STATE.read(state)?.report() };
         const overlayRanges = listOverlayRanges(source);
         const gateways = listGateways(known?.routes ?? kernel.routes(), overlayRanges);
-        const reserved = { ...selectReserved({ ...host, overlayRanges }), gateways, ...(probed && { probed }) };
-        source.publishFields({ reserved });
+        const localSubnets = LOCAL_NETWORKS.read(state)?.listSubnets() ?? [];
+        const selected = selectReserved({ ...host, overlayRanges, localSubnets });
+        source.publishFields({ reserved: { ...selected, gateways, ...(probed && { probed }) } });
       });
     };
     publish();

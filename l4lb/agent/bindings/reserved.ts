@@ -35,11 +35,13 @@ export interface HostAddresses {
   /** The addresses at which the other nodes reach this node. */
   readonly advertised: readonly string[];
   readonly overlayRanges: readonly ReservedRange[];
+  readonly localSubnets?: readonly string[];
   readonly dns: Pick<DnsReport, "listening" | "waiting" | "forwarding"> | undefined;
 }
 
 /** Selects the addresses that other nodes cannot derive from the overlay configuration. */
-export function selectReserved({ addresses, advertised, overlayRanges, dns }: HostAddresses): NodeReserved {
+export function selectReserved(host: HostAddresses): NodeReserved {
+  const { addresses, advertised, overlayRanges, localSubnets = [], dns } = host;
   const listen = listEndpointAddresses([...(dns?.listening ?? []), ...(dns?.waiting ?? [])]);
   const isInOverlay = ({ address }: LinkAddress) => overlayRanges.some(({ prefix }) => contains(prefix, address.ip));
   const own = addresses.filter((each) => each.dev !== VIP_DEVICE && isUsableAddress(each.address.ip));
@@ -53,6 +55,7 @@ export function selectReserved({ addresses, advertised, overlayRanges, dns }: Ho
   return {
     // The uplink comes first, so that the limit can only cut local bridges.
     interfaces: [...new Set([...format(true), ...format(false)])].slice(0, LIMIT.interfaceAddresses),
+    ...(localSubnets.length > 0 && { localSubnets: localSubnets.slice(0, LIMIT.interfaceAddresses) }),
     dns: listen.filter((address) => !overlayAddresses.has(address)).slice(0, LIMIT.addresses),
     upstreams: listUpstreamAddresses(dns),
   };

@@ -23,9 +23,13 @@ const discovery = {
 const REMOTE = { isOwn: false };
 const MARATHON = { isOwn: false, followsMode: true };
 
-function putNode(view: FactView, number: number, { mode = "preferred", bridges = ["10.88.8.1/24"] } = {}): void {
+function putNode(
+  view: FactView,
+  number: number,
+  { mode = "preferred", bridges = ["10.88.8.1/24"], localSubnets = [] as string[] } = {},
+): void {
   const fact = nodeFact(`n${number}`);
-  const reserved = { interfaces: [`10.0.0.${number}/24`, ...bridges], dns: [], upstreams: [] };
+  const reserved = { interfaces: [`10.0.0.${number}/24`, ...bridges], localSubnets, dns: [], upstreams: [] };
   const body = { ...fact.body, addresses: [`10.0.0.${number}`], reserved, encryption: { mode } };
   view.apply([{ type: "put", fact: { ...fact, body } }]);
 }
@@ -135,5 +139,71 @@ describe("the addresses of a port on another node", () => {
     expect(backends()).to.have.members(["9.0.1.6:80=1", "10.0.0.1:31000=0"]);
     putNode(view, 2);
     expect(backends()).to.have.members(["9.0.1.6:80=0", "10.0.0.1:31000=1"]);
+  });
+});
+
+describe("an address on a network that its node reports as local", () => {
+  const LOCAL = { localSubnets: ["10.88.8.0/24"] };
+  const listAddresses = (task: Task): string[] =>
+    generateRecords({ kind: "task", task }).flatMap(({ data }) => ("address" in data ? data.address : []));
+  const isNamed = (task: Task): boolean => listAddresses(task).includes(BRIDGE.address);
+
+  for (const [name, bridges] of [
+    ["has the same subnet", ["10.88.8.1/24"]],
+    ["has no such subnet", []],
+  ] as const) {
+    it(`is in no name and no backend on a node that ${name}`, () => {
+      const { view, task, reach } = setUp({ addresses: [BRIDGE] });
+      putNode(view, 2, { bridges: [...bridges] });
+      putNode(view, 1, LOCAL);
+      expect([REMOTE, MARATHON, "task"].map((route) => reach(route as Route)).join("")).to.equal("");
+      expect(new Set(listAddresses(task()))).to.deep.equal(new Set(["10.0.0.1"]));
+      expect(generateRecords({ kind: "task", task: task() }).filter(({ data }) => data.type === "PTR")).to.be.empty;
+      expect(
+        parseTaskVips(
+          { ...task(), ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"] }] },
+          false,
+          new Set([4]),
+        ).problems.join(),
+      ).to.include("exists only on its own host");
+    });
+  }
+
+  for (const mode of ["bridge", "container"] as const) {
+    it(`is replaced by the host port in ${mode} mode`, () => {
+      const { view, task, reach } = setUp({ addresses: [BRIDGE], ports, mode });
+      expect(isNamed(task()), "on an ordinary bridge").to.equal(true);
+      putNode(view, 1, LOCAL);
+      for (const route of [REMOTE, MARATHON, "task"] as const) expect(reach(route)).to.equal("10.0.0.1:31000");
+      expect(isNamed(task())).to.equal(false);
+    });
+  }
+
+  it("stays in use on its own node", () => {
+    const { view, task, reach } = setUp({ addresses: [BRIDGE] }, "n1");
+    putNode(view, 1, LOCAL);
+    expect([reach({ isOwn: true }), reach("task"), isNamed(task())]).to.deep.equal([
+      "10.88.8.2:80",
+      "10.88.8.2:80",
+      true,
+    ]);
+  });
+
+  it("counts as routed if that is declared, unless it would lead to a local container", () => {
+    const { view, task, reach } = setUp({ addresses: [BRIDGE] });
+    view.setReach({ assumesRouted: true, prefersOverlays: false });
+    putNode(view, 1, LOCAL);
+    expect([reach(REMOTE), isNamed(task())]).to.deep.equal(["", false]);
+    putNode(view, 2, { bridges: [] });
+    expect([reach(REMOTE), isNamed(task())]).to.deep.equal(["10.88.8.2:80", true]);
+  });
+
+  it("is recognized for Mesos-DNS only on that node", () => {
+    const { view } = setUp({});
+    putNode(view, 1, LOCAL);
+    expect(["10.0.0.1", "10.0.0.2"].map((host) => view.isHostLocal(BRIDGE.address, [host]))).to.deep.equal([
+      true,
+      false,
+    ]);
   });
 });

@@ -4,7 +4,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { MesosDnsApi } from "../../../../dns/mesos/api.ts";
 import { configuredLabelMode, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
-import { generateMesosRecords, type SourceRule } from "../../../../dns/mesos/records.ts";
+import { generateMesosRecords, type RecordOptions, type SourceRule } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
 import { buildMesosZone, toServedRecord } from "../../../../dns/mesos/zone.ts";
 import { Zones } from "../../../../dns/zones.ts";
@@ -19,13 +19,19 @@ function resolve(host: string): readonly string[] {
   return tryParseIp(host) === undefined ? [] : [host];
 }
 
-async function recordsFor(state: unknown, text = CONFIG, sourceRule: SourceRule = "first") {
+async function recordsFor(
+  state: unknown,
+  text = CONFIG,
+  sourceRule: SourceRule = "first",
+  isHostLocal?: RecordOptions["isHostLocal"],
+) {
   const config = readMesosDnsConfig(text, "config.json", 1);
   const generated = await generateMesosRecords(await readState(state, () => {}), {
     domain: config.Domain,
     labels: configuredLabelMode(config),
     sources: config.IPSources,
     sourceRule,
+    isHostLocal,
     masters: (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []),
     server: config.SOAMname,
     serverAddresses: ["127.0.0.1"],
@@ -59,6 +65,23 @@ describe("Mesos-DNS records", () => {
     const expected = lines(JSON.parse(read("axfr-of-fake.json")) as Transfer);
     expect(expected.length).to.equal(146);
     expect(lines(JSON.parse(body) as Transfer)).to.deep.equal(expected);
+  });
+
+  it("use the next IP source instead of an address that exists only on the agent's host", async () => {
+    const container_status = { network_infos: [{ ip_addresses: [{ ip_address: "172.18.0.2" }] }] };
+    const statuses = [{ state: "TASK_RUNNING", timestamp: 1, container_status }];
+    const tasks = ["x-S1", "x-S2"].map((slave_id) => ({
+      id: slave_id,
+      name: "web",
+      slave_id,
+      state: "TASK_RUNNING",
+      statuses,
+    }));
+    const slaves = [1, 2].map((number) => ({ id: `x-S${number}`, pid: `slave(1)@10.0.0.${number}:5051` }));
+    const cluster = { leader: "master@10.0.0.9:5050", slaves, frameworks: [{ name: "marathon", tasks }] };
+    const { generated } = await recordsFor(cluster, CONFIG, "together", (_address, [agent]) => agent === "10.0.0.1");
+    const hosts = generated.records.filter(({ name }) => name === "web.marathon.mesos.").map(({ host }) => host);
+    expect(hosts).to.have.members(["10.0.0.1", "172.18.0.2"]);
   });
 
   const text = fc.oneof(fc.string({ unit: "binary", maxLength: 120 }), fc.constantFrom("a b", "x.y/z", "", "日本"));

@@ -1,0 +1,10 @@
+import type { FindLocalPorts } from "../../facts/sources/docker-ports.ts";
+import { StateSlot } from "../http/state-slot.ts";
+
+/** The Docker driver's networks that exist only on this host, and that other nodes must therefore not use. */
+export interface LocalNetworks {
+  readonly listSubnets: () => readonly string[];
+  readonly findPorts: FindLocalPorts;
+}
+
+export const LOCAL_NETWORKS = new StateSlot<LocalNetworks>("local networks");

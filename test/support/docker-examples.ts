@@ -1,0 +1,15 @@
+const command = "docker network rm shop && docker network create --driver dcos --ipam-driver null -o network=shop shop";
+
+/** Observations that trigger the findings about Docker networks. */
+export const DOCKER_EXAMPLES = {
+  "docker-network-local": [
+    {
+      dockerNetworks: {
+        local: [{ name: "shop", subnets: ["172.18.0.0/16"], internal: false, containers: 1, command }],
+      },
+    },
+  ],
+  "docker-network-shared": [false, true].map((isExposed) => ({
+    dockerNetworks: { shared: [{ name: "shop", overlay: "dcos", others: ["dcos"], isExposed, command }] },
+  })),
+};
