@@ -91,8 +91,7 @@ export async function startEngines(
   overlays: readonly LabOverlay[],
   signal: AbortSignal,
 ): Promise<void> {
-  // Docker versions before 28 do not support IPv6-only networks.
-  const networks = overlays.filter(({ subnet }) => subnet !== undefined).map(({ name }) => name);
+  const networks = overlays.map(({ name }) => name);
   const layouts = nodes.map(({ name }) => nodeLayout(layout, name));
   await Promise.all(layouts.map((paths) => startEngine(context, layout, paths, networks, signal)));
   context.out.note(`Docker is running on every host, with networks: ${networks.join(" ")}`);

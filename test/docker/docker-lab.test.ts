@@ -236,8 +236,14 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
         "notice Docker network outer",
       ]);
       await docker(1, "rm", "--force", "outer", "vault");
-      await docker(1, "network", "rm", "outer", "vault");
+      for (const { remedy } of found) await onHost(1, "sh", "-ec", /`(.*)`/.exec(remedy)?.[1] ?? "false");
       await eventually(HANG_MS, list, ({ length }) => length === 0);
+      const listing = await onHost(1, "dcos-net", "network", "ls");
+      expect(listing)
+        .to.match(/^outer .* closed /m)
+        .and.match(/^vault .* internal /m);
+      await docker(1, "network", "rm", "outer", "vault");
+      for (const name of ["outer", "vault"]) await onHost(1, "dcos-net", "network", "rm", name);
     });
 
     it("connect an IPv6-only overlay by address, name and virtual IP", async () => {

@@ -4,8 +4,8 @@ import { SCHEMA } from "../../bin/features.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
-/** These events reported a failure of work that the agent no longer does, so no reader of the log can miss them. */
-const IMPOSSIBLE_LOG_EVENTS = ["routes not recorded"];
+/** These events reported a failure that can no longer occur, so no reader of the log can miss them. */
+const IMPOSSIBLE_LOG_EVENTS = ["routes not recorded", "Docker network skipped"];
 
 /** Placeholder names such as `<file>` are help text. Whether a value is required or variadic is not. */
 function listUsages({ commands }: Surface): string[] {

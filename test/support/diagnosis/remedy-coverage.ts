@@ -107,6 +107,8 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["container-mtu", "nsenter", "test/cluster/container-faults.test.ts"],
   ["container-ports-exhausted", "nsenter", "test/cluster/container-faults.test.ts"],
   ["dns-dropped", "nft 'add", "test/kernel/diagnosis.test.ts"],
+  ["docker-network-local", "docker network rm", "test/docker/docker-lab.test.ts"],
+  ["docker-network-shared", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["dropped", "iptables -A", "test/kernel/diagnosis.test.ts"],
   ["node-missing", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],

@@ -42,7 +42,9 @@ async function tableAfter(events: readonly RawEvent[], node: string): Promise<Vi
   const view = new FactView();
   const facts = [nodeFact("m1", { masterSince: 1 }), ...[...sink.tasks.values()].map((task) => taskFact("m1", task))];
   view.apply(facts.map((fact) => ({ type: "put", fact }) as const));
-  const table = new VipTable({ node: "n1", addresses: [node], pools: POOLS, drainMs: 300_000, now: () => 1000 });
+  const options = { node: "n1", addresses: [node], pools: POOLS, drainMs: 300_000, now: () => 1000 };
+  // On DC/OS, Docker manages the bridges of all its containers, and runs its userland proxy.
+  const table = new VipTable({ ...options, needsHostPorts: ({ runtime }) => runtime === "docker" });
   table.begin(view.snapshot());
   return Object.fromEntries(
     [...table.rows].map(({ service }) => [
