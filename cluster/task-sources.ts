@@ -60,7 +60,11 @@ export interface SourceReport {
   readonly name: string;
   readonly tasks: number;
   readonly problem: string | undefined;
+  /** The latest problems that affect only one task. `problem` can be one of them. Absent if there is none. */
+  readonly taskProblems?: readonly string[];
 }
+
+const MAX_TASK_PROBLEMS = 20;
 
 /** Minimum interval between scans for stale local facts after incremental updates. A scan visits every task. */
 const STALE_SCAN_INTERVAL_MS = 5000;
@@ -287,7 +291,16 @@ class RunningSource implements SourceSink {
   }
 
   report(): SourceReport {
-    return { name: this.source.name, tasks: this.#sink.size, problem: this.#problem ?? this.#publishError };
+    const taskProblems = (this.source.listTaskProblems?.() ?? [])
+      .slice(-MAX_TASK_PROBLEMS)
+      .map(({ message }) => message);
+    const problem = this.#problem ?? this.#publishError;
+    return {
+      name: this.source.name,
+      tasks: this.#sink.size,
+      problem,
+      ...(taskProblems.length > 0 && { taskProblems }),
+    };
   }
 
   /** Discards unpublished updates. */

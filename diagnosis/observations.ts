@@ -241,6 +241,7 @@ export interface DnsBlockingRule extends DnsDrop, Pick<BlockingRule, "program"> 
 export interface SourceObservation {
   readonly name: string;
   readonly problem?: string | undefined;
+  readonly taskProblems?: readonly string[];
 }
 
 export interface RemoteFinding extends NodeProblem {

@@ -16,8 +16,16 @@ export const SOURCE_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "source-failing",
     severity: "degraded",
     *find({ sources = [] }) {
+      // A Mesos agent and a master report the same tasks.
+      const sourceOf = new Map(
+        sources.flatMap(({ name, taskProblems = [] }) => taskProblems.map((each) => [each, name])),
+      );
+      for (const [cause, name] of sourceOf) {
+        const remedy = "correct the task's definition; other tasks are not affected";
+        yield { object: `source ${name}`, cause, remedy, area: "application" };
+      }
       for (const { name, problem } of sources) {
-        if (problem === undefined) continue;
+        if (problem === undefined || sourceOf.has(problem)) continue;
         yield {
           object: `source ${name}`,
           cause: `${problem}; ${name === "mesos-agent" ? MESOS_AGENT_EFFECT : EFFECT}`,

@@ -109,6 +109,10 @@ export class DockerSource implements Source {
     this.#disconnect();
   }
 
+  listTaskProblems(): readonly NetError[] {
+    return this.#problems.list((subject) => subject !== "engine");
+  }
+
   containers(): readonly ContainerInspection[] {
     this.#listed ??= [...this.#containers.values()].map(({ container }) => container);
     return this.#listed;

@@ -151,6 +151,10 @@ export class MesosAgentSource implements PolledSource {
     });
   }
 
+  listTaskProblems(): readonly NetError[] {
+    return this.#problems.list((subject) => subject.startsWith("task "));
+  }
+
   pollNow(): void {
     this.#loop?.request();
   }

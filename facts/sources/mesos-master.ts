@@ -98,6 +98,10 @@ export class MesosMasterSource implements Source {
     this.#events = new MesosEvents(this.#cluster, clock, () => this.#publish(), options.gracePeriods);
   }
 
+  listTaskProblems(): readonly NetError[] {
+    return this.#problems.list((subject) => subject.startsWith("task "));
+  }
+
   start(sink: SourceSink): void {
     this.#sink = sink;
     this.#options.leader.watch(() => this.#handleLeaderChange());

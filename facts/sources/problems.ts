@@ -28,6 +28,12 @@ export class Problems {
     if (this.#reported.clear(subject)) this.#onResolved(this.#reported.list().at(-1));
   }
 
+  /** Returns the problems of the selected subjects. */
+  list(isSelected: (subject: string) => boolean): NetError[] {
+    const subjects = [...this.#reported.operations.keys()].filter(isSelected);
+    return subjects.flatMap((subject) => this.#reported.get(subject) ?? []);
+  }
+
   clearAll(): void {
     this.retain(new Set());
   }

@@ -68,6 +68,8 @@ export interface Source {
   authority?(): SourceAuthority;
   /** Returns the running Docker containers, even those that are not tasks. The array changes only with them. */
   containers?(): readonly ContainerInspection[];
+  /** Returns the reported problems that affect only one task, such as an invalid label. */
+  listTaskProblems?(): readonly NetError[];
   /** Returns true while the source receives immediate updates for all tasks of this agent. */
   hasAgent?(agent: string): boolean;
   /** Requests an immediate poll, because another source has reported a newer state. */

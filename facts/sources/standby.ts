@@ -1,4 +1,5 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Source, SourceAuthority, SourceSink } from "./source.ts";
 
@@ -31,6 +32,10 @@ export class StandbySource implements Source {
 
   authority(): SourceAuthority {
     return this.#source?.authority?.() ?? {};
+  }
+
+  listTaskProblems(): readonly NetError[] {
+    return this.#source?.listTaskProblems?.() ?? [];
   }
 
   hasAgent(agent: string): boolean {

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { diagnose } from "../../agent/health/diagnose.ts";
 import { TaskSources } from "../../cluster/task-sources.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
@@ -8,6 +9,8 @@ import { createRedirectLeaderFinder } from "../../facts/sources/mesos-leader.ts"
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
 import { FactView } from "../../facts/view.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { HEALTHY_NODE, SEEN_AT } from "../support/diagnosis-examples.ts";
+import { RULES } from "../support/features.ts";
 import { until } from "../support/wait.ts";
 import { FakeMesos } from "./mesos.ts";
 
@@ -79,6 +82,8 @@ describe("node with both Mesos agent and master sources", () => {
     const problems = (): string[] => sources.reports().flatMap(({ problem }) => problem ?? []);
     await until(() => ids() === "a,b" && problems().length === 2, "the task, and a problem from each source");
     for (const problem of problems()) expect(problem).to.include("use label VIP_0 of task b");
+    const findings = diagnose({ ...HEALTHY_NODE, sources: sources.reports() }, () => SEEN_AT, RULES);
+    expect(findings.map(({ area, cause }) => [area, cause])).to.deep.equal([["application", problems()[0]]]);
     mesos.end("b");
     await until(() => problems().length < 2, "the end of the problem in the master's events");
     await sources.stop();
