@@ -46,7 +46,10 @@ export class ForeignRules {
     const bridges = cluster.overlays.flatMap(({ name }) => overlayBridges(hasLink, name).map(({ bridge }) => bridge));
     const found = new Map<string, BlockingRule>();
     const needs = { gossip, tunnels: listTunnels(cluster, encryption) };
+    const hasOverlay = cluster.overlays.some(({ enabled }) => enabled);
     for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, needs)) {
+      // The agent opens the firewall for containers only while an overlay is enabled.
+      if (traffic === "containers" && !hasOverlay) continue;
       const { dropper } = evaluateRuleset(this.#ruleset, flow);
       if (dropper === undefined || (traffic === "containers" && namesAddress(dropper, [flow.from, flow.to]))) continue;
       const program = identifyFirewall(dropper, this.#hasUfw);

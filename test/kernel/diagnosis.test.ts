@@ -156,6 +156,24 @@ describe("kernel queries for diagnosis", () => {
     expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ mayDrop: false });
   });
 
+  it("reports a forwarding policy only while an overlay is enabled", () => {
+    const host = namespaces.open("disabled-overlays").kernel;
+    host.nftables.run([
+      "add table ip filter",
+      "add chain ip filter FORWARD { type filter hook forward priority 0 ; policy drop ; }",
+    ]);
+    const cluster = testCluster(2);
+    const listTraffic = (enabled: boolean) =>
+      new ForeignRules(host)
+        .droppers(
+          { ...cluster, overlays: cluster.overlays.map((each) => ({ ...each, enabled })) },
+          cluster.nodes[0]?.name ?? "",
+          undefined,
+        )
+        .map(({ traffic }) => traffic);
+    expect([listTraffic(true), listTraffic(false)]).to.deep.equal([["containers"], []]);
+  });
+
   for (const [name, family, chain, rules] of [
     ["an iptables policy", "ip", "FORWARD", "policy drop; tcp dport 23 drop"],
     ["a final iptables rule", "ip", "FORWARD", "tcp dport 23 drop; counter drop"],
