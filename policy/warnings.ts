@@ -43,6 +43,7 @@ export interface Executors {
 /** The running tasks, prepared for many lookups. */
 interface TaskFinder extends Omit<RunningTasks, "workloads"> {
   select(selector: Selector): readonly Workload[];
+  readonly names: ReadonlySet<string>;
 }
 
 /**
@@ -102,7 +103,7 @@ function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder
   });
   const select = (selector: Selector): Workload[] =>
     (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => selects(selector, workload));
-  return { ...rest, select };
+  return { ...rest, select, names: new Set(workloads.flatMap(({ name }) => name ?? [])) };
 }
 
 /** Keeps one of the workloads that no selector or port name can distinguish. */
@@ -122,11 +123,11 @@ function listPeerSelectors(policy: Policy): { path: Path; selector: Selector }[]
   );
 }
 
-function* reviewSubject(selector: Selector, { select, hostMode, overlays }: TaskFinder): Generator<string> {
+function* reviewSubject(selector: Selector, { select, names, hostMode, overlays }: TaskFinder): Generator<string> {
   const selected = select(selector);
   const onHost = hostMode.filter((task) => selects(selector, task));
   const offOverlay = selected.filter(({ network }) => !overlays.has(network ?? ""));
-  if (selected.length + onHost.length === 0) yield `${formatSelector(selector)} matches no running task`;
+  if (selected.length + onHost.length === 0) yield describeUnmatched(selector, names);
   if (onHost.length > 0) yield `the policy has no effect on tasks in host mode: ${listNames(onHost)}`;
   if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
 }
@@ -181,14 +182,22 @@ function reviewLabels(selector: Selector): string | undefined {
   return `any task can give itself the labels in ${formatSelector(selector)}; add "framework" or "network" to this peer`;
 }
 
-function reviewPeer(selector: Selector, { select, hostMode }: TaskFinder): string | undefined {
+function reviewPeer(selector: Selector, { select, names, hostMode }: TaskFinder): string | undefined {
   const isEveryTask = Object.keys(selector).length === 0;
   const onHost = isEveryTask ? [] : hostMode.filter((task) => selects(selector, task));
   if (onHost.length > 0) {
     return `tasks in host mode count as their node, so only the peer "nodes" matches them: ${listNames(onHost)}`;
   }
   if (isEveryTask || select(selector).length > 0) return undefined;
-  return `${formatSelector(selector)} matches no running task`;
+  return describeUnmatched(selector, names);
+}
+
+/** A policy uses a task's discovery name, which frameworks derive from the task's name with other delimiters. */
+function describeUnmatched(selector: Selector, names: ReadonlySet<string>): string {
+  const toWords = (name: string): string => name.replaceAll(/[^a-z\d]+/gi, " ").trim();
+  const unknown = (selector.name?.values ?? []).filter((name) => !names.has(name)).map(toWords);
+  const similar = unknown.length === 0 ? undefined : names.values().find((name) => unknown.includes(toWords(name)));
+  return `${formatSelector(selector)} matches no running task${similar ? `; did you mean the name ${similar}?` : ""}`;
 }
 
 /** Repeats a test with running tasks, which can have more labels and named ports than the test mentions. */

@@ -54,6 +54,7 @@ describe("policy warnings", () => {
 
   for (const [title, fields, expected] of [
     ["a subject without tasks", { tasks: { name: "dbb" } }, "tasks: { name: dbb } matches no running task"],
+    ["a name with other delimiters", { tasks: { name: "/db" } }, "no running task; did you mean the name db?"],
     ["a peer without tasks", { egress: [{ to: [{ name: "x" }] }] }, "egress[0].to[0]: { name: x } matches no"],
     ["a peer chosen by labels", { ingress: [{ from: [{ labels: { role: "web" } }] }] }, "any task can give itself"],
     ["a subject in host mode", { tasks: { name: "proxy" } }, "no effect on tasks in host mode: proxy.shop"],
