@@ -1,4 +1,4 @@
-import { wrapError } from "../../lib/error.ts";
+import { type NetError, wrapError } from "../../lib/error.ts";
 import { asList, readMember } from "../../lib/lenient-json.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import {

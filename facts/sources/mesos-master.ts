@@ -1,6 +1,6 @@
 import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { wrapError } from "../../lib/error.ts";
+import { type NetError, wrapError } from "../../lib/error.ts";
 import type { JsonObject } from "../../lib/lenient-json.ts";
 import { sleep } from "../../lib/poll.ts";
 import { runSliced, TIME_SLICE_MS } from "../../lib/time-slice.ts";
