@@ -140,13 +140,19 @@ async function findTarget(
   return [`${name}.${zone}`, await resolvePort(client, `_${name}._${protocol}.${zone}`)];
 }
 
-/** The lab finds dockerd on PATH, and names each engine's cgroup after its host. */
+/**
+ * The lab finds dockerd on PATH, gives it a private /run, and names its cgroup after the host. The script starts
+ * containerd itself, because dockerd waits only 15 seconds for it, which is too short under emulation.
+ */
 async function withEngine({ directories }: DockerEngine, action: () => Promise<void>): Promise<void> {
   const path = process.env["PATH"];
   const directory = mkdtempSync(join(tmpdir(), "dockerd-"));
   const script = `#!/bin/sh
     case "$*" in *n${PROXYLESS_NODE}) set -- "$@" --userland-proxy=false ;; esac
-    exec ${Bun.which("dockerd", { PATH: directories.join(":") })} "$@"`;
+    printf 'version = 2\\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\\n' >/run/containerd.toml
+    containerd --config /run/containerd.toml --root /run/host/containerd &
+    until ctr version >/dev/null 2>&1; do kill -0 $! && sleep 0.1 || exit 1; done
+    exec ${Bun.which("dockerd", { PATH: directories.join(":") })} --containerd=/run/containerd/containerd.sock "$@"`;
   writeFileSync(join(directory, "dockerd"), script, { mode: 0o755 });
   process.env["PATH"] = [directory, ...directories, path].join(":");
   try {
