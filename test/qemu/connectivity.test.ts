@@ -13,10 +13,12 @@ describePeer("the connectivity matrix on Debian's stock kernel", QEMU_NEEDS, fun
   });
   after(() => vm?.stop());
 
-  it("holds with IPVS", () =>
-    expectGuestSuites(
-      vm,
-      "connectivity-guest.ts",
-      "modprobe --all br_netfilter ip_vs overlay; export TEST_LEVEL=full",
-    ));
+  it("holds with IPVS", () => {
+    // The name servers of a Mesos task extend the host's resolv.conf, which the image lacks.
+    const setup = `
+      modprobe --all br_netfilter ip_vs overlay
+      touch /etc/resolv.conf
+      export TEST_LEVEL=full`;
+    return expectGuestSuites(vm, "connectivity-guest.ts", setup);
+  });
 });
