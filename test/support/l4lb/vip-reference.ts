@@ -184,13 +184,18 @@ function labelPorts({ labels, resources = [] }: RawTask): Port[] {
   });
 }
 
-function discoveryPorts({ discovery }: RawTask): Port[] {
-  return (discovery?.ports?.ports ?? []).flatMap(({ number, protocol, labels }): Port[] => {
+/** DC/OS reads every port without a scope as a container port, even a mapping's host port, where nothing listens. */
+function discoveryPorts(task: RawTask): Port[] {
+  const mapped = mappedPorts(task);
+  const isOnlyHostPort = (number: number) =>
+    mapped.some(({ host_port }) => host_port === number) && !mapped.some(({ port }) => port === number);
+  return (task.discovery?.ports?.ports ?? []).flatMap(({ number, protocol, labels }): Port[] => {
     const all = labels?.labels ?? [];
     const scope = all.find(({ key }) => key === "network-scope")?.value;
     const vips = all.filter(({ key }) => key.startsWith("VIP") || key.startsWith("vip")).map(({ value }) => value);
     if (number === 0 || !/^(tcp|udp)$/i.test(protocol)) return [];
-    const endpoint = scope === "host" ? { host_port: number } : { port: number };
+    const isHostPort = scope === undefined ? isOnlyHostPort(number) : scope === "host";
+    const endpoint = isHostPort ? { host_port: number } : { port: number };
     return [{ protocol: protocol.toLowerCase(), ...endpoint, vips }];
   });
 }
