@@ -30,6 +30,7 @@ const DAEMON_CONFIG = "/opt/mesosphere/etc/dcos-net.config.d/common.config";
  */
 const CLEAN_ENVIRONMENT =
   "/usr/bin/env -u DCOS_NET_CLUSTER_IDENTITY -u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS " +
+  "-u BUN_INSPECT -u BUN_INSPECT_CONNECT_TO " +
   "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /** The supervisor and the name of the Erlang process that writes the routes to other hosts. */
 export const ROUTE_WRITER = "dcos_overlay_sup,dcos_overlay_lashup_kv_listener";

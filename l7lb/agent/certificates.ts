@@ -1,6 +1,5 @@
 import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
-import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import { createCheckInterval } from "../../lib/scheduling/check-interval.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
@@ -53,8 +52,7 @@ export class RunningCertificates {
   readonly #controller: Controller;
   /** Functions that cancel the watches, keyed by directory. */
   readonly #watched = new Map<string, () => void>();
-  readonly #pollInterval = createCheckInterval(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR);
-  #cancelPoll: Cancel;
+  readonly #poller: Controller;
   #signature: string | undefined;
   #checkedAt = 0;
   #isReady = false;
@@ -100,7 +98,17 @@ export class RunningCertificates {
         this.#failure = { file: directory, problem: messageOf(error), remedy };
       },
     });
-    this.#cancelPoll = clock.schedule(POLL_INTERVAL_MS, () => this.#poll());
+    const intervalAfter = createCheckInterval(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR);
+    let intervalMs = POLL_INTERVAL_MS;
+    this.#poller = startController(clock, {
+      name: "certificate-files",
+      run: () => {
+        const startedAt = clock.monotonic();
+        this.#poll();
+        intervalMs = intervalAfter(clock.monotonic() - startedAt);
+      },
+      pace: () => intervalMs,
+    });
   }
 
   /** True once the store has a certificate to serve. */
@@ -122,22 +130,19 @@ export class RunningCertificates {
   }
 
   async stop(): Promise<void> {
-    this.#cancelPoll();
+    this.#poller.cancel();
     for (const unwatch of this.#watched.values()) unwatch();
     await this.#controller.stop();
   }
 
   /** Polls for changes that inotify misses, such as a modified symlink target or a newly created directory. */
   #poll(): void {
-    const startedAt = this.#options.clock.monotonic();
-    // The loop repeats a failed scan, and reports its error.
+    // The reconciler repeats a failed scan, and reports its error.
     const signature = tryOr(() => this.#scan().signature, undefined);
     const now = this.#options.clock.now();
     const isDue = now >= this.certificateStore.nextChange || Math.abs(now - this.#checkedAt) > RECHECK_INTERVAL_MS;
     if (signature !== this.#signature || isDue) this.#controller.request();
     else this.#logProblems();
-    const elapsedMs = this.#options.clock.monotonic() - startedAt;
-    this.#cancelPoll = this.#options.clock.schedule(this.#pollInterval(elapsedMs), () => this.#poll());
   }
 
   #scan() {

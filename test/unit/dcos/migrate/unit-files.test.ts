@@ -53,7 +53,7 @@ describe("the units of a migrated host", () => {
     [
       "DC/OS",
       renderAgentDropIn(INVOCATION),
-      /-u DCOS_NET_CLUSTER_IDENTITY -u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS .*dcos-net agent$/,
+      /-u DCOS_NET_CLUSTER_IDENTITY -u LD_LIBRARY_PATH -u BUN_BE_BUN -u BUN_OPTIONS -u BUN_INSPECT .*dcos-net agent$/,
     ],
     ["full", renderIdleDropIn(INVOCATION), /^\/bin\/sleep infinity$/],
   ] as const) {
