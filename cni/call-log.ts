@@ -39,6 +39,7 @@ export function logCall(
     "info",
     () => new Date(clock.now()),
     (text) => appendLine(files, path, text),
+    { call: "CNI call completed" },
   );
   const fields = {
     ...line,

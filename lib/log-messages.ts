@@ -44,8 +44,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   "passphrase not stretched": "the cluster secret is used without scrypt key derivation",
   "gossip from a stranger was refused": "gossip from an unauthenticated or incompatible sender was rejected",
 
-  // cni/, cnm-driver/ and containers/
-  call: "CNI call completed",
+  // cnm-driver/ and containers/
   "containers put back on a Docker network": "containers reconnected to a Docker network",
   "Docker endpoint forgotten": "stale Docker endpoint removed",
   "Docker network forgotten": "stale Docker network state removed",

@@ -1,5 +1,3 @@
-import { LOG_MESSAGES } from "./log-messages.ts";
-
 export type Level = "debug" | "info" | "warn" | "error";
 
 /** Structured log fields, such as names, addresses, counts and durations. Never include secrets. */
@@ -7,7 +5,7 @@ export type Fields = Readonly<Record<string, string | number | boolean | null | 
 
 /**
  * `event` is a stable identifier. A line's `message` is free text: the field `message` if the call passes one,
- * otherwise the event's entry in {@link LOG_MESSAGES}, otherwise the event itself.
+ * otherwise the event's entry in `log-messages.ts`, otherwise the event itself.
  */
 export interface Log {
   debug(event: string, fields?: Fields): void;
@@ -20,26 +18,28 @@ const RANK: Readonly<Record<Level, number>> = { debug: 0, info: 1, warn: 2, erro
 
 /**
  * Creates a logger that writes one JSON object per line: `time` (RFC 3339, UTC), `level`, `component`, `event`, the
- * fields and `message`. `write` receives each line with its newline.
+ * fields and `message`. `write` receives each line with its newline. `messages` is a parameter, so that a plugin call
+ * need not load the agent's table.
  */
 export function createJsonLog(
   component: string,
   minLevel: Level | (() => Level),
   now: () => Date,
   write: (line: string, level: Level) => void,
+  messages: Readonly<Record<string, string>> = {},
 ): Log {
   return createLog(minLevel, (level, event, fields) => {
     // The message comes last, because scripts can match an event and its first fields as one string.
-    const message = selectMessage(event, fields);
+    const message = selectMessage(event, fields, messages);
     write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields, message })}\n`, level);
   });
 }
 
 /** The DNS process is untrusted, so its event can be any text, and its `message` field can have any type. */
-function selectMessage(event: string, fields: Fields | undefined): string {
+function selectMessage(event: string, fields: Fields | undefined, messages: Readonly<Record<string, string>>): string {
   const message = fields?.["message"];
   if (typeof message === "string") return message;
-  return (Object.hasOwn(LOG_MESSAGES, event) ? LOG_MESSAGES[event] : undefined) ?? event;
+  return (Object.hasOwn(messages, event) ? messages[event] : undefined) ?? event;
 }
 
 /** Creates a logger that passes the entries of at least `minLevel` to `write`. */

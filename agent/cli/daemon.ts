@@ -1,4 +1,5 @@
 import { createJsonLog, type Log } from "../../lib/log.ts";
+import { LOG_MESSAGES } from "../../lib/log-messages.ts";
 import type { Config } from "../config/config.ts";
 import { isJournal, JOURNAL_PREFIXES } from "../host/systemd.ts";
 import { openNonBlockingOutput } from "./output.ts";
@@ -42,6 +43,7 @@ export function createDaemonLog(
     () => config.log_level,
     () => new Date(),
     (line, level) => write(hasPrefix ? JOURNAL_PREFIXES[level] + line : line),
+    LOG_MESSAGES,
   );
   return log;
 }

@@ -12,6 +12,7 @@ import { statusPath } from "../../agent/status/status-file.ts";
 import { storePath } from "../../cluster/allocation/open-store.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../containers/cni-install.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
+import { LOG_MESSAGES } from "../../lib/log-messages.ts";
 
 /** The warning for `--state` on a master that keeps its allocations in a local file. */
 const LAST_STORE_WARNING =
@@ -91,5 +92,6 @@ export function createCleanupLog(app: App): Log {
     app.inspectSettings().config.log_level,
     () => new Date(),
     (line) => app.out.note(line.trimEnd()),
+    LOG_MESSAGES,
   );
 }

@@ -12,6 +12,7 @@ import { releaseVipsToDcos, vipResources } from "../../l4lb/agent/resources.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { createJsonLog } from "../../lib/log.ts";
+import { LOG_MESSAGES } from "../../lib/log-messages.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { isOwnLink } from "../../overlay/plan.ts";
@@ -101,7 +102,7 @@ function planLinkRelease(kernel: Kernel, before: readonly LinkState[]): Operatio
 export async function removeAgentResources({ host, config, journal }: UndoContext, report: Report): Promise<void> {
   const { kernel, files } = host;
   const agentHost = { config, kernel, files };
-  const log = createJsonLog("migrate", "warn", () => new Date(), report);
+  const log = createJsonLog("migrate", "warn", () => new Date(), report, LOG_MESSAGES);
   const resources: ManagedResource[] = [];
   // In the DC/OS mode, all Docker networks belong to Mesos.
   const isRemoved = (name: string): boolean =>

@@ -4,6 +4,7 @@ import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { NetError } from "../../lib/error.ts";
 import { createJsonLog } from "../../lib/log.ts";
+import { LOG_MESSAGES } from "../../lib/log-messages.ts";
 import { addFlags, readFlags } from "../agent/standalone/flags.ts";
 import { type MarathonLbOptions, readOptions } from "../agent/standalone/options.ts";
 
@@ -36,6 +37,7 @@ async function run(app: App, options: MarathonLbOptions): Promise<void> {
       level,
       () => new Date(),
       (line) => app.out.note(line.trimEnd()),
+      LOG_MESSAGES,
     );
     return app.out.line((await renderOnce({ settings, options, files, log })).trimEnd());
   }

@@ -6,7 +6,7 @@ import { currentSurface } from "../../released/surface.ts";
 function formatLine(event: string, fields?: Fields): string {
   const lines: string[] = [];
   const write = (line: string): void => void lines.push(line);
-  createJsonLog("agent", "info", () => new Date(0), write).info(event, fields);
+  createJsonLog("agent", "info", () => new Date(0), write, LOG_MESSAGES).info(event, fields);
   return lines.join("");
 }
 
