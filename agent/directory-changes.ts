@@ -1,4 +1,4 @@
-import { watchDirectory } from "../facts/sources/file-watch.ts";
+import { watchDirectory } from "../inventory/adapters/watch-directory.ts";
 import { MAX_REVISION_AGE_MS } from "../kernel/netlink/change-watch.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import type { Revised } from "../lib/collections/memo.ts";

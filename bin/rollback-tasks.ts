@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { type Content, listObjects, type PlannedEdit, planEdit, removeNewerKeys } from "../agent/rollback/documents.ts";
-import { isTaskFileName } from "../facts/sources/file.ts";
-import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../facts/sources/file-definition.ts";
+import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../inventory/adapters/file/definition.ts";
+import { isTaskFileName } from "../inventory/adapters/file/source.ts";
 import { isObject } from "../lib/formats/object.ts";
 import { isBefore, type Release } from "../lib/releases.ts";
 import type { Files } from "../lib/storage/files.ts";

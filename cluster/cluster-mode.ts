@@ -1,8 +1,8 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
-import type { ContainerInspection } from "../facts/sources/docker-container.ts";
-import type { FindLocalPorts } from "../facts/sources/docker-ports.ts";
 import { SnapshotTail } from "../gossip/snapshot-tail.ts";
+import type { ContainerInspection } from "../inventory/adapters/docker/container.ts";
+import type { FindLocalPorts } from "../inventory/adapters/docker/ports.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";

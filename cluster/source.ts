@@ -1,7 +1,7 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeBody } from "../facts/kinds/node.ts";
-import type { ContainerInspection } from "../facts/sources/docker-container.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
+import type { ContainerInspection } from "../inventory/adapters/docker/container.ts";
 import type { Tunnel } from "./allocation/fact-body.ts";
 import type { OverlayNetwork } from "./allocation/network.ts";
 import type { MasterControl } from "./allocation/operations.ts";

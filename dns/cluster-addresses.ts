@@ -1,6 +1,6 @@
 import type { NodeFact } from "../facts/fact.ts";
-import { prefer } from "../facts/reachable.ts";
 import type { NodeView, Snapshot } from "../facts/view.ts";
+import { prefer } from "../inventory/reachable.ts";
 import type { Cluster } from "./naming.ts";
 
 export interface ClusterAddressOptions {

@@ -1,5 +1,5 @@
-import { isReachable } from "../facts/reachable.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
+import { isReachable } from "../inventory/reachable.ts";
 import { type Prefix, parsePrefix } from "../lib/address.ts";
 import { type ClusterAddressOptions, deriveClusterAddresses } from "./cluster-addresses.ts";
 import type { Name } from "./name.ts";

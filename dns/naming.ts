@@ -1,5 +1,5 @@
-import { type Reach, type Route, selectReach } from "../facts/reach.ts";
-import { discoveryName, type Task, type TaskPort } from "../facts/task.ts";
+import { type Reach, type Route, selectReach } from "../inventory/reach.ts";
+import { discoveryName, type Task, type TaskPort } from "../inventory/task.ts";
 import { dcosFragment, dcosLabel } from "../lib/dcos/label.ts";
 import { VIP_ZONE } from "../lib/dcos/names.ts";
 import { isUnder, LABEL_BYTES, type Name, replaceSuffix } from "./name.ts";

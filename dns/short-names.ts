@@ -1,6 +1,7 @@
-import type { Changes } from "../facts/delta.ts";
-import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
-import { type Flagged, isReachable, prefer } from "../facts/reachable.ts";
+import type { EndpointFact } from "../facts/fact.ts";
+import type { ClusterNetwork, ContainerReport } from "../inventory/container.ts";
+import { type Flagged, isReachable, prefer } from "../inventory/reachable.ts";
+import type { Changes } from "../lib/collections/delta.ts";
 import { Subscribers } from "../lib/scheduling/subscribers.ts";
 
 /** The container that sent a query. */
@@ -23,12 +24,12 @@ export interface ShortNameAddresses {
 export interface Attachment extends Flagged {
   /** ID of the container's node. */
   readonly node: string;
-  readonly endpoint: Endpoint;
-  readonly network: EndpointNetwork;
+  readonly endpoint: ContainerReport<ClusterNetwork>;
+  readonly network: ClusterNetwork;
 }
 
 /** A network as one container sees it. */
-export type Scope = Pick<EndpointNetwork, "overlay" | "network" | "links">;
+export type Scope = Pick<ClusterNetwork, "overlay" | "network" | "links">;
 
 /** The part of a snapshot or delta that holds the endpoints. */
 export interface EndpointTables<T = { values(): Iterable<EndpointFact> }> {
@@ -60,7 +61,7 @@ export class ShortNames {
   readonly #byName = new NetworkIndex();
   readonly #byAddress = new NetworkIndex();
   /** The containers of this node by address. */
-  readonly #clients = new Map<string, Endpoint>();
+  readonly #clients = new Map<string, ContainerReport<ClusterNetwork>>();
   readonly #listeners = new Subscribers();
   /** Every query needs its client's state, which changes only with this node's endpoints. */
   #states = new WeakMap<DnsClient, ClientState>();
@@ -192,7 +193,7 @@ export class ShortNames {
     return state;
   }
 
-  #ownNetworks({ addresses }: DnsClient, overlay: string): EndpointNetwork[] {
+  #ownNetworks({ addresses }: DnsClient, overlay: string): ClusterNetwork[] {
     const isOwn = ({ node }: Attachment): boolean => node === this.#options.self;
     return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(isOwn)?.network ?? []);
   }

@@ -1,13 +1,13 @@
-import type { Changes } from "../facts/delta.ts";
-import type { TaskFact } from "../facts/fact.ts";
-import { isReachable } from "../facts/reachable.ts";
+import { isReachable } from "../inventory/reachable.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
+import type { Changes } from "../lib/collections/delta.ts";
 import { generateRecords, isInstanceName, listSharedNames } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { ZoneLookup } from "./zones.ts";
 
 /** The running, unreachable tasks that share a name. */
 interface Group {
-  readonly tasks: Map<string, TaskFact>;
+  readonly tasks: Map<string, RegisteredTask>;
   /** True while no reachable task has the name. */
   isUsed: boolean;
 }
@@ -27,7 +27,7 @@ export class TaskRecords {
   }
 
   /** Returns the records that a task currently has. */
-  list(fact: TaskFact): DnsRecord[] {
+  list(fact: RegisteredTask): DnsRecord[] {
     const records = generateRecords({ kind: "task", task: fact.body });
     if (isReachable(fact)) return records;
     const isUsed = this.#groups.get(groupName(fact))?.isUsed === true;
@@ -36,14 +36,14 @@ export class TaskRecords {
   }
 
   /** Writes the records of all tasks. The caller must first remove the records of any other tasks. */
-  begin(tasks: Iterable<TaskFact>): void {
+  begin(tasks: Iterable<RegisteredTask>): void {
     this.#groups.clear();
     const affected = new Set<string>();
     for (const fact of tasks) this.#add(fact, affected);
     for (const name of this.#groups.keys()) this.#settle(name);
   }
 
-  change({ added, changed, removed }: Changes<TaskFact>): void {
+  change({ added, changed, removed }: Changes<RegisteredTask>): void {
     const affected = new Set<string>();
     for (const { value } of added) this.#add(value, affected);
     for (const { before, after } of changed) {
@@ -59,7 +59,7 @@ export class TaskRecords {
     for (const name of affected) this.#settle(name);
   }
 
-  #add(fact: TaskFact, affected: Set<string>): void {
+  #add(fact: RegisteredTask, affected: Set<string>): void {
     const isRunning = fact.body.state === "running";
     if (isRunning && !isReachable(fact))
       this.#groups
@@ -72,7 +72,7 @@ export class TaskRecords {
     if (isReachable(fact)) this.#setUsed(group, false);
   }
 
-  #unindex(fact: TaskFact, affected: Set<string>): void {
+  #unindex(fact: RegisteredTask, affected: Set<string>): void {
     if (this.#groups.size === 0) return;
     this.#groups.get(groupName(fact))?.tasks.delete(fact.key);
     affected.add(groupName(fact));
@@ -93,6 +93,6 @@ export class TaskRecords {
   }
 }
 
-function groupName({ body }: TaskFact): string {
+function groupName({ body }: RegisteredTask): string {
   return listSharedNames(body)[0] ?? "";
 }

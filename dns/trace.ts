@@ -1,5 +1,5 @@
-import type { NodeFact, TaskFact } from "../facts/fact.ts";
-import { discoveryName } from "../facts/task.ts";
+import type { NodeFact } from "../facts/fact.ts";
+import { discoveryName, type RegisteredTask } from "../inventory/task.ts";
 import { dcosLabel } from "../lib/dcos/label.ts";
 import { type Alias, answer, findAlias } from "./answer.ts";
 import { FLAG } from "./codes.ts";
@@ -13,7 +13,7 @@ import type { ZoneLookup } from "./zones.ts";
 /** A naming rule input and the fact that it came from, if any. */
 export interface RecordSource {
   readonly subject: Subject;
-  readonly fact: TaskFact | NodeFact | undefined;
+  readonly fact: RegisteredTask | NodeFact | undefined;
 }
 
 /** The naming rule and input that produced a record. */

@@ -1,6 +1,6 @@
 import { DrainIndex } from "../facts/drained.ts";
-import type { TaskFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
 import type { VipState } from "../l4lb/report.ts";
 import { backendName, serviceName } from "../l4lb/service.ts";
 import { NetError } from "../lib/error.ts";
@@ -12,7 +12,7 @@ export function uncountableError(said: string): NetError {
 }
 
 /** Returns the tasks to which the drain of a node applies. Throws if the snapshot lacks the drain. */
-export function listDrainedTasks({ drains, nodes, tasks }: Snapshot, node: string): TaskFact[] {
+export function listDrainedTasks({ drains, nodes, tasks }: Snapshot, node: string): RegisteredTask[] {
   const requests = [...drains].filter(([, { body }]) => body.target === "node" && body.id === node);
   if (requests.length === 0) throw uncountableError("the drain has not arrived");
   const asAdded = <T>(entries: Iterable<readonly [string, T]>) => ({
@@ -26,7 +26,7 @@ export function listDrainedTasks({ drains, nodes, tasks }: Snapshot, node: strin
 }
 
 /** Counts this node's TCP connections to the tasks through virtual IPs. A drain moves UDP flows at once. */
-export async function countVipConnections(state: VipState, tasks: readonly TaskFact[]): Promise<number> {
+export async function countVipConnections(state: VipState, tasks: readonly RegisteredTask[]): Promise<number> {
   const vips = state.current();
   if (vips?.isSettled !== true) throw uncountableError("the layer 4 load balancer has not started");
   const keys = new Set(tasks.map(({ key }) => key));

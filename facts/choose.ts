@@ -1,12 +1,9 @@
+import { markUnreachable, prefer } from "../inventory/reachable.ts";
+import { copyIdentity, type RegisteredTask, type Task } from "../inventory/task.ts";
 import type { ChoiceContext, FactHead } from "./kind.ts";
-import { type Flagged, markUnreachable, prefer } from "./reachable.ts";
-import { copyIdentity, type Task } from "./task.ts";
 
 /** A task observed by the owner. Key: `keyOfTask`. */
-export interface TaskFact extends FactHead, Flagged {
-  readonly kind: "task";
-  readonly body: Task;
-}
+export interface TaskFact extends FactHead, RegisteredTask {}
 
 export type Report = Pick<TaskFact, "body" | "owner" | "observedAt">;
 

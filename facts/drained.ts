@@ -1,5 +1,6 @@
-import type { Changes } from "./delta.ts";
-import type { DrainFact, TaskFact } from "./fact.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
+import type { Changes } from "../lib/collections/delta.ts";
+import type { DrainFact } from "./fact.ts";
 import type { NodeView } from "./view.ts";
 
 /** Tracks drained nodes and tasks across the cluster. */
@@ -22,7 +23,7 @@ export class DrainIndex {
   }
 
   /** Returns when the task or its node began draining, or undefined if neither is drained. */
-  since(key: string, { owner, body }: TaskFact): number | undefined {
+  since(key: string, { owner, body }: RegisteredTask): number | undefined {
     if (this.#targets.size === 0) return undefined;
     const startTimes = [this.#drainStartTime(`task/${key}`)];
     if (body.observer === "node") startTimes.push(this.#drainStartTime(`node/${owner}`));

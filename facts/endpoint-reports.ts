@@ -1,10 +1,14 @@
+import type { Problems } from "../inventory/adapters/problems.ts";
+import type { ContainerDelta } from "../inventory/adapters/source.ts";
+import { type ContainerReport, isOnOverlay } from "../inventory/container.ts";
 import { messageOf, NetError } from "../lib/error.ts";
-import { type Endpoint, KIND_BY_NAME } from "./fact.ts";
+import { CONTAINER_KINDS, KIND_BY_NAME } from "./fact.ts";
 import type { Publisher } from "./publisher.ts";
-import type { Problems } from "./sources/problems.ts";
-import type { EndpointDelta } from "./sources/source.ts";
 
-/** Publishes one source's endpoints. A rejected endpoint is a problem until it is fixed or removed. */
+/**
+ * Publishes one source's containers: their overlays as an endpoint, and their other networks as a local endpoint. A
+ * rejected container is a problem until it is fixed or removed.
+ */
 export class EndpointReports {
   readonly #publisher: Publisher;
   readonly #problems: Problems;
@@ -23,26 +27,32 @@ export class EndpointReports {
     return this.#ids.has(id);
   }
 
-  change({ put, removed }: EndpointDelta): void {
+  change({ put, removed }: ContainerDelta): void {
     for (const id of removed) {
       this.#ids.delete(id);
-      this.#publisher.remove({ kind: "endpoint", key: this.#keyOf({ id, name: "", networks: [] }) });
+      for (const kind of CONTAINER_KINDS) this.#publisher.remove({ kind, key: this.#keyOf(id) });
       this.#problems.clear(`endpoint ${id}`);
     }
-    for (const endpoint of put) {
-      this.#ids.add(endpoint.id);
-      this.#problems.set(`endpoint ${endpoint.id}`, this.#put(endpoint));
+    for (const container of put) {
+      this.#ids.add(container.id);
+      this.#problems.set(`endpoint ${container.id}`, this.#put(container));
     }
     this.#publisher.flush();
   }
 
-  #put(endpoint: Endpoint): NetError | undefined {
+  #put(container: ContainerReport): NetError | undefined {
+    const key = this.#keyOf(container.id);
+    const overlays = container.networks.filter(isOnOverlay);
+    const others = container.networks.filter((network) => !isOnOverlay(network));
     try {
-      this.#publisher.put({ kind: "endpoint", key: this.#keyOf(endpoint), body: endpoint });
+      if (overlays.length === 0) this.#publisher.remove({ kind: "endpoint", key });
+      else this.#publisher.put({ kind: "endpoint", key, body: { ...container, networks: overlays } });
+      if (others.length === 0) this.#publisher.remove({ kind: "local-endpoint", key });
+      else this.#publisher.put({ kind: "local-endpoint", key, body: { ...container, networks: others } });
       return undefined;
     } catch (cause) {
       return new NetError("invalid", {
-        tried: `publish the names of container ${endpoint.name.slice(0, 100)}`,
+        tried: `publish the names of container ${container.name.slice(0, 100)}`,
         said: (cause instanceof NetError ? cause.said : undefined) ?? messageOf(cause),
         remedy: "recreate the container with fewer or shorter aliases and links",
         cause,
@@ -50,7 +60,7 @@ export class EndpointReports {
     }
   }
 
-  #keyOf(endpoint: Endpoint): string {
-    return KIND_BY_NAME.endpoint.keyOf(endpoint, this.#publisher.owner);
+  #keyOf(id: string): string {
+    return KIND_BY_NAME.endpoint.keyOf({ id, name: "", networks: [] }, this.#publisher.owner);
   }
 }

@@ -1,5 +1,5 @@
+import { type Task, taskKey } from "../inventory/task.ts";
 import type { FactHead } from "./kind.ts";
-import { type Task, taskKey } from "./task.ts";
 
 // Older releases log a warning for every fact of an unknown kind. Newer kinds therefore travel as the end marker of a
 // task that never existed, with the real body in an extra field. Older releases forward such an envelope unchanged,

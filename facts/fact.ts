@@ -59,4 +59,7 @@ export function parseFactName(name: string): { readonly kind: string; readonly k
 }
 
 /** A fact that reports the addresses of a container. */
-export type WorkloadFact = FactOf<"task" | "endpoint" | "attachment">;
+export type WorkloadFact = FactOf<"task" | "endpoint" | "local-endpoint" | "attachment">;
+
+/** The kinds that together hold the adapters' container reports. */
+export const CONTAINER_KINDS = ["endpoint", "local-endpoint"] as const;

@@ -1,6 +1,6 @@
+import type { HostState } from "../inventory/reachable.ts";
+import type { Task } from "../inventory/task.ts";
 import type { Parser } from "../lib/formats/shape.ts";
-import type { HostState } from "./reachable.ts";
-import type { Task } from "./task.ts";
 
 /** Fields common to all facts. Only the owner writes a fact. */
 export interface FactHead {

@@ -7,6 +7,7 @@ export * from "./kinds/certificate.ts";
 export * from "./kinds/drain.ts";
 export * from "./kinds/endpoint.ts";
 export * from "./kinds/host-ports.ts";
+export * from "./kinds/local-endpoint.ts";
 export * from "./kinds/node.ts";
 export * from "./kinds/pool.ts";
 export * from "./kinds/status.ts";

@@ -1,4 +1,4 @@
-import { TrieMap } from "./trie.ts";
+import { TrieMap } from "../lib/collections/trie.ts";
 import type { NodeView } from "./view.ts";
 
 // These queries run after every change of a node, so their cost must not grow with the cluster.

@@ -1,9 +1,9 @@
+import { Problems } from "../inventory/adapters/problems.ts";
+import type { SourceSink, TaskDelta } from "../inventory/adapters/source.ts";
+import { keyOfTask, type Task, taskKey } from "../inventory/task.ts";
 import { asNetError, type NetError } from "../lib/error.ts";
 import { EndpointReports } from "./endpoint-reports.ts";
 import type { Publisher } from "./publisher.ts";
-import { Problems } from "./sources/problems.ts";
-import type { SourceSink, TaskDelta } from "./sources/source.ts";
-import { keyOfTask, type Task, taskKey } from "./task.ts";
 
 export interface PublishingSink extends SourceSink {
   /** Number of tasks that the source reports. */

@@ -1,5 +1,5 @@
-import { type Changes, type Entry, NO_CHANGES, type Replacement } from "./delta.ts";
-import { TrieMap } from "./trie.ts";
+import { type Changes, type Entry, NO_CHANGES, type Replacement } from "../lib/collections/delta.ts";
+import { TrieMap } from "../lib/collections/trie.ts";
 
 export interface TableRules<F, V> {
   /** Selects the visible value for a key, if any. Must be deterministic and independent of the candidates' order. */

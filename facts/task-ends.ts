@@ -1,11 +1,11 @@
+import type { TaskEnd } from "../inventory/adapters/source.ts";
+import { type Observer, type Task, taskKey } from "../inventory/task.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { startTimer } from "../lib/scheduling/controller.ts";
 import { Deferred } from "../lib/scheduling/deferred.ts";
 import { WATCHFUL_REST_MS } from "../lib/scheduling/rest.ts";
 import { isEndMarker, stateTimestamp } from "./choose.ts";
 import type { Publisher } from "./publisher.ts";
-import type { TaskEnd } from "./sources/source.ts";
-import { type Observer, type Task, taskKey } from "./task.ts";
 import type { SourceTasks } from "./task-reports.ts";
 import type { FactView } from "./view.ts";
 

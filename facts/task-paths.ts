@@ -1,8 +1,8 @@
+import type { AddressPath, Task, TaskAddress } from "../inventory/task.ts";
 import { contains, type Prefix, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
-import { memoLast } from "../lib/collections/memo.ts";
+import { listOverlayPrefixes } from "./inventory/site.ts";
 import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
-import type { AddressPath, Task, TaskAddress } from "./task.ts";
 
 /** A node's settings for reaching tasks. */
 export interface ReachSettings {
@@ -26,22 +26,15 @@ export function buildViewpoint(
   assignment: AssignmentBody | undefined,
   settings: ReachSettings,
 ): Viewpoint {
-  const overlays = assignment === undefined ? [] : listOverlayRanges(assignment);
+  const overlays = assignment === undefined ? [] : listOverlayPrefixes(assignment).map(({ prefix }) => prefix);
   const { addresses, reserved, encryption } = node;
   const requiresEncryption = encryption?.mode === "required";
   return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption, ...settings };
 }
 
-const listOverlayRanges = memoLast(({ overlays, closed }: AssignmentBody): Prefix[] =>
-  [
-    ...overlays.flatMap(({ range, range6 }) => [range?.subnet, range6?.subnet]),
-    ...(closed?.overlays ?? []).flatMap(({ v4, v6 }) => [v4?.split(" ")[0], v6?.split(" ")[0]]),
-  ].flatMap((text) => (text === undefined ? [] : parsePrefix(text))),
-);
-
 /**
  * Adds the path to each address of another node's task. To save memory, returns the same object if the paths cannot
- * affect the choice in reach.ts, which is true of most tasks.
+ * affect the choice in inventory/reach.ts, which is true of most tasks.
  */
 export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => NodeBody | undefined): Task {
   if (task.mode === "host" || task.agent.addresses.some((address) => from.addresses.includes(address))) return task;

@@ -1,7 +1,7 @@
+import { copyIdentity, keyOfTask, type Task } from "../inventory/task.ts";
 import { KeyedValues } from "../lib/collections/keyed-values.ts";
 import { catchNetError } from "../lib/error.ts";
 import { pickNewer, type Report } from "./choose.ts";
-import { copyIdentity, keyOfTask, type Task } from "./task.ts";
 
 /** One local source's tasks, by key. */
 export type SourceTasks = KeyedValues<Task>;

@@ -1,8 +1,12 @@
+import type { HostState } from "../inventory/reachable.ts";
+import type { Task, TaskAgent } from "../inventory/task.ts";
+import type { Inventory } from "../inventory/workload.ts";
+import { type Changes, hasNoChanges, NO_CHANGES } from "../lib/collections/delta.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
+import type { TrieMap } from "../lib/collections/trie.ts";
 import { type SubscriberOwner, Subscribers } from "../lib/scheduling/subscribers.ts";
 import { AuthorityIndex } from "./authority.ts";
 import { chooseTask } from "./choose.ts";
-import { type Changes, hasNoChanges, NO_CHANGES } from "./delta.ts";
 import {
   type EndpointFact,
   type Fact,
@@ -15,11 +19,10 @@ import {
   type RegisteredKind,
   type TaskFact,
 } from "./fact.ts";
+import { FactInventory } from "./inventory/inventory.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
 import type { NodeBody } from "./kinds/node.ts";
-import type { HostState } from "./reachable.ts";
 import { Table } from "./table.ts";
-import type { Task, TaskAgent } from "./task.ts";
 import {
   addPaths,
   buildViewpoint,
@@ -28,7 +31,6 @@ import {
   type ReachSettings,
   type Viewpoint,
 } from "./task-paths.ts";
-import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
 export interface NodeView {
@@ -50,7 +52,13 @@ export type HostedFact = TaskFact | EndpointFact;
  * An immutable snapshot of the cluster's merged facts. Kinds with a merge rule are indexed by the fact's key, and all
  * other kinds by `<owner>/<key>`. The generation increases by one with each delta.
  */
-export type Snapshot = { readonly generation: number } & { readonly [T in keyof Entries]: TrieMap<Entries[T]> };
+export type Snapshot = Tables & {
+  readonly generation: number;
+  /** The workloads that the task, endpoint, attachment and host port tables describe together. */
+  readonly inventory: Inventory;
+};
+
+type Tables = { readonly [T in keyof Entries]: TrieMap<Entries[T]> };
 
 /** The changes from the previous snapshot to the snapshot with this generation. */
 export type ViewDelta = { readonly generation: number } & { readonly [T in keyof Entries]: Changes<Entries[T]> };
@@ -111,6 +119,7 @@ export class FactView {
   readonly #context = this.#createChoiceContext();
   readonly #noChanges: object;
   #snapshot: Snapshot;
+  #inventory: FactInventory;
   #isNotifying = false;
   #isCutOff: (task: Task) => boolean = () => false;
   readonly #self: string | undefined;
@@ -133,8 +142,9 @@ export class FactView {
       this.#byKind.set(definition.kind, table);
       this.#tables.push({ name: definition.table, table });
     }
-    const empty = this.#tables.map(({ name, table }) => [name, table.shown]);
-    this.#snapshot = { generation: 0, ...Object.fromEntries(empty) };
+    const empty: Tables = Object.fromEntries(this.#tables.map(({ name, table }) => [name, table.shown])) as Tables;
+    this.#inventory = FactInventory.create(empty, self);
+    this.#snapshot = { generation: 0, ...empty, inventory: this.#inventory };
     this.#noChanges = { generation: 0, ...Object.fromEntries(this.#tables.map(({ name }) => [name, NO_CHANGES])) };
   }
 
@@ -259,7 +269,8 @@ export class FactView {
       snapshot[name] = table.shown;
     }
     if (delta === undefined) return;
-    this.#snapshot = snapshot as Snapshot;
+    this.#inventory = this.#inventory.advance(snapshot as Snapshot, delta as ViewDelta);
+    this.#snapshot = Object.assign(snapshot as Snapshot, { inventory: this.#inventory });
     this.#notify(delta as ViewDelta);
   }
 

@@ -1,4 +1,4 @@
-import type { PortBalance } from "../facts/task.ts";
+import type { PortBalance } from "../inventory/task.ts";
 import { MAX_WEIGHT, type Scheduler } from "./service.ts";
 
 /** Load balancing options from one task's labels. */

@@ -1,5 +1,5 @@
-import { type Route, selectReach } from "../facts/reach.ts";
-import type { Task, TaskPort } from "../facts/task.ts";
+import { type Route, selectReach } from "../inventory/reach.ts";
+import type { Task, TaskPort } from "../inventory/task.ts";
 import { equalIp, type Family, type Ip, parseIp } from "../lib/address.ts";
 import { type BalanceOptions, readBalance } from "./balance.ts";
 import { formatVip, readVipLabel, type Vip, type VipHost } from "./label.ts";

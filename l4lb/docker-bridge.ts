@@ -1,4 +1,4 @@
-import type { Task } from "../facts/task.ts";
+import type { Task } from "../inventory/task.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { contains, parseIp } from "../lib/address.ts";
 import type { DataplaneKind } from "./dataplane.ts";

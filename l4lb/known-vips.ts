@@ -1,4 +1,4 @@
-import type { TaskFact } from "../facts/fact.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
 import { listDeclaredVips } from "./declare.ts";
 import { formatVip, type Vip } from "./label.ts";
@@ -65,7 +65,7 @@ export class KnownVips {
   }
 
   /** Replaces a task's member in each of its virtual IPs. If `update` returns undefined, the member is removed. */
-  updateMembers(fact: TaskFact, update: (member: Member) => Member | undefined): void {
+  updateMembers(fact: RegisteredTask, update: (member: Member) => Member | undefined): void {
     for (const vip of listDeclaredVips(fact.body)) {
       const known = this.find(vip);
       const index = findPosition(known?.members ?? [], fact.key);

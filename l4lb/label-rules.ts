@@ -1,6 +1,6 @@
 import type { NodeBody } from "../facts/fact.ts";
-import { isPoolTask, type Task } from "../facts/task.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
+import { isPoolTask, type Task } from "../inventory/task.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { type Bindings, describeBinding, excludes } from "../lib/net/bindings.ts";
 import type { VipHost } from "./label.ts";

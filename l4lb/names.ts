@@ -1,8 +1,8 @@
 import type { VipPools } from "../cluster/networks/vip-pools.ts";
-import type { Changes } from "../facts/delta.ts";
 import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
 import { FAMILIES, type Family, type Ip, parseIp } from "../lib/address.ts";
+import type { Changes } from "../lib/collections/delta.ts";
 import { type NameAssignment, VipAddressTable } from "./address-table.ts";
 
 export interface NameKey {

@@ -1,5 +1,5 @@
-import type { TaskFact } from "../facts/fact.ts";
-import { isReachable, prefer } from "../facts/reachable.ts";
+import { isReachable, prefer } from "../inventory/reachable.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
 import type { Family, Ip } from "../lib/address.ts";
 import type { BalanceOptions } from "./balance.ts";
 import type { Drain } from "./drain.ts";
@@ -15,7 +15,7 @@ import {
 
 /** A task that belongs to a virtual IP. */
 export interface Member {
-  readonly fact: TaskFact;
+  readonly fact: RegisteredTask;
   /** The task's endpoints with the weight from its label. The service shares these objects. */
   readonly endpoints: readonly Backend[];
   /** Other endpoints of the same ports. They get no new connections, and keep their open TCP connections. */

@@ -1,4 +1,4 @@
-import { isSharedPort } from "../facts/task.ts";
+import { isSharedPort } from "../inventory/task.ts";
 import type { VipBackend } from "./row.ts";
 import type { VipProtocol } from "./service.ts";
 

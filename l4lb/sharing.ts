@@ -1,4 +1,4 @@
-import { isPoolTask, type Task } from "../facts/task.ts";
+import { isPoolTask, type Task } from "../inventory/task.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos/names.ts";
 import { type Bindings, formatClaimants, type SharedClaim } from "../lib/net/bindings.ts";

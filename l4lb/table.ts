@@ -1,12 +1,11 @@
 import type { VipPools } from "../cluster/networks/vip-pools.ts";
-import type { Entry } from "../facts/delta.ts";
 import { DrainIndex } from "../facts/drained.ts";
-import type { TaskFact } from "../facts/fact.ts";
-import { isReachable } from "../facts/reachable.ts";
-import type { Task } from "../facts/task.ts";
-import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
+import { isReachable } from "../inventory/reachable.ts";
+import type { RegisteredTask, Task } from "../inventory/task.ts";
 import { FAMILIES, type Family, type Ip } from "../lib/address.ts";
+import type { Entry } from "../lib/collections/delta.ts";
+import type { TrieMap } from "../lib/collections/trie.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../lib/net/bindings.ts";
 import type { NameAssignment } from "./address-table.ts";
 import { type LiteralClaim, listLiteralClaims, parseTaskVips } from "./declare.ts";
@@ -61,11 +60,11 @@ export class VipTable {
   /** The grace periods of the unreachable tasks. */
   readonly #losses: Drains<"lost">;
   /** The tasks that have an entry in `#drains` or `#losses`. */
-  readonly #timedTasks = new Map<string, TaskFact>();
+  readonly #timedTasks = new Map<string, RegisteredTask>();
   readonly #drainRequests = new DrainIndex();
   readonly #localAddresses: readonly string[];
   /** Tasks with invalid labels. */
-  readonly #labelProblems = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
+  readonly #labelProblems = new Map<string, { readonly fact: RegisteredTask; readonly problems: readonly string[] }>();
   /** The tasks that this node has reached at their overlay address only because encryption was required. */
   readonly #encrypted = new Map<string, Task>();
   readonly #vips = new KnownVips();
@@ -197,7 +196,7 @@ export class VipTable {
   }
 
   /** Call `#removeMembers` with the task's previous fact first. */
-  #putTask(fact: TaskFact, since: number): void {
+  #putTask(fact: RegisteredTask, since: number): void {
     const {
       key,
       body: { state, ports },
@@ -227,7 +226,7 @@ export class VipTable {
   }
 
   /** Returns the task as it is reached in the other encryption mode, if connections can remain from that mode. */
-  #findOtherPath({ key, body }: TaskFact): Task | undefined {
+  #findOtherPath({ key, body }: RegisteredTask): Task | undefined {
     if (!body.addresses.some(({ path }) => path === "encrypted")) return this.#encrypted.get(key);
     this.#encrypted.set(key, body);
     const addresses = body.addresses.map((each) =>
@@ -236,7 +235,7 @@ export class VipTable {
     return { ...body, addresses };
   }
 
-  #removeMembers(fact: TaskFact): void {
+  #removeMembers(fact: RegisteredTask): void {
     this.#vips.updateMembers(fact, () => undefined);
   }
 
@@ -254,7 +253,7 @@ export class VipTable {
   }
 
   #updateAllDrains(now: number): void {
-    const changed: TaskFact[] = [];
+    const changed: RegisteredTask[] = [];
     for (const { members } of this.#vips) {
       for (const { fact, drain } of members) {
         this.#updateTimers(fact, now);
@@ -264,14 +263,14 @@ export class VipTable {
     for (const fact of new Set(changed)) this.#applyTimers(fact);
   }
 
-  #applyTimers(fact: TaskFact): void {
+  #applyTimers(fact: RegisteredTask): void {
     const drain = this.#drains.of(fact.key);
     const keepsConnections = this.#losses.of(fact.key)?.isOver === false;
     this.#vips.updateMembers(fact, (member) => ({ ...member, keepsConnections, drain }));
   }
 
   /** A drain starts at `since` or at the operator's request, whichever is earlier. A grace period starts now. */
-  #updateTimers(fact: TaskFact, since: number): void {
+  #updateTimers(fact: RegisteredTask, since: number): void {
     const { key } = fact;
     const requestedAt = this.#drainRequests.since(key, fact);
     const cause = findDrainCause(fact, requestedAt);
@@ -368,7 +367,7 @@ export class VipTable {
 
 /** Returns the most severe reason to drain a task, if any. */
 function findDrainCause(
-  { body: { state, health } }: TaskFact,
+  { body: { state, health } }: RegisteredTask,
   requestedAt: number | undefined,
 ): DrainCause | undefined {
   if (state === "killing") return "killing";

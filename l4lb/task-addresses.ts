@@ -1,6 +1,5 @@
-import type { TaskFact } from "../facts/fact.ts";
-import type { Task } from "../facts/task.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
+import type { RegisteredTask, Task } from "../inventory/task.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
 
 /**
@@ -8,7 +7,7 @@ import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
  * networks such as macvlan, and Mesos agents that do not run dcos-net.
  */
 export class TaskAddresses {
-  readonly #containers = new IndexedKeys<TaskFact>();
+  readonly #containers = new IndexedKeys<RegisteredTask>();
   /** The number of tasks on each host address. */
   readonly #hosts = new Map<string, number>();
 
@@ -29,7 +28,7 @@ export class TaskAddresses {
     return first && `the address of task ${first.body.id} of ${first.body.framework.name}`;
   }
 
-  #update(fact: TaskFact, step: 1 | -1): string[] {
+  #update(fact: RegisteredTask, step: 1 | -1): string[] {
     if (fact.body.state === "terminal") return [];
     const containers = listContainerAddresses(fact.body);
     for (const address of containers) {

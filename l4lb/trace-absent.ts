@@ -1,5 +1,4 @@
-import type { TaskFact } from "../facts/fact.ts";
-import type { Task } from "../facts/task.ts";
+import type { RegisteredTask, Task } from "../inventory/task.ts";
 import { formatIp } from "../lib/address.ts";
 import { formatAge } from "../lib/text/age.ts";
 import { readVipLabel, type Vip } from "./label.ts";
@@ -114,6 +113,6 @@ function vipHostNames({ host }: Pick<Vip, "host">): string[] {
   return host.kind === "name" ? [host.name, host.label] : [formatIp(host.ip)];
 }
 
-function formatTask({ body }: TaskFact): string {
+function formatTask({ body }: RegisteredTask): string {
   return `task ${body.id} of ${body.framework.name}`;
 }

@@ -1,5 +1,5 @@
-import type { TaskFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
 import type { Ip } from "../lib/address.ts";
 import type { VipRow } from "./row.ts";
 import type { Service } from "./service.ts";
@@ -35,7 +35,7 @@ export interface KernelView {
 /** Trace inputs from outside the load balancer. */
 export interface VipTraceFacts {
   /** All tasks, including those that are not running. */
-  readonly tasks: Iterable<TaskFact>;
+  readonly tasks: Iterable<RegisteredTask>;
   readonly nodeOf: (id: string) => NodeView | undefined;
   /** Whether a DNS server runs on this node. */
   readonly hasDns: boolean;

@@ -1,4 +1,4 @@
-import { isReachable } from "../facts/reachable.ts";
+import { isReachable } from "../inventory/reachable.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos/names.ts";
 import { formatAge } from "../lib/text/age.ts";

@@ -1,5 +1,5 @@
 import { POLICY_NAME } from "../cluster/definition/kinds/policy.ts";
-import { explainUnselectable, isSelectableWord } from "../facts/identity.ts";
+import { explainUnselectable, isSelectableWord } from "../inventory/identity.ts";
 import {
   contains,
   formatIp,

@@ -1,8 +1,10 @@
-import type { AttachmentFact, EndpointFact, HostPortRange, TaskFact, WorkloadFact } from "../facts/fact.ts";
-import { PODMAN_FRAMEWORK } from "../facts/sources/podman-files.ts";
-import { discoveryName, type Task, type TaskAddress, type TaskPort } from "../facts/task.ts";
+import type { AttachmentFact, EndpointFact, HostPortRange, TaskFact } from "../facts/fact.ts";
+import { PODMAN_FRAMEWORK } from "../inventory/adapters/file/podman-files.ts";
+import { discoveryName, type Task, type TaskAddress, type TaskPort } from "../inventory/task.ts";
 import { compareText } from "../lib/text/compare.ts";
 import type { Workload, WorkloadPort } from "./model.ts";
+
+export type WorkloadFact = TaskFact | EndpointFact | AttachmentFact;
 
 export interface IndexedWorkload extends Workload {
   /** A `container` is not registered as a task. An `attachment` is known only by its address lease. */

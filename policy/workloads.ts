@@ -1,8 +1,8 @@
-import type { Changes } from "../facts/delta.ts";
-import type { HostPortRange, HostPortsFact, WorkloadFact } from "../facts/fact.ts";
+import type { HostPortRange, HostPortsFact } from "../facts/fact.ts";
 import type { FactView, ViewDelta } from "../facts/view.ts";
 import { contains, type Prefix, parseIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Changes } from "../lib/collections/delta.ts";
 import { Subscribers } from "../lib/scheduling/subscribers.ts";
 import {
   buildClaims,
@@ -12,6 +12,7 @@ import {
   containerKeyOf,
   describeFact,
   type IndexedWorkload,
+  type WorkloadFact,
   type WorkloadFacts,
 } from "./workload-claims.ts";
 import { AddressHolders, type WorkloadDelta } from "./workload-holders.ts";

@@ -1,7 +1,7 @@
 import { LIMIT } from "../facts/limit.ts";
-import { TrieMap } from "../facts/trie.ts";
 import type { NodeView, Snapshot } from "../facts/view.ts";
 import type { Clock } from "../lib/clock.ts";
+import { TrieMap } from "../lib/collections/trie.ts";
 
 /** Long enough for gossip to deliver the alert, and for the other nodes' probes to time out. */
 const ALERT_MS = 5000;

@@ -1,4 +1,4 @@
-import type { HostState } from "../facts/reachable.ts";
+import type { HostState } from "../inventory/reachable.ts";
 import type { Ip } from "../lib/address.ts";
 import { memoLast } from "../lib/collections/memo.ts";
 import { ConfirmedProbes, type PathSource } from "./confirmed-probes.ts";

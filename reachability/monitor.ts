@@ -1,6 +1,6 @@
 import type { Cluster } from "../cluster/networks/cluster.ts";
-import type { HostState } from "../facts/reachable.ts";
 import type { FactChange, FactView } from "../facts/view.ts";
+import type { HostState } from "../inventory/reachable.ts";
 import { TunnelAlerts } from "./alerts.ts";
 import { HostProbes, type HostsInput } from "./hosts.ts";
 import { MAX_PEERS_PER_ROUND } from "./prober.ts";

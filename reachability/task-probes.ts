@@ -1,5 +1,5 @@
-import type { HostState } from "../facts/reachable.ts";
 import type { FactChange, HostedFact } from "../facts/view.ts";
+import type { HostState } from "../inventory/reachable.ts";
 import { equalIp, type Ip } from "../lib/address.ts";
 import { PROBE_PORTS } from "../lib/net/probe-ports.ts";
 import { ROUND_TICKS } from "./prober.ts";

@@ -1,9 +1,9 @@
 import type { Cluster, ClusterNode } from "../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../cluster/networks/subnet.ts";
 import type { WorkloadFact } from "../facts/fact.ts";
-import { selectReach } from "../facts/reach.ts";
-import { isPoolTask, type TaskPort } from "../facts/task.ts";
 import type { HostedFact } from "../facts/view.ts";
+import { selectReach } from "../inventory/reach.ts";
+import { isPoolTask, type TaskPort } from "../inventory/task.ts";
 import { contains, type Ip, parseIp } from "../lib/address.ts";
 import { isOpenOverlay } from "../overlay/canary.ts";
 

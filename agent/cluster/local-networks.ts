@@ -1,4 +1,4 @@
-import type { FindLocalPorts } from "../../facts/sources/docker-ports.ts";
+import type { FindLocalPorts } from "../../inventory/adapters/docker/ports.ts";
 import { StateSlot } from "../http/state-slot.ts";
 
 /** The Docker driver's networks that exist only on this host, and that other nodes must therefore not use. */

@@ -1,7 +1,8 @@
 import type { GossipReport } from "../../cluster/source.ts";
-import { KINDS, type TableName, type TaskFact } from "../../facts/fact.ts";
-import { countUnreachable, isReachable } from "../../facts/reachable.ts";
-import { TrieMap } from "../../facts/trie.ts";
+import { KINDS, type TableName } from "../../facts/fact.ts";
+import { countUnreachable, isReachable } from "../../inventory/reachable.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
+import { TrieMap } from "../../lib/collections/trie.ts";
 import { countBy, counter, gauge, labelled, type Metric } from "../http/metric.ts";
 import type { ApiState } from "../http/state.ts";
 
@@ -9,7 +10,7 @@ const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;
 const TASK_COUNTERS = TASK_STATES.map(
   (state) =>
-    [state, TrieMap.createCounter<TaskFact>((fact) => fact.body.state === state && isReachable(fact))] as const,
+    [state, TrieMap.createCounter<RegisteredTask>((fact) => fact.body.state === state && isReachable(fact))] as const,
 );
 
 /** Most gossip metrics have no samples in a static cluster. */

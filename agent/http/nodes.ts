@@ -1,10 +1,10 @@
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
 import type { KnownMember } from "../../cluster/membership/member.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
-import type { HostState } from "../../facts/reachable.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { MemberStatus } from "../../gossip/membership.ts";
+import type { HostState } from "../../inventory/reachable.ts";
 import { contains, formatIp, parseIp, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { ExtensionPoint } from "../extension-point.ts";

@@ -1,8 +1,7 @@
-import type { TaskFact } from "../../facts/fact.ts";
-import { type Flagged, isReachable } from "../../facts/reachable.ts";
-import { discoveryName, type Task } from "../../facts/task.ts";
-import { redactTask } from "../../facts/task-shape.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { type Flagged, isReachable } from "../../inventory/reachable.ts";
+import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
+import { redactTask } from "../../inventory/task-shape.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
@@ -36,11 +35,11 @@ export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage
   const listsAll = readChoice("all", all, ["true", "false"]) === "true";
   const snapshot = state.facts();
   const { tasks, generation } = snapshot;
-  const matches = ({ owner, body }: TaskFact): boolean =>
+  const matches = ({ owner, body }: RegisteredTask): boolean =>
     (framework === undefined || framework === body.framework.id || framework === body.framework.name) &&
     (name === undefined || name === body.name || name === discoveryName(body)) &&
     (node === undefined || isOnNode(owner, body, node, snapshot));
-  const find = (key: string): TaskFact | undefined => {
+  const find = (key: string): RegisteredTask | undefined => {
     const fact = tasks.get(key);
     return fact !== undefined && (listsAll || isReachable(fact)) && matches(fact) ? fact : undefined;
   };
@@ -57,7 +56,7 @@ function isOnNode(owner: string, { agent, observer }: Task, node: string, { node
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);
 }
 
-function toTaskEntry({ owner, observedAt, body, reachable }: TaskFact): TaskEntry {
+function toTaskEntry({ owner, observedAt, body, reachable }: RegisteredTask): TaskEntry {
   const flag = reachable === undefined ? {} : { reachable };
   return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString(), ...flag };
 }

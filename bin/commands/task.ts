@@ -3,7 +3,7 @@ import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-o
 import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
-import { discoveryName, type TaskPort, taskKey } from "../../facts/task.ts";
+import { discoveryName, type TaskPort, taskKey } from "../../inventory/task.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
 

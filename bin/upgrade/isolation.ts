@@ -1,7 +1,7 @@
 import type { Overlay } from "../../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import { clusterFromFacts } from "../../cluster/view/facts-cluster.ts";
-import { isSharedPort, type Task } from "../../facts/task.ts";
+import { isSharedPort, type Task } from "../../inventory/task.ts";
 import { type IsolatedContainer, inspectContainers, listCustomBridges } from "../../isolation/agent/containers.ts";
 import { listDeclaredVips } from "../../l4lb/declare.ts";
 import { formatVip } from "../../l4lb/label.ts";

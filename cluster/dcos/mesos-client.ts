@@ -1,5 +1,5 @@
-import { type Caller, callMesos, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
-import { createRedirectLeaderFinder } from "../../facts/sources/mesos-leader.ts";
+import { type Caller, callMesos, readHttpError, sendRequest } from "../../inventory/adapters/mesos/http.ts";
+import { createRedirectLeaderFinder } from "../../inventory/adapters/mesos/leader.ts";
 import type { HttpResponse } from "../../lib/clients/http.ts";
 import { readWhole } from "../../lib/clients/stream.ts";
 import { messageOf, NetError, wrapError } from "../../lib/error.ts";

@@ -1,5 +1,5 @@
-import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import type { Task } from "../../inventory/task.ts";
 import { dcosNodeId } from "../allocation/dcos-id.ts";
 import { listOverlayAssignments } from "../allocation/overlay-entries.ts";
 

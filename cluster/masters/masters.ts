@@ -1,6 +1,6 @@
-import { hasNoChanges } from "../../facts/delta.ts";
 import type { OverlayRequest } from "../../facts/fact.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { hasNoChanges } from "../../lib/collections/delta.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
 import { ProblemRegistry } from "../../lib/scheduling/problems.ts";

@@ -1,8 +1,8 @@
 import { type Fact, factName } from "../../facts/fact.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
-import type { TaskEnd } from "../../facts/sources/source.ts";
-import { taskRef } from "../../facts/task.ts";
 import type { NodeState, SavedLog } from "../../gossip/state.ts";
+import type { TaskEnd } from "../../inventory/adapters/source.ts";
+import { taskRef } from "../../inventory/task.ts";
 import type { Log } from "../../lib/log.ts";
 
 /** The tasks that a reboot ended. A Mesos master reports them as running until the Mesos agent registers again. */
@@ -43,6 +43,7 @@ export function discardPreviousBootTasks(
     [
       ...ended,
       ...decodeFacts(ownLog, "endpoint"),
+      ...decodeFacts(ownLog, "local-endpoint"),
       ...decodeFacts(ownLog, "attachment"),
       ...decodeFacts(ownLog, "host-ports"),
     ].map(factName),

@@ -1,5 +1,5 @@
 import type { Fact } from "../../facts/fact.ts";
-import type { ContainerInspection } from "../../facts/sources/docker-container.ts";
+import type { ContainerInspection } from "../../inventory/adapters/docker/container.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";

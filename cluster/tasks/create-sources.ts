@@ -1,9 +1,9 @@
-import { CniSource } from "../../facts/sources/cni.ts";
-import { DockerSource } from "../../facts/sources/docker.ts";
-import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
-import { FileSource } from "../../facts/sources/file.ts";
-import { watchDirectory } from "../../facts/sources/file-watch.ts";
-import type { Source } from "../../facts/sources/source.ts";
+import { CniSource } from "../../inventory/adapters/cni/source.ts";
+import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
+import { DockerSource } from "../../inventory/adapters/docker/source.ts";
+import { FileSource } from "../../inventory/adapters/file/source.ts";
+import type { Source } from "../../inventory/adapters/source.ts";
+import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
 import { recordDirectory } from "../../lib/host/container-records.ts";
 import { createMesosAgentSource, createMesosMasterSource } from "./mesos-sources.ts";

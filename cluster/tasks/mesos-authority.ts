@@ -1,9 +1,9 @@
 import { isEndMarker } from "../../facts/choose.ts";
-import { VIEW_PERMISSIONS } from "../../facts/sources/mesos-http.ts";
-import { Problems } from "../../facts/sources/problems.ts";
-import type { PolledSource, SourceSink, TaskDelta, TaskEnd } from "../../facts/sources/source.ts";
-import { keyOfTask, type Task, taskKey, taskRef } from "../../facts/task.ts";
 import type { TaskEnds } from "../../facts/task-ends.ts";
+import { VIEW_PERMISSIONS } from "../../inventory/adapters/mesos/http.ts";
+import { Problems } from "../../inventory/adapters/problems.ts";
+import type { PolledSource, SourceSink, TaskDelta, TaskEnd } from "../../inventory/adapters/source.ts";
+import { keyOfTask, type Task, taskKey, taskRef } from "../../inventory/task.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeFacts } from "../view/node-facts.ts";

@@ -1,4 +1,4 @@
-import type { LocalOverlay, LocalOverlays } from "../../facts/sources/overlays.ts";
+import type { LocalOverlay, LocalOverlays } from "../../inventory/adapters/overlays.ts";
 import { contains, hostPrefix, type Prefix, parseIp } from "../../lib/address.ts";
 import { Subscribers } from "../../lib/scheduling/subscribers.ts";
 import type { Cluster } from "../networks/cluster.ts";

@@ -1,20 +1,20 @@
-import { KIND_BY_NAME, type NodeAuthority } from "../../facts/fact.ts";
+import { CONTAINER_KINDS, KIND_BY_NAME, type NodeAuthority } from "../../facts/fact.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import type { Publisher } from "../../facts/publisher.ts";
-import type { LocalAgent } from "../../facts/sources/agent.ts";
-import type { ContainerInspection } from "../../facts/sources/docker-container.ts";
-import type { FindLocalPorts } from "../../facts/sources/docker-ports.ts";
-import type { LocalOverlays } from "../../facts/sources/overlays.ts";
+import { type Suspects, TaskEnds } from "../../facts/task-ends.ts";
+import type { ViewDelta } from "../../facts/view.ts";
+import type { LocalAgent } from "../../inventory/adapters/agent.ts";
+import type { ContainerInspection } from "../../inventory/adapters/docker/container.ts";
+import type { FindLocalPorts } from "../../inventory/adapters/docker/ports.ts";
+import type { LocalOverlays } from "../../inventory/adapters/overlays.ts";
 import {
-  type EndpointDelta,
+  type ContainerDelta,
   isPolled,
   type Source,
   type SourceSink,
   type TaskDelta,
-} from "../../facts/sources/source.ts";
-import { keyOfTask, type Task, taskKey } from "../../facts/task.ts";
-import { type Suspects, TaskEnds } from "../../facts/task-ends.ts";
-import type { ViewDelta } from "../../facts/view.ts";
+} from "../../inventory/adapters/source.ts";
+import { keyOfTask, type Task, taskKey } from "../../inventory/task.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import type { NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
@@ -180,25 +180,28 @@ export class TaskSources {
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
     const mayKeepAttachments = now - this.#startedAt < ATTACHMENT_GRACE_MS;
-    member.withdrawStale(mayKeepAttachments ? ["task", "endpoint"] : ["task", "endpoint", "attachment", "host-ports"]);
+    member.withdrawStale([
+      "task",
+      ...CONTAINER_KINDS,
+      ...(mayKeepAttachments ? [] : (["attachment", "host-ports"] as const)),
+    ]);
   }
 
   /** A stopped Docker engine must not preserve the names of other runtimes' containers. */
   #withdrawAttributableEndpoints(): void {
     const { member } = this.#options;
     for (const { hasStarted, source } of this.#running) {
-      if (!hasStarted || source.endpointPrefix === undefined) continue;
-      const keyPrefix = KIND_BY_NAME.endpoint.keyOf({ id: source.endpointPrefix, name: "", networks: [] }, member.id);
-      member.withdrawStale(["endpoint"], keyPrefix);
+      if (!hasStarted || source.containerPrefix === undefined) continue;
+      const keyPrefix = KIND_BY_NAME.endpoint.keyOf({ id: source.containerPrefix, name: "", networks: [] }, member.id);
+      member.withdrawStale(CONTAINER_KINDS, keyPrefix);
     }
   }
 
   /** Sources are replaced when the host's addresses change, and a container can stop in between. */
   #removeUnreportedEndpoints(): void {
     const { id, view, publisher } = this.#options.member;
-    for (const fact of view.snapshot().endpoints.values())
-      if (fact.owner === id && !this.#running.some((running) => running.hasEndpoint(fact.body.id)))
-        publisher.remove(fact);
+    for (const fact of CONTAINER_KINDS.flatMap((kind) => view.ownedBy(id, kind)))
+      if (!this.#running.some((running) => running.hasEndpoint(fact.body.id))) publisher.remove(fact);
   }
 
   /** Overrides the Mesos masters' reports of the tasks that ran on this host before it rebooted. */
@@ -322,7 +325,7 @@ class RunningSource implements SourceSink {
     this.#work.add(this.#changeInBatches(delta), () => this.#options.onUpdate(false));
   }
 
-  changeEndpoints(delta: EndpointDelta): void {
+  changeContainers(delta: ContainerDelta): void {
     this.#sink.endpoints.change(delta);
   }
 

@@ -1,7 +1,7 @@
 import { createPublishingSink } from "../../facts/publish-source.ts";
-import { FileSource } from "../../facts/sources/file.ts";
-import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import type { FactView } from "../../facts/view.ts";
+import { FileSource } from "../../inventory/adapters/file/source.ts";
+import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import type { Services } from "../../lib/services.ts";
 import { defaultAllocationRequest } from "../allocation/types.ts";
 import { LocalFacts } from "../view/local-facts.ts";

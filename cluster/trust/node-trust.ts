@@ -1,8 +1,8 @@
-import { hasNoChanges } from "../../facts/delta.ts";
 import type { NodeKeys } from "../../facts/kinds/node.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { KeyRing } from "../../gossip/key.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { hasNoChanges } from "../../lib/collections/delta.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { WATCHFUL_REST_MS } from "../../lib/scheduling/rest.ts";

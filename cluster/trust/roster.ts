@@ -1,6 +1,6 @@
 import type { NodeBody } from "../../facts/kinds/node.ts";
-import { TrieMap } from "../../facts/trie.ts";
 import type { NodeView } from "../../facts/view.ts";
+import { TrieMap } from "../../lib/collections/trie.ts";
 import type { KnownMember } from "../membership/member.ts";
 import type { NodeFacts } from "../view/node-facts.ts";
 import { isNewer, type RotationVersion } from "./rotation.ts";

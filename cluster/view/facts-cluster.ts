@@ -1,10 +1,10 @@
-import { hasNoChanges } from "../../facts/delta.ts";
 import type { AssignmentFact } from "../../facts/fact.ts";
 import { listOverlayLeaders } from "../../facts/node-queries.ts";
-import { TrieMap } from "../../facts/trie.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { type Ip, parseIp } from "../../lib/address.ts";
+import { hasNoChanges } from "../../lib/collections/delta.ts";
 import { memoWeak } from "../../lib/collections/memo.ts";
+import { TrieMap } from "../../lib/collections/trie.ts";
 import { buildCluster, type NodeAddresses } from "../allocation/cluster-view.ts";
 import { dcosNodeAddress } from "../allocation/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "../allocation/fact-body.ts";

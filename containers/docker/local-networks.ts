@@ -1,7 +1,7 @@
 import type { LocalNetworks } from "../../agent/cluster/local-networks.ts";
 import type { NetworkRecord, RecordedPort } from "../../cnm-driver/record.ts";
 import type { DockerStore } from "../../cnm-driver/store.ts";
-import type { PortMap } from "../../facts/sources/docker-ports.ts";
+import type { PortMap } from "../../inventory/adapters/docker/ports.ts";
 
 export function createLocalNetworks(store: Pick<DockerStore, "networks" | "network" | "endpoint">): LocalNetworks {
   return {

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { ALL_NETWORKS, type MesosDnsFlags } from "../../cni/mesos-task-dns-file.ts";
-import type { Caller } from "../../facts/sources/mesos-http.ts";
-import { queryMesosJson } from "../../facts/sources/mesos-query.ts";
+import type { Caller } from "../../inventory/adapters/mesos/http.ts";
+import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
 
 const LIMITS = { callMs: 10_000, bodyBytes: 4 << 20 };
 const RESPONSE = v.object({

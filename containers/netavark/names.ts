@@ -1,5 +1,5 @@
 import { bootId } from "../../agent/host/process.ts";
-import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../facts/sources/podman-files.ts";
+import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../inventory/adapters/file/podman-files.ts";
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { readArray } from "../../lib/formats/lenient-json.ts";
 import type { Files } from "../../lib/storage/files.ts";

@@ -1,7 +1,7 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import type { App } from "../../agent/feature.ts";
 import { netnsIdentity } from "../../agent/host/process.ts";
-import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
+import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
 import { findCniNetns, findContainerNetns, openContainerKernel } from "../../l4lb/agent/container-netns.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";

@@ -1,9 +1,9 @@
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
 import { searchHostsFile } from "../../dns/resolv-conf.ts";
-import { selectReach } from "../../facts/reach.ts";
-import { isReachable, prefer } from "../../facts/reachable.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
+import { selectReach } from "../../inventory/reach.ts";
+import { isReachable, prefer } from "../../inventory/reachable.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";

@@ -1,4 +1,4 @@
-import type { Caller } from "../../facts/sources/mesos-http.ts";
+import type { Caller } from "../../inventory/adapters/mesos/http.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";

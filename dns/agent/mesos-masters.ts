@@ -1,5 +1,5 @@
-import { createZooKeeperLeaderFinder } from "../../facts/sources/mesos-zookeeper.ts";
-import { parseZooKeeperUrl } from "../../facts/sources/mesos-zookeeper-url.ts";
+import { createZooKeeperLeaderFinder } from "../../inventory/adapters/mesos/zookeeper.ts";
+import { parseZooKeeperUrl } from "../../inventory/adapters/mesos/zookeeper-url.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";

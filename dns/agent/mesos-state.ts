@@ -1,13 +1,13 @@
+import { formatEndpoint } from "../../gossip/endpoint.ts";
 import {
   type Caller,
   createMesosClient,
   readBody,
   readHttpError,
   sendRequest,
-} from "../../facts/sources/mesos-http.ts";
-import { redirectTarget } from "../../facts/sources/mesos-leader.ts";
-import { formatBasicAuth } from "../../facts/sources/mesos-login.ts";
-import { formatEndpoint } from "../../gossip/endpoint.ts";
+} from "../../inventory/adapters/mesos/http.ts";
+import { redirectTarget } from "../../inventory/adapters/mesos/leader.ts";
+import { formatBasicAuth } from "../../inventory/adapters/mesos/login.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/formats/large-json.ts";

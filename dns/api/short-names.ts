@@ -2,9 +2,9 @@ import { memoByObject, paginate, readPage } from "../../agent/http/page.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
-import type { EndpointLink } from "../../facts/fact.ts";
-import { isReachable } from "../../facts/reachable.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import type { ContainerLink } from "../../inventory/container.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import { NetError } from "../../lib/error.ts";
 import { type Attachment, listAttachments, type Scope, ShortNames } from "../short-names.ts";
 
@@ -24,7 +24,7 @@ export interface ShortNameEntry {
   /** The names that resolve to the container besides its own name. */
   readonly aliases: readonly string[];
   /** The names that only this container can resolve. */
-  readonly links: readonly EndpointLink[];
+  readonly links: readonly ContainerLink[];
 }
 
 /** The response of `GET /v1/dns/names`. */

@@ -1,5 +1,5 @@
-import type { Changes } from "../../facts/delta.ts";
 import type { EndpointFact } from "../../facts/fact.ts";
+import type { Changes } from "../../lib/collections/delta.ts";
 import { formatEndpoint } from "../../lib/net/endpoint.ts";
 import { createClientNames } from "../client-names.ts";
 import { DNS_PORT } from "../endpoint.ts";

@@ -2,7 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature, FeatureContext } from "../../agent/feature.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import { coalesceRequests, get, ok } from "../../agent/http/route-builders.ts";
-import type { TaskFact } from "../../facts/fact.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { L7_STATE } from "../../l7lb/agent/state.ts";
 import { NetError } from "../../lib/error.ts";
@@ -50,7 +50,7 @@ async function countLocalConnections(context: FeatureContext, node: string): Pro
 
 async function countL7Connections(
   { config, kernel, state }: FeatureContext,
-  tasks: readonly TaskFact[],
+  tasks: readonly RegisteredTask[],
 ): Promise<number> {
   const l7 = L7_STATE.read(state);
   if (l7 === undefined || config.l7 === "off") return 0;

@@ -1,6 +1,5 @@
 import { statSync } from "node:fs";
-import type { TaskFact } from "../../facts/fact.ts";
-import type { Task } from "../../facts/task.ts";
+import type { RegisteredTask, Task } from "../../inventory/task.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type Destination, SocketDiag } from "../../kernel/sockets/diag.ts";
 import { type L7State, listBackendEntries } from "../../l7lb/report.ts";
@@ -11,7 +10,11 @@ import { uncountableError } from "../count.ts";
  * Counts HAProxy's connections to drained tasks. The count comes from the kernel, because HAProxy's statistics omit the
  * workers from before a reload, and attribute a connection to whichever server now has its slot.
  */
-export async function countProxyConnections(kernel: Kernel, l7: L7State, tasks: readonly TaskFact[]): Promise<number> {
+export async function countProxyConnections(
+  kernel: Kernel,
+  l7: L7State,
+  tasks: readonly RegisteredTask[],
+): Promise<number> {
   const ids = new Set(tasks.map(({ body }) => body.id));
   const addresses = new Set(tasks.flatMap(({ body }) => [...body.agent.addresses, ...listAddresses(body)]));
   // An earlier worker can have connections to a task that no backend lists any longer.

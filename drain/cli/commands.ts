@@ -8,7 +8,7 @@ import type { App, Examples } from "../../agent/feature.ts";
 import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
-import { type TaskRef, taskKey } from "../../facts/task.ts";
+import { type TaskRef, taskKey } from "../../inventory/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";

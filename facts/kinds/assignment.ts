@@ -1,3 +1,4 @@
+import { portNumber } from "../../inventory/task-shape.ts";
 import {
   flag,
   integer,
@@ -14,7 +15,6 @@ import {
 import { nodeId, overlayName, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
-import { portNumber } from "../task-shape.ts";
 
 /** A node's overlay allocation. Key: the node ID. Owner: the leader. */
 export interface AssignmentFact extends FactHead {

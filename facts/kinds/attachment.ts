@@ -1,5 +1,5 @@
+import { type Identity, identityShape } from "../../inventory/identity.ts";
 import { ipText, list, matching, maybe, object, text } from "../../lib/formats/shape.ts";
-import { type Identity, identityShape } from "../identity.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 

@@ -1,8 +1,8 @@
+import { label } from "../../inventory/task-shape.ts";
 import { flag, matching, maybe, object, text, textSet } from "../../lib/formats/shape.ts";
 import { natural, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
-import { label } from "../task-shape.ts";
 
 /**
  * The state of an ACME (RFC 8555) certificate on one load balancer. Key: the hostname. Never contains private keys,

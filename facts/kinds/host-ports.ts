@@ -1,7 +1,7 @@
+import type { Protocol } from "../../inventory/task.ts";
 import { integer, ipText, list, object, oneOf, type Parser, ShapeError } from "../../lib/formats/shape.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
-import type { Protocol } from "../task.ts";
 
 /**
  * The host ports that a node forwards to one overlay address. Published only while a network policy exists.

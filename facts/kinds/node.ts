@@ -1,3 +1,5 @@
+import type { LeadingMaster } from "../../inventory/adapters/source.ts";
+import { label } from "../../inventory/task-shape.ts";
 import {
   flag,
   ipText,
@@ -13,7 +15,6 @@ import {
 import { natural, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
-import { label } from "../task-shape.ts";
 
 /** A node's self-description. The key and the owner are both the node ID. */
 export interface NodeFact extends FactHead {
@@ -211,13 +212,6 @@ export interface NodeAuthority {
   readonly leading?: LeadingMaster;
   /** Set while this node publishes all assignments up to this epoch. Invalidates assignments from earlier epochs. */
   readonly overlayEpoch?: number;
-}
-
-export interface LeadingMaster {
-  /** IPv4 or IPv6 address in canonical text. */
-  readonly address: string;
-  /** Discovery time, as Unix time in milliseconds. The latest report from a live node wins. */
-  readonly since: number;
 }
 
 const failure = object<Pick<NodeProblem, "cause" | "remedy">>({

@@ -1,7 +1,7 @@
+import { keyOfTask } from "../../inventory/task.ts";
+import { redactTask, taskShape } from "../../inventory/task-shape.ts";
 import { chooseTask, type TaskFact } from "../choose.ts";
 import type { KindDefinition } from "../kind.ts";
-import { keyOfTask } from "../task.ts";
-import { redactTask, taskShape } from "../task-shape.ts";
 
 export type { TaskFact };
 

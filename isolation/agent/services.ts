@@ -1,7 +1,6 @@
 import type { Overlay } from "../../cluster/networks/cluster.ts";
-import type { TaskFact } from "../../facts/fact.ts";
-import { isSharedPort } from "../../facts/task.ts";
 import type { FactView, ViewDelta } from "../../facts/view.ts";
+import { isSharedPort, type RegisteredTask } from "../../inventory/task.ts";
 import type { Nftables } from "../../kernel/nft/nftables.ts";
 import type { Change, Dataplane } from "../../l4lb/dataplane.ts";
 import { type Service, serviceName } from "../../l4lb/service.ts";
@@ -154,7 +153,7 @@ export class IsolationServices {
     this.sets.commit();
   }
 
-  #putTask(key: string, { body: { ports, addresses, state } }: TaskFact): void {
+  #putTask(key: string, { body: { ports, addresses, state } }: RegisteredTask): void {
     const shared = state === "terminal" ? [] : ports.filter(isSharedPort);
     const entries = shared.flatMap(({ protocol, container: port }) =>
       addresses.flatMap(({ address }): ServiceEntry[] => {

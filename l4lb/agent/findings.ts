@@ -1,6 +1,6 @@
 import { HAS_CLOSED_NETWORK } from "../../agent/contracts/packet-path.ts";
 import type { FeatureFindings } from "../../agent/feature.ts";
-import { isReachable } from "../../facts/reachable.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import type { VipState } from "../report.ts";
 import type { VipRow } from "../row.ts";
 import { backendName } from "../service.ts";

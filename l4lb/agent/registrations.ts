@@ -1,4 +1,4 @@
-import type { WatchDirectory } from "../../facts/sources/file.ts";
+import type { WatchDirectory } from "../../inventory/adapters/file/source.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { asNetError } from "../../lib/error.ts";
 

@@ -9,8 +9,8 @@ import { parseVipSettings, type VipSettings } from "../../cluster/networks/vip-p
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFacts } from "../../cluster/view/node-facts.ts";
 import type { ViewReadiness } from "../../cluster/view/readiness.ts";
-import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { vipKey } from "../../facts/vip-key.ts";
+import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";

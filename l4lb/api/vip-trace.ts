@@ -1,7 +1,7 @@
 import { VIP_NAME_SERVER } from "../../agent/contracts/vip-names.ts";
 import { readChoice, readNumber, readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import type { Task } from "../../facts/task.ts";
+import type { Task } from "../../inventory/task.ts";
 import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";

@@ -1,6 +1,6 @@
 import { HttpError } from "../../agent/http/http-error.ts";
 import { readChoice, readQuery } from "../../agent/http/query.ts";
-import { isReachable } from "../../facts/reachable.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import { formatIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { watchDirectory } from "../../facts/sources/file-watch.ts";
+import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import { createCheckInterval } from "../../lib/scheduling/check-interval.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";

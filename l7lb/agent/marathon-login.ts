@@ -1,6 +1,6 @@
 import { createPrivateKey, type KeyObject, sign } from "node:crypto";
 import * as v from "valibot";
-import { formatBasicAuth, toAuthorizationHeader } from "../../facts/sources/mesos-login.ts";
+import { formatBasicAuth, toAuthorizationHeader } from "../../inventory/adapters/mesos/login.ts";
 import type { HttpResponse, HttpSend } from "../../lib/clients/http.ts";
 import { readWhole } from "../../lib/clients/stream.ts";
 import type { Clock } from "../../lib/clock.ts";

@@ -1,8 +1,8 @@
 import { memoByObject } from "../../agent/http/page.ts";
 import type { PoolBody } from "../../facts/kinds/pool.ts";
-import { localFrameworkId } from "../../facts/sources/agent.ts";
-import { taskKey } from "../../facts/task.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
+import { localFrameworkId } from "../../inventory/adapters/agent.ts";
+import { taskKey } from "../../inventory/task.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { isPlacedOn, type Placement, type PoolNode, readPlacement } from "../edge-lb/placement.ts";
 

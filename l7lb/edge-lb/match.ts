@@ -1,5 +1,4 @@
-import type { TaskFact } from "../../facts/fact.ts";
-import type { Task, TaskPort } from "../../facts/task.ts";
+import type { RegisteredTask, Task, TaskPort } from "../../inventory/task.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { applicationOf, listTaskPorts, selectEndpoint } from "../marathon-lb/application.ts";
@@ -14,7 +13,7 @@ export interface Matcher extends ServerSettings {
   /** Set if the service is a static address or hostname instead of tasks. */
   readonly fixed?: Pick<Target, "host" | "port">;
   /** Returns one server per selected port, or an empty list if the task does not match. */
-  readonly serversOf: (fact: TaskFact, isLocal: boolean) => Omit<Server, "weight">[];
+  readonly serversOf: (fact: RegisteredTask, isLocal: boolean) => Omit<Server, "weight">[];
 }
 
 /**
@@ -117,7 +116,7 @@ function selectPorts(task: Task, { port = -1, portName, allPorts }: EndpointDocu
   return [known ?? { protocol: "tcp", host: port, container: port, vips: [] }];
 }
 
-function buildServer(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, isLocal: boolean) {
+function buildServer(fact: RegisteredTask, port: TaskPort, { type }: EndpointDocument, isLocal: boolean) {
   const route = type === "AGENT_IP" ? "node" : type === "CONTAINER_IP" ? "container" : { isOwn: isLocal };
   const endpoint = selectEndpoint(fact, port, route);
   return endpoint && { ...endpoint, task: fact.body.id };

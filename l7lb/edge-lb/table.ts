@@ -1,7 +1,7 @@
 import { DrainIndex } from "../../facts/drained.ts";
-import type { TaskFact } from "../../facts/fact.ts";
-import { isReachable } from "../../facts/reachable.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import { isReachable } from "../../inventory/reachable.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { type Binding, describeBinding, excludes, formatClaimants, formatFrameworks } from "../../lib/net/bindings.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
@@ -24,7 +24,7 @@ interface Members {
   readonly services: readonly Matcher[];
   readonly tasks: Map<string, readonly Server[]>;
   /** The matching tasks that the binding excludes. */
-  readonly refused: Map<string, TaskFact>;
+  readonly refused: Map<string, RegisteredTask>;
 }
 
 /** Maintains the pool for one definition. A task update takes time proportional to the number of services. */
@@ -32,7 +32,7 @@ export class DocumentTable {
   readonly #options: DocumentTableOptions;
   readonly #document: PoolDocument;
   readonly #drainRequests = new DrainIndex();
-  readonly #facts = new Map<string, TaskFact>();
+  readonly #facts = new Map<string, RegisteredTask>();
   #compiled: CompiledPool;
   #members = new Map<string, Members>();
 
@@ -160,7 +160,7 @@ export class DocumentTable {
     for (const [key, fact] of this.#facts) this.#updateTask(key, fact, touched);
   }
 
-  #updateTask(key: string, fact: TaskFact | undefined, touched: Set<string>): void {
+  #updateTask(key: string, fact: RegisteredTask | undefined, touched: Set<string>): void {
     if (fact === undefined) this.#facts.delete(key);
     else this.#facts.set(key, fact);
     for (const [name, { services, tasks, refused }] of this.#members) {
@@ -177,7 +177,7 @@ export class DocumentTable {
     }
   }
 
-  #buildServers(key: string, fact: TaskFact, services: readonly Matcher[]): Server[] {
+  #buildServers(key: string, fact: RegisteredTask, services: readonly Matcher[]): Server[] {
     const { state, health, agent } = fact.body;
     if (state !== "running" && state !== "killing") return [];
     const isDrained = this.#drainRequests.since(key, fact) !== undefined;

@@ -1,6 +1,5 @@
-import type { TaskFact } from "../../facts/fact.ts";
-import { isReachable } from "../../facts/reachable.ts";
-import type { Task } from "../../facts/task.ts";
+import { isReachable } from "../../inventory/reachable.ts";
+import type { RegisteredTask, Task } from "../../inventory/task.ts";
 import type { DefinedCheck, Definition, TaskVerdict } from "./application.ts";
 import { findVerdict } from "./verdicts.ts";
 
@@ -16,7 +15,7 @@ export interface AdmissionPolicy {
 }
 
 export interface Candidate {
-  readonly fact: TaskFact;
+  readonly fact: RegisteredTask;
   /** The definition of the task's own application. */
   readonly definition: Definition | undefined;
   /** The reason why the task is drained, if it is. */
@@ -88,7 +87,11 @@ function judge(candidate: Candidate, situation: Situation): Judgment {
 }
 
 /** Marathon's verdict counts only without a cluster, because the nodes' probes know more than Marathon does. */
-function isUnreachable(fact: TaskFact, verdict: TaskVerdict | undefined, { isStandalone }: AdmissionPolicy): boolean {
+function isUnreachable(
+  fact: RegisteredTask,
+  verdict: TaskVerdict | undefined,
+  { isStandalone }: AdmissionPolicy,
+): boolean {
   return !isReachable(fact) || (isStandalone && verdict?.state === "unreachable");
 }
 

@@ -1,6 +1,5 @@
-import type { TaskFact } from "../../facts/fact.ts";
-import { type Route, selectReach } from "../../facts/reach.ts";
-import type { DiscoveryPort, Task, TaskPort } from "../../facts/task.ts";
+import { type Route, selectReach } from "../../inventory/reach.ts";
+import type { DiscoveryPort, RegisteredTask, Task, TaskPort } from "../../inventory/task.ts";
 
 /** The application that a task is an instance of. */
 export interface Application {
@@ -119,7 +118,7 @@ function findTaskPort({ ports, mode }: Task, { number, scope, protocol }: Discov
 }
 
 /** Selects a single endpoint for a task port, so that a task with several addresses gets no extra traffic. */
-export function selectEndpoint({ body: task }: TaskFact, taskPort: TaskPort, route: Route) {
+export function selectEndpoint({ body: task }: RegisteredTask, taskPort: TaskPort, route: Route) {
   const { addresses, port } = selectReach(task, taskPort, route);
   // Like marathon-lb, use the first address that the runtime reports.
   const reported = route === "node" ? undefined : task.addresses.find(({ address }) => addresses.includes(address));

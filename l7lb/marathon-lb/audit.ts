@@ -9,7 +9,7 @@ import { PORT_TEMPLATES, TEMPLATE_NAMES } from "./templates/catalog.ts";
 // Finds the labels that have no effect, or a different effect than in marathon-lb. Applications often carry labels
 // that marathon-lb ignores too, so most results are notes. An ineffective access label closes its port.
 
-/** The name with which facts/l7-labels.ts ends a list of omitted labels that is itself too long. */
+/** The name with which inventory/l7-labels.ts ends a list of omitted labels that is itself too long. */
 const MORE_LABELS = "HAPROXY_MORE_LABELS";
 /** The labels that marathon-lb does not have. */
 const EXTENSIONS = ["HTTP2", "TIMEOUT", "RATE_LIMIT", "COMPRESS", "CLIENT_CERTIFICATE", "HTTP_BACKEND_PROXYPASS_TO"];

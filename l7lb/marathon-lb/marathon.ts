@@ -1,4 +1,4 @@
-import type { Task } from "../../facts/task.ts";
+import type { Task } from "../../inventory/task.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readString } from "../../lib/formats/lenient-json.ts";

@@ -1,4 +1,4 @@
-import type { TaskFact } from "../../facts/fact.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { directive } from "../directive.ts";
 import type { Server } from "../pool.ts";
 import type { Admission } from "./admission.ts";
@@ -9,7 +9,7 @@ const WEIGHT = 1;
 
 /** A task and its load balancing state. */
 export interface Instance extends Admission {
-  readonly fact: TaskFact;
+  readonly fact: RegisteredTask;
   /** True if the task runs on this node. */
   readonly isOwn: boolean;
 }

@@ -1,6 +1,6 @@
 import { DrainIndex } from "../../facts/drained.ts";
-import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../../lib/net/bindings.ts";
 import type { Backend } from "../pool.ts";
@@ -46,7 +46,7 @@ type Configuration = Pick<ApplicationState, "labels" | "definition">;
 
 /** The unit of load balancing: one application, one container of a pod, or a whole deployment group. */
 interface Unit {
-  readonly tasks: Map<string, TaskFact>;
+  readonly tasks: Map<string, RegisteredTask>;
   built: Services;
   /** The pod whose name the unit's backends use. */
   readonly pod: string | undefined;
@@ -149,7 +149,7 @@ export class LabelTable {
     return undefined;
   }
 
-  #addTask(key: string, fact: TaskFact): string | undefined {
+  #addTask(key: string, fact: RegisteredTask): string | undefined {
     const { l7, state } = fact.body;
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;

@@ -1,5 +1,5 @@
-import type { TaskFact } from "../../facts/fact.ts";
-import { isReachable, prefer } from "../../facts/reachable.ts";
+import { isReachable, prefer } from "../../inventory/reachable.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { type AdmissionPolicy, admitTasks, type Candidate, isProven } from "./admission.ts";
 import { type Application, applicationOf, type Definition, estimateStartTime, podContainerOf } from "./application.ts";
 import { mergeColors } from "./blue-green.ts";
@@ -8,13 +8,13 @@ import type { Instance } from "./servers.ts";
 import type { ApplicationState } from "./service.ts";
 
 /** The tasks of one application, deployment group or pod container, by task key. */
-export type UnitTasks = ReadonlyMap<string, TaskFact>;
+export type UnitTasks = ReadonlyMap<string, RegisteredTask>;
 
 export interface UnitContext extends AdmissionPolicy {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly definitionOf: (application: Application) => Definition | undefined;
-  readonly isDrained: (key: string, fact: TaskFact) => boolean;
+  readonly isDrained: (key: string, fact: RegisteredTask) => boolean;
 }
 
 /** Returns a unit's effective labels and the admission of its tasks, or undefined if the unit has no tasks. */
@@ -46,7 +46,7 @@ export function buildUnitState(tasks: UnitTasks, context: UnitContext): Applicat
 }
 
 /** Returns the task's deployment group if it has one, or else its pod container or application. */
-export function resolveBalancedApplication({ body }: TaskFact): Application {
+export function resolveBalancedApplication({ body }: RegisteredTask): Application {
   const { framework, id } = applicationOf(body);
   const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
   if (group) return { framework, id: `/${group.replace(/^\//, "")}` };
@@ -69,7 +69,7 @@ function listCandidates(facts: UnitTasks, context: UnitContext): Candidate[] {
  * deployment time of a label set is the start time of its oldest task. The oldest task is used because a task's
  * estimated start time may be only the time of its last health change.
  */
-function selectNewestLabels(facts: readonly TaskFact[]): Readonly<Record<string, string>> {
+function selectNewestLabels(facts: readonly RegisteredTask[]): Readonly<Record<string, string>> {
   const labelSets = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
   const running = facts.filter(({ body }) => body.state === "running");
   for (const { body } of running.length > 0 ? running : facts) {

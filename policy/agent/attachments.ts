@@ -1,9 +1,9 @@
 import type { FeatureContext } from "../../agent/feature.ts";
 import type { NodeFacts } from "../../cluster/view/node-facts.ts";
 import type { AttachmentBody } from "../../facts/fact.ts";
-import { extractIdentity } from "../../facts/identity.ts";
 import { LIMIT } from "../../facts/limit.ts";
-import type { MesosContainer } from "../../facts/sources/mesos-containers.ts";
+import type { MesosContainer } from "../../inventory/adapters/mesos/containers.ts";
+import { extractIdentity } from "../../inventory/identity.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";

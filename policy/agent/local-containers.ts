@@ -1,10 +1,10 @@
 import { ENGINE_CONTAINERS } from "../../agent/contracts/containers.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
 import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
-import { watchDirectory } from "../../facts/sources/file-watch.ts";
-import { type MesosContainer, readMesosContainers } from "../../facts/sources/mesos-containers.ts";
-import { queryMesosJson } from "../../facts/sources/mesos-query.ts";
 import { RECORD_DIRECTORY } from "../../firewall/records.ts";
+import { type MesosContainer, readMesosContainers } from "../../inventory/adapters/mesos/containers.ts";
+import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
+import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { NetworkDirectory } from "../../ipam/directory.ts";
 import { leaseNetwork } from "../../ipam/docker-network.ts";
 import { contains, formatIp } from "../../lib/address.ts";

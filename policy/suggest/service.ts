@@ -1,4 +1,4 @@
-import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../facts/identity.ts";
+import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../inventory/identity.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import type { WorkloadParty } from "../denials/denial.ts";
 import type { Match, Selector } from "../model.ts";

@@ -6,7 +6,6 @@ import { buildRegistry, createDraft } from "../../cluster/allocation/registry.ts
 import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
 import type { NodeBody } from "../../facts/fact.ts";
 import { Publisher, type Statement } from "../../facts/publisher.ts";
-import { keyOfTask, type Task } from "../../facts/task.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import { COMMON_VERSION, NEWEST_VERSION } from "../../gossip/codec.ts";
 import type { KeyRing } from "../../gossip/key.ts";
@@ -15,6 +14,7 @@ import type { Message, Packet, Via } from "../../gossip/message.ts";
 import { GossipNode } from "../../gossip/node.ts";
 import { DEFAULT_SETTINGS } from "../../gossip/settings.ts";
 import { startTransport, type Transport } from "../../gossip/transport.ts";
+import { keyOfTask, type Task } from "../../inventory/task.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";

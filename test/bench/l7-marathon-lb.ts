@@ -1,5 +1,5 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
-import type { TaskState } from "../../facts/task.ts";
+import type { TaskState } from "../../inventory/task.ts";
 import type { DeployTarget } from "../support/l7lb/l7-deploys.ts";
 import { runTool } from "./host.ts";
 

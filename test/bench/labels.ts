@@ -1,7 +1,7 @@
 import { heapStats } from "bun:jsc";
 import { decodeFact, encodeFact } from "../../facts/codec.ts";
-import { extractIdentity } from "../../facts/identity.ts";
 import { FactView } from "../../facts/view.ts";
+import { extractIdentity } from "../../inventory/identity.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { WorkloadIndex } from "../../policy/workloads.ts";

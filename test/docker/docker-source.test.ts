@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { DockerSource } from "../../facts/sources/docker.ts";
-import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
-import type { Source } from "../../facts/sources/source.ts";
-import type { Task } from "../../facts/task.ts";
+import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
+import { DockerSource } from "../../inventory/adapters/docker/source.ts";
+import type { Source } from "../../inventory/adapters/source.ts";
+import type { Task } from "../../inventory/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { FakeOverlays } from "../support/cluster/endpoints.ts";
 import { RecordingSink } from "../support/cluster/facts-sink.ts";

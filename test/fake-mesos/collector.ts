@@ -1,5 +1,5 @@
-import type { SourceSink, TaskDelta } from "../../facts/sources/source.ts";
-import { keyOfTask, type Task, taskKey } from "../../facts/task.ts";
+import type { SourceSink, TaskDelta } from "../../inventory/adapters/source.ts";
+import { keyOfTask, type Task, taskKey } from "../../inventory/task.ts";
 import type { HttpSend } from "../../lib/clients/http.ts";
 import type { NetError } from "../../lib/error.ts";
 

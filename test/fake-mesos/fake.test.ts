@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { RecordDecoder } from "../../facts/sources/mesos-recordio.ts";
+import { RecordDecoder } from "../../inventory/adapters/mesos/recordio.ts";
 import { readMember } from "../../lib/formats/lenient-json.ts";
 import { FakeAgent } from "./agent.ts";
 import { describeWithFixtures, fixture, fixtureText } from "./fixtures.ts";

@@ -1,4 +1,4 @@
-import type { LeaderFinder } from "../../facts/sources/mesos-leader.ts";
+import type { LeaderFinder } from "../../inventory/adapters/mesos/leader.ts";
 
 /** Tries each master URL in turn. Non-leading masters redirect subscribers to the leader (307). */
 export function listedMasters(bases: readonly string[]): LeaderFinder {

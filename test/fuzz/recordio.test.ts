@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { RecordDecoder } from "../../facts/sources/mesos-recordio.ts";
+import { RecordDecoder } from "../../inventory/adapters/mesos/recordio.ts";
 import { NetError } from "../../lib/error.ts";
 import { encodeRecord } from "../fake-mesos/record.ts";
 

@@ -1,4 +1,4 @@
-import { RecordDecoder } from "../../facts/sources/mesos-recordio.ts";
+import { RecordDecoder } from "../../inventory/adapters/mesos/recordio.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 import type { MesosHost } from "./host.ts";
 import { buildLaunch, type TaskSpec } from "./task-info.ts";

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import fc from "fast-check";
 import type { Config } from "../../agent/config/config.ts";
-import { extractL7Labels } from "../../facts/l7-labels.ts";
+import { extractL7Labels } from "../../inventory/l7-labels.ts";
 import { buildL7TraceBody } from "../../l7lb/api/l7.ts";
 import { writePool } from "../../l7lb/api/pools.ts";
 import type { Labels } from "../../l7lb/marathon-lb/port.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { extractL7Labels } from "../../facts/l7-labels.ts";
+import { extractL7Labels } from "../../inventory/l7-labels.ts";
 import { eachHaproxy, L7Balancer } from "../support/l7lb/l7-balancer.ts";
 import type { L7Result } from "../support/l7lb/l7-case.ts";
 import { listMismatches, listProblems } from "../support/l7lb/l7-questions.ts";

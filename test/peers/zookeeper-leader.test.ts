@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { createMesosClient } from "../../facts/sources/mesos-http.ts";
-import type { LeaderFinder } from "../../facts/sources/mesos-leader.ts";
-import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
-import { createZooKeeperLeaderFinder } from "../../facts/sources/mesos-zookeeper.ts";
-import { parseZooKeeperUrl } from "../../facts/sources/mesos-zookeeper-url.ts";
+import { createMesosClient } from "../../inventory/adapters/mesos/http.ts";
+import type { LeaderFinder } from "../../inventory/adapters/mesos/leader.ts";
+import { MesosMasterSource } from "../../inventory/adapters/mesos/master.ts";
+import { createZooKeeperLeaderFinder } from "../../inventory/adapters/mesos/zookeeper.ts";
+import { parseZooKeeperUrl } from "../../inventory/adapters/mesos/zookeeper-url.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { Candidate } from "../fake-mesos/candidate.ts";
 import { Collector } from "../fake-mesos/collector.ts";

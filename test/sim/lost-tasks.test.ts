@@ -2,9 +2,9 @@ import { expect } from "chai";
 import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
-import { isReachable } from "../../facts/reachable.ts";
-import { keyOfTask } from "../../facts/task.ts";
 import { FactView } from "../../facts/view.ts";
+import { isReachable } from "../../inventory/reachable.ts";
+import { keyOfTask } from "../../inventory/task.ts";
 import { sampleTask } from "../support/cluster/facts.ts";
 import { type Host, World } from "./world.ts";
 

@@ -8,9 +8,9 @@ export const LAYERS: readonly (readonly string[])[] = [
   ["bindings", "containers", "drain", "isolation", "policy", "reachability"],
   ["dns", "l4lb", "l7lb", "overlay"],
   ["agent"],
-  ["cni", "cnm-driver"],
-  ["cluster", "firewall"],
-  ["facts", "gossip", "ipam", "kernel"],
+  ["cluster", "cni", "cnm-driver"],
+  ["facts", "firewall"],
+  ["gossip", "inventory", "ipam", "kernel"],
   ["lib"],
 ];
 const MAX_LAYERS = 10;
@@ -18,7 +18,8 @@ const MAX_LAYERS = 10;
 /** Outside its wiring, each of these directories imports only the listed paths, so its tests need no agent. */
 const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ipam: [],
-  facts: [],
+  inventory: [],
+  facts: ["inventory/"],
   gossip: [],
   web: [],
   overlay: [
@@ -32,15 +33,15 @@ const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   dns: ["kernel/nft/raw-rules.ts"],
   l4lb: ["cluster/networks/", "cluster/view/readiness.ts"],
   l7lb: [],
-  policy: ["kernel/", "facts/", "cluster/definition/kinds/"],
+  policy: ["kernel/", "facts/", "inventory/", "cluster/definition/kinds/"],
 };
 
 /** Core files that may call into kernel/. The others compute a desired state, and import only its types. */
 const KERNEL_USERS =
   /^(?:overlay\/(?:apply|leftovers|flow-cache\/)|dns\/(?:apply|server|fast\/worker|sandbox\/)|l4lb\/dataplanes\/)/;
 const KERNEL_TYPES = /^kernel\/(?:kernel|nft\/nftables|conntrack\/conntrack|ipvs\/ipvs|links\/wireguard)\.ts$/;
-/** Shared helpers that interpret facts. */
-const FACT_HELPERS = /^facts\/(?:task|reach|reachable|drained)\.ts$/;
+/** The model of a workload, without the adapters that fill it, and the helper that interprets drains. */
+const MODEL = /^(?:inventory\/(?!adapters\/)|facts\/drained\.ts$)/;
 /** The web UI is compiled for browsers, so it shares only these types and formats with the agent. */
 const PAGE_TYPES = "web/api/shape.ts";
 const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
@@ -114,7 +115,9 @@ function isSharedModel(path: string, target: string, typeOnly: boolean): boolean
   if (target.startsWith("kernel/"))
     return KERNEL_USERS.test(path) || (/^(?:overlay|dns|l4lb)\//.test(path) && typeOnly && KERNEL_TYPES.test(target));
   if (path.startsWith("overlay/")) return target === "facts/fact.ts" && typeOnly;
-  return /^(?:dns|l4lb|l7lb)\//.test(path) && target.startsWith("facts/") && (typeOnly || FACT_HELPERS.test(target));
+  return (
+    /^(?:dns|l4lb|l7lb)\//.test(path) && (MODEL.test(target) || (typeOnly && /^(?:facts|inventory)\//.test(target)))
+  );
 }
 
 /** Declaration merging makes every setting visible everywhere, so imports do not reveal this dependency. */

@@ -36,7 +36,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "dns/hosts.ts": ["node:dns/promises"],
   "dns/resolv-conf-file.ts": ["node:fs", "node:path"],
   "dns/resolved/scopes.ts": ["node:fs"],
-  "facts/sources/file-watch.ts": ["node:fs"],
+  "inventory/adapters/watch-directory.ts": ["node:fs"],
   "l7lb/connect-errors.ts": ["node:net"],
   "l7lb/acme/session.ts": ["node:crypto"],
   "l7lb/tls/make.ts": ["node:crypto"],

@@ -1,8 +1,9 @@
 import type { Finding } from "../../agent/health/finding.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { DrainFact, NodeFact, StatusFact, TaskFact } from "../../facts/fact.ts";
-import { isReachable } from "../../facts/reachable.ts";
+import type { DrainFact, NodeFact, StatusFact } from "../../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
+import { isReachable } from "../../inventory/reachable.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { buildLink, findingKey } from "../api/link.ts";
 import type { Condition, EndedTask, HistoryEntry, HistoryMinute, HistoryView } from "../api/shape.ts";
 
@@ -154,7 +155,7 @@ export class History {
     }
   }
 
-  #recordEnd(fact: TaskFact, snapshot: Snapshot): void {
+  #recordEnd(fact: RegisteredTask, snapshot: Snapshot): void {
     const change = taskChange(fact, "ended", snapshot);
     this.#record("routine", "ok", () => change);
     const { id, name, addresses } = fact.body;
@@ -253,7 +254,7 @@ function failureChange({ owner, body: { overlay, error } }: StatusFact, { nodes 
   return { kind: "overlay", object: overlay, text, link: buildLink("networks", overlay) } as const;
 }
 
-function taskChange({ key, owner, body }: TaskFact, text: string, { nodes }: Snapshot) {
+function taskChange({ key, owner, body }: RegisteredTask, text: string, { nodes }: Snapshot) {
   const where = body.observer === "node" ? nodes.get(owner)?.fact.body.name : body.agent.addresses[0];
   const link = buildLink("tasks", key);
   return { kind: "task", object: body.name, text, link, ...(where !== undefined && { where }) } as const;

@@ -1,9 +1,9 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
-import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { contains, equalIp, formatIp, halves, type Ip, offsetIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
 import { buildLink } from "./link.ts";
@@ -51,7 +51,7 @@ export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], q
 }
 
 function matchTask(
-  fact: TaskFact,
+  fact: RegisteredTask,
   address: string,
   port: number | undefined,
   { nodes }: Snapshot,

@@ -1,6 +1,6 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import type { TaskFact } from "../../facts/fact.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { L7_STATE, TLS_STATE } from "../../l7lb/agent/state.ts";
 import { buildL7TraceBody } from "../../l7lb/api/l7.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
@@ -35,7 +35,7 @@ const MAX_LISTED_SERVERS = 200;
 
 interface Server {
   readonly entry: ServerEntry;
-  readonly fact: TaskFact | undefined;
+  readonly fact: RegisteredTask | undefined;
   readonly assessment: Assessment;
 }
 

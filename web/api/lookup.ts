@@ -3,7 +3,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { buildQueryBody, readType, requireDns } from "../../dns/api/dns.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsState } from "../../dns/report.ts";
-import { isReachable } from "../../facts/reachable.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import { dcosLabel } from "../../lib/dcos/label.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";

@@ -1,7 +1,8 @@
 import { memoByObject } from "../../agent/http/page.ts";
 import { listOverlayAssignments, type OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
-import type { AssignmentFact, TaskFact } from "../../facts/fact.ts";
+import type { AssignmentFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { compareText } from "../../lib/text/compare.ts";
 
@@ -34,7 +35,7 @@ export const listOverlays = memoByObject((assignments: Snapshot["assignments"]):
 /**
  * Returns a task's networks. If the runtime does not name an address's network, infers the overlay from the address.
  */
-export function networkNames(fact: TaskFact, { assignments }: Pick<Snapshot, "assignments">): string[] {
+export function networkNames(fact: RegisteredTask, { assignments }: Pick<Snapshot, "assignments">): string[] {
   const names = new Set<string>();
   for (const { address, network } of fact.body.addresses) {
     if (network !== undefined) names.add(network);

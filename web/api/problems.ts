@@ -1,8 +1,8 @@
 import type { Finding, Subject } from "../../agent/health/finding.ts";
 import { memoByObject } from "../../agent/http/page.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { buildLink, findingKey } from "./link.ts";
@@ -12,7 +12,7 @@ const MAX_LINKS = 5;
 
 /** Task IDs are unique only within a framework. */
 export const indexTasksById = memoByObject(
-  (tasks: Snapshot["tasks"]): ReadonlyMap<string, readonly TaskFact[]> =>
+  (tasks: Snapshot["tasks"]): ReadonlyMap<string, readonly RegisteredTask[]> =>
     Map.groupBy(tasks.values(), ({ body }) => body.id),
 );
 

@@ -1,15 +1,14 @@
 import type { ApiState } from "../../agent/http/state.ts";
-import type { TaskFact } from "../../facts/fact.ts";
-import { isReachable } from "../../facts/reachable.ts";
-import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { isReachable } from "../../inventory/reachable.ts";
+import type { RegisteredTask, Task } from "../../inventory/task.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { listOverlays, networkNames } from "./overlays.ts";
 import type { Condition } from "./shape.ts";
 
 /** A task with the fields needed for sorting and filtering. */
 export interface IndexedTask {
-  readonly fact: TaskFact;
+  readonly fact: RegisteredTask;
   readonly condition: Condition;
   /** Identifies the task's node by node ID, Mesos agent ID or address. */
   readonly nodeKey: string;
@@ -74,7 +73,7 @@ export class TaskIndex {
     this.sorted.splice(this.#indexOf(task), 0, task);
   }
 
-  #indexTask(key: string, fact: TaskFact, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
+  #indexTask(key: string, fact: RegisteredTask, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
     const condition = isReachable(fact) ? assessTask(fact.body) : "unknown";
     const networks = this.#shareList(networkNames(fact, snapshot));
     const task = { fact, condition, nodeKey: taskNodeKey(fact), networks };
@@ -127,7 +126,7 @@ function assessTask({ health, state }: Task): Condition {
   return state === "running" ? "ok" : "degraded";
 }
 
-function taskNodeKey({ owner, body: { agent, observer } }: TaskFact): string {
+function taskNodeKey({ owner, body: { agent, observer } }: RegisteredTask): string {
   return observer === "node" ? owner : (agent.addresses[0] ?? agent.id);
 }
 

@@ -1,6 +1,7 @@
 import { memoByObject } from "../../agent/http/page.ts";
-import type { NodeFact, TaskFact } from "../../facts/fact.ts";
+import type { NodeFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 
 /** Maps node IDs, Mesos agent IDs and addresses to node IDs. */
 const nodesByKey = memoByObject((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
@@ -15,7 +16,7 @@ export function nodeKeys(id: string, fact: NodeFact | undefined): readonly strin
 }
 
 /** Returns the ID of the task's node, or the Mesos agent ID if no node matches. */
-export function findTaskNode({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
+export function findTaskNode({ owner, body: { agent, observer } }: RegisteredTask, nodes: Snapshot["nodes"]): string {
   if (observer === "node") return owner;
   const nodeIds = nodesByKey(nodes);
   return [agent.id, ...agent.addresses].flatMap((nodeKey) => nodeIds.get(nodeKey) ?? [])[0] ?? agent.id;

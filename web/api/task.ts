@@ -3,8 +3,8 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import { TYPE } from "../../dns/codes.ts";
 import { generateRecords } from "../../dns/naming.ts";
-import type { TaskFact } from "../../facts/fact.ts";
-import { withoutSecrets } from "../../facts/l7-labels.ts";
+import { withoutSecrets } from "../../inventory/l7-labels.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
 import { listApplications } from "./l7.ts";
 import { buildLink } from "./link.ts";
@@ -47,7 +47,7 @@ export function taskView(state: ApiState, query: URLSearchParams): TaskView {
 }
 
 /** Lists the virtual IPs and layer 7 applications that have the task as a backend. */
-function listServices({ key }: TaskFact, state: ApiState, verdicts: Verdicts): ServiceLink[] {
+function listServices({ key }: RegisteredTask, state: ApiState, verdicts: Verdicts): ServiceLink[] {
   const vips = listLocalVips(state, verdicts)
     .filter(({ rows }) => rows.some(({ members }) => members.some(({ fact }) => fact.key === key)))
     .map((vip) => ({ text: vip.label, link: linkVip(vip), condition: vip.condition }));
@@ -61,7 +61,7 @@ function listServices({ key }: TaskFact, state: ApiState, verdicts: Verdicts): S
 }
 
 /** Lists the names under which this node's DNS server publishes the task's addresses. */
-function listNames({ body: task }: TaskFact, state: ApiState): string[] {
+function listNames({ body: task }: RegisteredTask, state: ApiState): string[] {
   const names = generateRecords({ kind: "task", task }).flatMap(({ name, data }) => ("address" in data ? name : []));
   return [...new Set(names)].filter((name) =>
     [TYPE.A, TYPE.AAAA].some((type) => DNS_STATE.read(state)?.answers(name, type).length),

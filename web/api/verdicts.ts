@@ -1,8 +1,8 @@
 import type { Finding, Subject } from "../../agent/health/finding.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { PATH_STATE } from "../../diagnosis/agent/state.ts";
-import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
 import type { PathObservation } from "../../reachability/observation.ts";
 import { findingKey } from "./link.ts";
 import { CONDITIONS, type Condition, type Verdict } from "./shape.ts";
@@ -123,14 +123,14 @@ export class Verdicts {
   }
 
   /** Assesses a task by its findings and by the path to it. Ignores its own state and health check. */
-  assessTask(fact: TaskFact): Assessment {
+  assessTask(fact: RegisteredTask): Assessment {
     const own = this.#assessTaskFindings(fact);
     const path = this.#assessPathToTask(fact);
     return own === OK ? path : combine(path, own);
   }
 
   /** `withoutAgent` is the condition of a task whose node cannot confirm that it still runs. */
-  assessUnreachableTask(fact: TaskFact, withoutAgent: "failing" | "unknown" = "failing"): Assessment {
+  assessUnreachableTask(fact: RegisteredTask, withoutAgent: "failing" | "unknown" = "failing"): Assessment {
     const id = findTaskNode(fact, this.#nodes);
     const node = this.#nodes.get(id);
     const hasAgent = node?.liveness === "alive";
@@ -140,7 +140,7 @@ export class Verdicts {
     return { condition: hasAgent ? "failing" : withoutAgent, state, findings: this.about("node", id) };
   }
 
-  #assessTaskFindings(fact: TaskFact): Assessment {
+  #assessTaskFindings(fact: RegisteredTask): Assessment {
     const findings = this.#bySubject.get("task")?.get(fact.body.id);
     if (findings === undefined) {
       const isUnknown = this.#partlyReported.size > 0 && this.#partlyReported.has(findTaskNode(fact, this.#nodes));
@@ -152,7 +152,7 @@ export class Verdicts {
   }
 
   /** Assesses a task as a backend on one of its ports. */
-  assessBackend(fact: TaskFact): Assessment {
+  assessBackend(fact: RegisteredTask): Assessment {
     const own = this.#assessTaskFindings(fact);
     if (own === OK) return this.#assessPathToTask(fact);
     // A finding names no port, so the task's other ports may still work.
@@ -162,7 +162,7 @@ export class Verdicts {
   }
 
   /** Clients reach tasks in host and bridge mode at the node's address, without the tunnel. */
-  #assessPathToTask(fact: TaskFact): Assessment {
+  #assessPathToTask(fact: RegisteredTask): Assessment {
     return fact.body.mode === "container" ? this.assessPath(findTaskNode(fact, this.#nodes)) : OK;
   }
 

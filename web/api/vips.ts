@@ -1,7 +1,7 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import { isReachable } from "../../facts/reachable.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { requireVips } from "../../l4lb/api/vips.ts";

@@ -1,7 +1,7 @@
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import type { EndpointFact } from "../../../facts/fact.ts";
-import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../facts/identity.ts";
-import { isReachable } from "../../../facts/reachable.ts";
+import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
+import { isReachable } from "../../../inventory/reachable.ts";
 import type { ProjectRecord } from "../api.ts";
 import { toClusterName } from "../names.ts";
 import type { LocalBridge } from "./rules.ts";

@@ -1,5 +1,5 @@
-import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../facts/identity.ts";
-import { type ContainerInspection, containerName, isRunning } from "../../../facts/sources/docker-container.ts";
+import { type ContainerInspection, containerName, isRunning } from "../../../inventory/adapters/docker/container.ts";
+import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 
 /** The running containers of one Compose service on this node. */

@@ -7,10 +7,11 @@ import type { ClusterDefinition } from "../../../cluster/definition/definition.t
 import { earlyHostKind } from "../../../cluster/definition/kinds/dcos.ts";
 import { settingKind } from "../../../cluster/definition/kinds/setting.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import type { NodeFact, TaskFact } from "../../../facts/fact.ts";
-import { isReachable } from "../../../facts/reachable.ts";
-import { TrieMap } from "../../../facts/trie.ts";
+import type { NodeFact } from "../../../facts/fact.ts";
+import { isReachable } from "../../../inventory/reachable.ts";
+import type { RegisteredTask } from "../../../inventory/task.ts";
 import { formatIp } from "../../../lib/address.ts";
+import { TrieMap } from "../../../lib/collections/trie.ts";
 import { NetError } from "../../../lib/error.ts";
 import { formatList } from "../../../lib/log.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
@@ -24,7 +25,7 @@ import { buildMigrationStatus } from "./status.ts";
 const POLL_MS = 2000;
 
 const listUnreachableTasks = TrieMap.createFilter(
-  (fact: TaskFact) => !isReachable(fact) && fact.body.state === "running",
+  (fact: RegisteredTask) => !isReachable(fact) && fact.body.state === "running",
 );
 
 export type MigrationOptions = Pick<FeatureContext, "own" | "config" | "state" | "clock" | "log" | "retries"> & {

@@ -1,7 +1,7 @@
 import { type Subject, subjectsOf } from "../../../agent/health/finding.ts";
 import type { Cluster, ClusterNode, Overlay } from "../../../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../../../cluster/networks/subnet.ts";
-import { isReachable } from "../../../facts/reachable.ts";
+import { isReachable } from "../../../inventory/reachable.ts";
 import type { VipReport } from "../../../l4lb/report.ts";
 import { collectBackends, type VipRow } from "../../../l4lb/row.ts";
 import { type Backend, backendName } from "../../../l4lb/service.ts";

@@ -2,7 +2,7 @@ import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import { isReachable } from "../../../facts/reachable.ts";
+import { isReachable } from "../../../inventory/reachable.ts";
 import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";

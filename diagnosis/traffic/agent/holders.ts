@@ -1,4 +1,3 @@
-import type { WorkloadFact } from "../../../facts/fact.ts";
 import type { FactView, Snapshot } from "../../../facts/view.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import type { Edge } from "../../../lib/net/edge.ts";
@@ -10,6 +9,7 @@ import {
   chooseHolder,
   containerKey,
   describeFact,
+  type WorkloadFact,
 } from "../../../policy/workload-claims.ts";
 import { listAddresses } from "../../../reachability/task-targets.ts";
 import { portKey, type Target } from "./targets.ts";

@@ -1,4 +1,4 @@
-import { discoveryName, type Task } from "../../../facts/task.ts";
+import { discoveryName, type Task } from "../../../inventory/task.ts";
 import type { Backend } from "../../../l7lb/pool.ts";
 import type { PoolReport } from "../../../l7lb/report.ts";
 import type { ResponseCounts } from "../../../l7lb/server-state.ts";

@@ -1,9 +1,8 @@
-import type { WorkloadFact } from "../../../facts/fact.ts";
-import { COMPOSE_PROJECT } from "../../../facts/identity.ts";
 import type { Snapshot } from "../../../facts/view.ts";
+import { COMPOSE_PROJECT } from "../../../inventory/identity.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
 import { formatWorkload } from "../../../policy/selector.ts";
-import { type ClaimContext, describeFact } from "../../../policy/workload-claims.ts";
+import { type ClaimContext, describeFact, type WorkloadFact } from "../../../policy/workload-claims.ts";
 import type { Pair, TrafficService } from "../report.ts";
 
 /** Finds the framework and Compose project of each service in `pairs`, which its name does not reveal. */

@@ -4,12 +4,12 @@ import { DEFAULT_ENCRYPTION_PORT } from "../../../cluster/definition/kinds/encry
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { parseVipSettings } from "../../../cluster/networks/vip-pools.ts";
-import type { TaskFact } from "../../../facts/fact.ts";
-import { TrieMap } from "../../../facts/trie.ts";
 import type { Snapshot } from "../../../facts/view.ts";
+import type { RegisteredTask } from "../../../inventory/task.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { formatIp, hostPrefix, networkPrefix, overlaps, parseIp } from "../../../lib/address.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
+import { TrieMap } from "../../../lib/collections/trie.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos/ports.ts";
 import { isReleaseAtLeast } from "../../../lib/host/kernel-release.ts";
 import type { HostClients, TableInput } from "../table.ts";
@@ -30,8 +30,10 @@ const listClusterAddresses = memoLast((nodes: Cluster["nodes"], overlays: Cluste
   return [...ranges, ...tunnels, ...hosts].filter((prefix) => prefix !== undefined);
 });
 
-const countHostTasks = TrieMap.createCounter(({ body }: TaskFact) => body.mode === "host");
-const countVipTasks = TrieMap.createCounter(({ body }: TaskFact) => body.ports.some(({ vips }) => vips.length > 0));
+const countHostTasks = TrieMap.createCounter(({ body }: RegisteredTask) => body.mode === "host");
+const countVipTasks = TrieMap.createCounter(({ body }: RegisteredTask) =>
+  body.ports.some(({ vips }) => vips.length > 0),
+);
 
 /**
  * Counting slows down all traffic of the host, so it covers only the host processes that can belong to a service.

@@ -2,11 +2,11 @@ import type { Config } from "../../../agent/config/config.ts";
 import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import { parseVipSettings } from "../../../cluster/networks/vip-pools.ts";
 import type { VipFact } from "../../../facts/fact.ts";
-import { TrieMap } from "../../../facts/trie.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import { parseIp } from "../../../lib/address.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
+import { TrieMap } from "../../../lib/collections/trie.ts";
 import { poolHas } from "../../address.ts";
 import type { VipPoolObservations } from "./rules.ts";
 

@@ -1,6 +1,6 @@
 import { createPublishingSink } from "../../../facts/publish-source.ts";
-import { type MarathonApp, tasksOfApp } from "../../../facts/sources/marathon-apps.ts";
-import type { Task } from "../../../facts/task.ts";
+import { type MarathonApp, tasksOfApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { type JsonObject, readArray } from "../../../lib/formats/lenient-json.ts";
 import { asRecord } from "../../../lib/formats/object.ts";

@@ -1,7 +1,7 @@
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { listRanges } from "../../../cluster/networks/ranges.ts";
-import type { Task } from "../../../facts/task.ts";
 import type { Snapshot } from "../../../facts/view.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { contains, formatIp, parseIp } from "../../../lib/address.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import { listUnderlayAddresses } from "../routing.ts";

@@ -1,5 +1,5 @@
-import { extractL7Labels } from "../../../facts/l7-labels.ts";
-import type { Health, Task } from "../../../facts/task.ts";
+import { extractL7Labels } from "../../../inventory/l7-labels.ts";
+import type { Health, Task } from "../../../inventory/task.ts";
 import { sampleTask } from "../../support/cluster/facts.ts";
 import { type App, type AppTask, hasCheck, isTcp, listUsedApps, type PoolSpec, type PortName } from "./world.ts";
 

@@ -1,7 +1,8 @@
-import type { EndpointFact, EndpointNetwork } from "../../../facts/fact.ts";
-import type { LocalOverlays } from "../../../facts/sources/overlays.ts";
+import type { EndpointFact } from "../../../facts/fact.ts";
+import type { LocalOverlays } from "../../../inventory/adapters/overlays.ts";
+import type { ClusterNetwork } from "../../../inventory/container.ts";
 
-type NetworkFields = Partial<EndpointNetwork> & Pick<EndpointNetwork, "overlay" | "addresses">;
+type NetworkFields = Partial<ClusterNetwork> & Pick<ClusterNetwork, "overlay" | "addresses">;
 
 /** Returns the fact of a container whose ID equals its name. */
 export function endpointFact(owner: string, name: string, ...networks: readonly NetworkFields[]): EndpointFact {

@@ -1,12 +1,12 @@
-import type { Endpoint } from "../../../facts/fact.ts";
-import type { EndpointDelta, SourceSink, TaskDelta } from "../../../facts/sources/source.ts";
-import { keyOfTask, type Task, taskKey } from "../../../facts/task.ts";
+import type { ContainerDelta, SourceSink, TaskDelta } from "../../../inventory/adapters/source.ts";
+import type { ContainerReport } from "../../../inventory/container.ts";
+import { keyOfTask, type Task, taskKey } from "../../../inventory/task.ts";
 import type { NetError } from "../../../lib/error.ts";
 
 /** A sink that records the updates from a task source. */
 export class RecordingSink implements SourceSink {
   readonly tasks = new Map<string, Task>();
-  readonly endpoints = new Map<string, Endpoint>();
+  readonly endpoints = new Map<string, ContainerReport>();
   readonly problems: string[] = [];
   /** `replace` or `change`, one for each call. */
   readonly calls: string[] = [];
@@ -25,7 +25,7 @@ export class RecordingSink implements SourceSink {
     for (const ref of removed) this.tasks.delete(taskKey(ref));
   }
 
-  changeEndpoints({ put, removed }: EndpointDelta): void {
+  changeContainers({ put, removed }: ContainerDelta): void {
     for (const endpoint of put) this.endpoints.set(endpoint.id, endpoint);
     for (const id of removed) this.endpoints.delete(id);
   }

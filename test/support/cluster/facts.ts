@@ -9,8 +9,8 @@ import type {
   TaskFact,
   VipFact,
 } from "../../../facts/fact.ts";
-import { keyOfTask, type Task } from "../../../facts/task.ts";
 import { vipKey } from "../../../facts/vip-key.ts";
+import { keyOfTask, type Task } from "../../../inventory/task.ts";
 
 /** Returns a running `marathon` task on Mesos agent `S0`, with the given overrides. */
 export function sampleTask(overrides: Partial<Task> = {}): Task {

@@ -1,9 +1,9 @@
 import type { KnownMember } from "../../../cluster/membership/member.ts";
 import { clusterFromFacts } from "../../../cluster/view/facts-cluster.ts";
 import type { Fact, NodeBody } from "../../../facts/fact.ts";
-import { isReachable } from "../../../facts/reachable.ts";
-import type { Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
+import { isReachable } from "../../../inventory/reachable.ts";
+import type { Task } from "../../../inventory/task.ts";
 import type { Echo } from "../../../kernel/sockets/echo.ts";
 import type { SynAnswer } from "../../../kernel/sockets/syn.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";

@@ -2,7 +2,7 @@ import * as packet from "dns-packet";
 import { LOCAL_ZONES } from "../../../dns/naming.ts";
 import { createDcosZone } from "../../../dns/zone.ts";
 import { Zones } from "../../../dns/zones.ts";
-import type { Task } from "../../../facts/task.ts";
+import type { Task } from "../../../inventory/task.ts";
 
 /** Encodes a query with an independent DNS library. */
 export function queryBytes(name: string, type: string, id = 1, edns?: number): Uint8Array {

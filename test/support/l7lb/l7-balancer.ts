@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import type { Config } from "../../../agent/config/config.ts";
 import { SCHEMA } from "../../../bin/features.ts";
-import type { Task } from "../../../facts/task.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { RunningL7 } from "../../../l7lb/agent/start.ts";
 import type { PoolReport } from "../../../l7lb/report.ts";

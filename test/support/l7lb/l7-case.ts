@@ -1,4 +1,4 @@
-import type { MarathonApp } from "../../../facts/sources/marathon-apps.ts";
+import type { MarathonApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
 import type { PoolProblem } from "../../../l7lb/report.ts";
 
 /** A request and its responses in the format of the marathon-lb recordings. Their README describes the fields. */

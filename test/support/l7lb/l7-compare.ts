@@ -1,4 +1,4 @@
-import { tasksOfApp } from "../../../facts/sources/marathon-apps.ts";
+import { tasksOfApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
 import type { L7Answer, L7Case, L7Request } from "./l7-case.ts";
 
 /** Returns one string per distinct response. Each lists the servers that gave this response in any attempt. */

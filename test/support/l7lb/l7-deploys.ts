@@ -1,5 +1,5 @@
 import { factName } from "../../../facts/fact.ts";
-import type { TaskState } from "../../../facts/task.ts";
+import type { TaskState } from "../../../inventory/task.ts";
 import { sampleTask, taskFact } from "../cluster/facts.ts";
 import { HANG_MS } from "../wait.ts";
 import type { L7Balancer } from "./l7-balancer.ts";

@@ -1,4 +1,4 @@
-import type { MarathonApp } from "../../../facts/sources/marathon-apps.ts";
+import type { MarathonApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
 import { type Apps, appOf, buildCase, HASH, type Questions } from "./l7-questions.ts";
 
 // One application for each label, beside one for each kind of invalid label. Template labels are disabled.

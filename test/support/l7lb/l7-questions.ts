@@ -1,4 +1,4 @@
-import type { MarathonApp } from "../../../facts/sources/marathon-apps.ts";
+import type { MarathonApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
 import type { L7Answer, L7Case, L7Request, L7Result } from "./l7-case.ts";
 
 // Builds cases in the format of the recordings from labels and expected responses.

@@ -1,5 +1,5 @@
-import { tasksOfApp } from "../../../facts/sources/marathon-apps.ts";
-import type { TaskState } from "../../../facts/task.ts";
+import { tasksOfApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
+import type { TaskState } from "../../../inventory/task.ts";
 import { listBackendEntries } from "../../../l7lb/report.ts";
 import { taskFact } from "../cluster/facts.ts";
 import { until } from "../wait.ts";

@@ -1,4 +1,4 @@
-import type { MarathonApp } from "../../../facts/sources/marathon-apps.ts";
+import type { MarathonApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
 
 /** Two application versions. */
 export const V1 = "2024-01-01T00:00:00.000Z";

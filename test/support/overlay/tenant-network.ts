@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import { createExclusionLister } from "../../../cluster/networks/ranges.ts";
-import type { Task, TaskPort } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import { buildAddCommands, type FirewallEntry } from "../../../firewall/commands.ts";
 import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../../firewall/portmap-rules.ts";
+import type { Task, TaskPort } from "../../../inventory/task.ts";
 import { IsolationServices } from "../../../isolation/agent/services.ts";
 import { probe } from "../../../kernel/sockets/probe.ts";
 import { type Prefix, parseIp, parsePrefix } from "../../../lib/address.ts";

@@ -3,7 +3,7 @@ import { buildDomainAliases, generateRecords, type Subject } from "../../../dns/
 import { formatRecordData } from "../../../dns/record.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { Zones } from "../../../dns/zones.ts";
-import type { Task } from "../../../facts/task.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../../support/dns/messages.ts";
 
 const DIRECTORY = "thisdcos.directory";

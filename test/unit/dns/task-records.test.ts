@@ -5,8 +5,8 @@ import { generateRecords } from "../../../dns/naming.ts";
 import { formatRecordData } from "../../../dns/record.ts";
 import { reverseName } from "../../../dns/reverse.ts";
 import { factName } from "../../../facts/fact.ts";
-import type { Task } from "../../../facts/task.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
 

@@ -5,8 +5,8 @@ import { buildDomainAliases } from "../../../dns/naming.ts";
 import { formatRecordData } from "../../../dns/record.ts";
 import { traceName } from "../../../dns/trace.ts";
 import type { Fact } from "../../../facts/fact.ts";
-import type { Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 
 const DIRECTORY = "thisdcos.directory";

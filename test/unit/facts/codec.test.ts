@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { LIMIT } from "../../../facts/limit.ts";
-import type { Task } from "../../../facts/task.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { NetError } from "../../../lib/error.ts";
 import {
   assignmentFact,

@@ -4,9 +4,9 @@ import { decodeFact } from "../../../facts/codec.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { createPublishingSink } from "../../../facts/publish-source.ts";
 import { Publisher } from "../../../facts/publisher.ts";
-import type { SourceSink, TaskMap } from "../../../facts/sources/source.ts";
-import { keyOfTask, type Task, taskRef } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
+import type { SourceSink, TaskMap } from "../../../inventory/adapters/source.ts";
+import { keyOfTask, type Task, taskRef } from "../../../inventory/task.ts";
 import { NetError } from "../../../lib/error.ts";
 import { nodeFact, sampleTask, statusFact, taskMap } from "../../support/cluster/facts.ts";
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { hasNoChanges } from "../../../facts/delta.ts";
 import { Table } from "../../../facts/table.ts";
+import { hasNoChanges } from "../../../lib/collections/delta.ts";
 
 const word = (owner: string, number: number) => ({ owner, number });
 type Word = ReturnType<typeof word>;

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { generateRecords } from "../../../dns/naming.ts";
 import { factName } from "../../../facts/fact.ts";
-import { type Route, selectReach } from "../../../facts/reach.ts";
-import type { Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
+import { type Route, selectReach } from "../../../inventory/reach.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import type { Changes } from "../../../facts/delta.ts";
 import { type Fact, factName, KINDS } from "../../../facts/fact.ts";
-import { keyOfTask, type Task } from "../../../facts/task.ts";
-import type { TrieMap } from "../../../facts/trie.ts";
 import { type FactChange, FactView, type Snapshot, type ViewDelta } from "../../../facts/view.ts";
+import { keyOfTask, type Task } from "../../../inventory/task.ts";
+import type { Changes } from "../../../lib/collections/delta.ts";
+import type { TrieMap } from "../../../lib/collections/trie.ts";
 import {
   assignmentFact,
   drainFact,

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { PortBalance } from "../../../facts/task.ts";
+import type { PortBalance } from "../../../inventory/task.ts";
 import { type BalanceOptions, readBalance } from "../../../l4lb/balance.ts";
 
 function read(overrides: PortBalance | undefined): { balance: BalanceOptions; problems: string[] } {

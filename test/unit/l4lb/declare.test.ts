@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { Task, TaskPort } from "../../../facts/task.ts";
+import type { Task, TaskPort } from "../../../inventory/task.ts";
 import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { sampleTask } from "../../support/cluster/facts.ts";

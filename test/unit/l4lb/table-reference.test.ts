@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { MesosMasterSource } from "../../../facts/sources/mesos-master.ts";
 import { FactView } from "../../../facts/view.ts";
+import { MesosMasterSource } from "../../../inventory/adapters/mesos/master.ts";
 import { backendName, serviceName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { parseIp } from "../../../lib/address.ts";

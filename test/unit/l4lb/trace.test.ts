@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import type { Fact } from "../../../facts/fact.ts";
-import type { Task, TaskPort } from "../../../facts/task.ts";
 import type { FactChange } from "../../../facts/view.ts";
 import { FactView } from "../../../facts/view.ts";
+import type { Task, TaskPort } from "../../../inventory/task.ts";
 import { type Service, serviceName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { traceVip } from "../../../l4lb/trace.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type Fact, factName } from "../../../facts/fact.ts";
-import type { Task } from "../../../facts/task.ts";
 import type { FactChange } from "../../../facts/view.ts";
+import type { Task } from "../../../inventory/task.ts";
 import type { Service } from "../../../l4lb/service.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { sampleTask, taskFact, vipFact } from "../../support/cluster/facts.ts";

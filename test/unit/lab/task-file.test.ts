@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { parseTaskDefinitions } from "../../../facts/sources/file-definition.ts";
+import { parseTaskDefinitions } from "../../../inventory/adapters/file/definition.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { type LabTask, removeTaskFile, writeTaskFile } from "../../../lab/task-file.ts";
 

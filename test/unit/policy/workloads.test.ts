@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { type EndpointFact, type Fact, factName } from "../../../facts/fact.ts";
-import type { Task } from "../../../facts/task.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { type IndexedWorkload, type WorkloadDelta, WorkloadIndex } from "../../../policy/workloads.ts";
 import { endpointFact } from "../../support/cluster/endpoints.ts";

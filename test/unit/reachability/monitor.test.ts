@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { Task } from "../../../facts/task.ts";
+import type { Task } from "../../../inventory/task.ts";
 import { MAX_PEERS_PER_ROUND } from "../../../reachability/prober.ts";
 import { endpointFact } from "../../support/cluster/endpoints.ts";
 import { sampleTask, taskFact } from "../../support/cluster/facts.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { assessReachability, isCutOff } from "../../../../cluster/dcos/reachability.ts";
-import { isReachable } from "../../../../facts/reachable.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { isReachable } from "../../../../inventory/reachable.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 /** Returns the visible tasks. Each host runs an overlay task, a host network task and a task on another network. */

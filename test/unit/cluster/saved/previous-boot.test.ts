@@ -2,9 +2,9 @@ import { expect } from "chai";
 import { discardPreviousBootTasks } from "../../../../cluster/saved/previous-boot.ts";
 import { TaskSources } from "../../../../cluster/tasks/sources.ts";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
-import type { Endpoint } from "../../../../facts/fact.ts";
-import type { Source, SourceSink } from "../../../../facts/sources/source.ts";
-import type { Task } from "../../../../facts/task.ts";
+import type { Source, SourceSink } from "../../../../inventory/adapters/source.ts";
+import type { ContainerReport } from "../../../../inventory/container.ts";
+import type { Task } from "../../../../inventory/task.ts";
 import { SILENT_LOG as log } from "../../../support/cluster/definition.ts";
 import { endpointFact } from "../../../support/cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact, vipFact } from "../../../support/cluster/facts.ts";
@@ -45,7 +45,8 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
   sources.start();
   return {
     names: () => [...member.view.snapshot().endpoints.values()].map((fact) => fact.body.name).sort(),
-    report: (put: readonly Endpoint[], removed: readonly string[] = []) => sink?.changeEndpoints?.({ put, removed }),
+    report: (put: readonly ContainerReport[], removed: readonly string[] = []) =>
+      sink?.changeContainers?.({ put, removed }),
     problem: () => sources.reports()[0]?.problem,
     async replaceSources() {
       await sources.stop();

@@ -4,9 +4,9 @@ import { type TaskAuthority, TaskSources } from "../../../../cluster/tasks/sourc
 import type { NodeFacts } from "../../../../cluster/view/node-facts.ts";
 import { changesFromGossip, type GossipedValue } from "../../../../facts/gossiped.ts";
 import { Publisher } from "../../../../facts/publisher.ts";
-import type { Source, SourceAuthority, SourceSink, TaskEnd } from "../../../../facts/sources/source.ts";
-import { keyOfTask, type Task, taskKey, taskRef } from "../../../../facts/task.ts";
 import { FactView } from "../../../../facts/view.ts";
+import type { Source, SourceAuthority, SourceSink, TaskEnd } from "../../../../inventory/adapters/source.ts";
+import { keyOfTask, type Task, taskKey, taskRef } from "../../../../inventory/task.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { nodeFact, sampleTask } from "../../../support/cluster/facts.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
-import { keyOfTask } from "../../../../facts/task.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../../gossip/snapshot.ts";
+import { keyOfTask } from "../../../../inventory/task.ts";
 import { sampleTask } from "../../../support/cluster/facts.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { watchDirectory } from "../../../../facts/sources/file-watch.ts";
+import { watchDirectory } from "../../../../inventory/adapters/watch-directory.ts";
 import { watchRegistrations } from "../../../../l4lb/agent/registrations.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Api } from "../../../../agent/http/server.ts";
 import { splitPort } from "../../../../diagnosis/cli/trace.ts";
-import { keyOfTask } from "../../../../facts/task.ts";
+import { keyOfTask } from "../../../../inventory/task.ts";
 import { type SampleState, sampleState } from "../../../support/agent/api-state.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
 import { sampleApi } from "../../../support/agent/sample-api.ts";

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
+import { tasksOfApp } from "../../../../inventory/adapters/mesos/marathon-apps.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { observeBalancer } from "../../../../l7lb/agent/findings.ts";
 import { RunningLabelPool } from "../../../../l7lb/agent/label-pool.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { recordsFromPoolFacts } from "../../../../cluster/definition/pool-documents.ts";
-import { localFrameworkId } from "../../../../facts/sources/agent.ts";
+import { localFrameworkId } from "../../../../inventory/adapters/agent.ts";
 import { listPoolNodes, listUnplacedPools } from "../../../../l7lb/api/pool-nodes.ts";
 import { buildPoolStatus, collectResults, getDefinition } from "../../../../l7lb/api/pool-status.ts";
 import { writePool } from "../../../../l7lb/api/pools.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type MarathonApp, tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
+import { type MarathonApp, tasksOfApp } from "../../../../inventory/adapters/mesos/marathon-apps.ts";
 import { simulateDeployment } from "../../../../l7lb/check/simulate.ts";
 import { readDefinition } from "../../../../l7lb/marathon-lb/definition.ts";
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { Task } from "../../../../facts/task.ts";
 import { FactView } from "../../../../facts/view.ts";
+import type { Task } from "../../../../inventory/task.ts";
 import type { CompileOptions } from "../../../../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
 import { DocumentTable } from "../../../../l7lb/edge-lb/table.ts";

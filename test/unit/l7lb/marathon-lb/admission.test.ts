@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { type MarathonApp, tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
-import type { Task } from "../../../../facts/task.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { type MarathonApp, tasksOfApp } from "../../../../inventory/adapters/mesos/marathon-apps.ts";
+import type { Task } from "../../../../inventory/task.ts";
 import type { Definition } from "../../../../l7lb/marathon-lb/application.ts";
 import { readDefinitions } from "../../../../l7lb/marathon-lb/definitions.ts";
 import { LabelTable } from "../../../../l7lb/marathon-lb/table.ts";

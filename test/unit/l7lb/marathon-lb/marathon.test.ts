@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
+import { tasksOfApp } from "../../../../inventory/adapters/mesos/marathon-apps.ts";
 import { Marathon, type MarathonOptions } from "../../../../l7lb/marathon-lb/marathon.ts";
 import { MarathonApi } from "../../../../l7lb/marathon-lb/marathon-api.ts";
 import { findUnservedPods } from "../../../../l7lb/marathon-lb/pods.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { extractL7Labels, MORE_LABELS } from "../../../../facts/l7-labels.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { extractL7Labels, MORE_LABELS } from "../../../../inventory/l7-labels.ts";
 import { assemble } from "../../../../l7lb/marathon-lb/assemble.ts";
 import { LABELS, TEMPLATES } from "../../../../l7lb/marathon-lb/compatibility.ts";
 import type { Labels } from "../../../../l7lb/marathon-lb/port.ts";

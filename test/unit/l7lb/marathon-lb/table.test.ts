@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { factName } from "../../../../facts/fact.ts";
-import type { Task } from "../../../../facts/task.ts";
 import { FactView } from "../../../../facts/view.ts";
+import type { Task } from "../../../../inventory/task.ts";
 import type { Definition } from "../../../../l7lb/marathon-lb/application.ts";
 import { LabelTable, type LabelTableOptions, type TableChange } from "../../../../l7lb/marathon-lb/table.ts";
 import { endpointOf } from "../../../../l7lb/pool.ts";

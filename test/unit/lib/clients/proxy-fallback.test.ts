@@ -19,7 +19,7 @@ async function requestTwice(isDirect: boolean, proxyStatuses: readonly number[],
   // A child process keeps the variable away from other tests.
   const script = `
     (await import("${ROOT}lib/clients/proxy-fallback.ts")).setProxyEnvironment(process.env);
-    const send = (await import("${ROOT}facts/sources/mesos-http.ts")).createMesosClient();
+    const send = (await import("${ROOT}inventory/adapters/mesos/http.ts")).createMesosClient();
     const request = { method: "GET", url: "${url}", headers: { authorization: "token" }, signal: AbortSignal.any([]) };
     const attempt = () => send(request).then(({ status }) => status, () => "failed");
     console.log(JSON.stringify([await attempt(), await attempt()]));`;

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
-import { containerToEndpoint } from "../../../../facts/sources/docker-endpoint.ts";
-import type { MesosContainer } from "../../../../facts/sources/mesos-containers.ts";
-import { keyOfTask } from "../../../../facts/task.ts";
 import type { NodeState } from "../../../../gossip/state.ts";
+import { reportContainer } from "../../../../inventory/adapters/docker/report.ts";
+import type { MesosContainer } from "../../../../inventory/adapters/mesos/containers.ts";
+import { keyOfTask } from "../../../../inventory/task.ts";
 import { parsePrefix } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
 import { Attachments, GRACE_MS, type LocalContainer, RUNTIME_GRACE_MS } from "../../../../policy/agent/attachments.ts";
@@ -57,7 +57,7 @@ function createMesosEndpoint(fields = {}) {
     NetworkSettings: { Networks: { dcos: { IPAddress: ADDRESS } } },
   };
   const overlays = { find: () => ({ name: "dcos", closed: false }) };
-  return containerToEndpoint(inspection as never, overlays, true) ?? expect.fail();
+  return reportContainer(inspection as never, overlays, true) ?? expect.fail();
 }
 
 describe("identities of containers that no task source reports", () => {
@@ -88,7 +88,7 @@ describe("identities of containers that no task source reports", () => {
 
   it("gives a Docker container the identity of its Mesos task, and no other, until the address is released", async () => {
     const { index, clock, facts, attach, containers, attachments } = await start();
-    facts.publisher.publish("endpoint", createMesosEndpoint());
+    facts.publisher.publish("endpoint", createMesosEndpoint() as never);
     await attach({ id: "ab".repeat(32), runtime: "docker", addresses: [ADDRESS] }, 5000);
     expect(index.at(ADDRESS)).to.equal(undefined);
     const task = sampleTask({ at: 1, identity: { groups: ["prod"] } });
@@ -108,7 +108,7 @@ describe("identities of containers that no task source reports", () => {
 
   it("identifies the Docker container of a custom executor at once", async () => {
     const { index, facts } = await start();
-    facts.publisher.publish("endpoint", createMesosEndpoint({ isMesosExecutor: true }));
+    facts.publisher.publish("endpoint", createMesosEndpoint({ isMesosExecutor: true }) as never);
     expect(index.at(ADDRESS)).to.include({ framework: "docker", name: `mesos-${MESOS.id}` });
   });
 

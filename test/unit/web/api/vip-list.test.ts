@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import type { ApiState } from "../../../../agent/http/state.ts";
 import { PATH_STATE } from "../../../../diagnosis/agent/state.ts";
-import type { Task } from "../../../../facts/task.ts";
 import type { FactChange } from "../../../../facts/view.ts";
+import type { Task } from "../../../../inventory/task.ts";
 import { VIP_STATE } from "../../../../l4lb/agent/state.ts";
 import { Verdicts } from "../../../../web/api/verdicts.ts";
 import { type ListedVip, listLocalVips } from "../../../../web/api/vip-list.ts";

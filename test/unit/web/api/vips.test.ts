@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { Task } from "../../../../facts/task.ts";
 import type { FactChange } from "../../../../facts/view.ts";
+import type { Task } from "../../../../inventory/task.ts";
 import { VIP_STATE } from "../../../../l4lb/agent/state.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
 import { vipsView, vipView } from "../../../../web/api/vips.ts";

@@ -3,8 +3,8 @@ import { HolderFinder } from "../../../../../diagnosis/traffic/agent/holders.ts"
 import { MAX_NAMED_ADDRESSES, PairNamer } from "../../../../../diagnosis/traffic/agent/naming.ts";
 import { addTargets } from "../../../../../diagnosis/traffic/agent/targets.ts";
 import { formatTrafficParty } from "../../../../../diagnosis/traffic/format.ts";
-import { keyOfTask, type Task } from "../../../../../facts/task.ts";
 import { FactView } from "../../../../../facts/view.ts";
+import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 import { finish } from "../../../../support/diagnosis/traffic-pairs.ts";
 

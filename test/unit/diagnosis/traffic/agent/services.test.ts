@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { describeServices } from "../../../../../diagnosis/traffic/agent/services.ts";
-import { COMPOSE_PROJECT } from "../../../../../facts/identity.ts";
 import { FactView } from "../../../../../facts/view.ts";
+import { COMPOSE_PROJECT } from "../../../../../inventory/identity.ts";
 import { endpointFact } from "../../../../support/cluster/endpoints.ts";
 import { nodeFact } from "../../../../support/cluster/facts.ts";
 import { samplePair } from "../../../../support/diagnosis/traffic-pairs.ts";

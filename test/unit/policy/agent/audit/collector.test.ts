@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { LocalFacts } from "../../../../../cluster/view/local-facts.ts";
-import { keyOfTask, type Task } from "../../../../../facts/task.ts";
+import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
 import type { NftTimedElement } from "../../../../../kernel/nft/elements.ts";
 import { ipBytes, parseIp, parsePrefix } from "../../../../../lib/address.ts";
 import { toHex } from "../../../../../lib/formats/bytes.ts";

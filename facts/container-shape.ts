@@ -1,0 +1,27 @@
+import type { ContainerLink, ContainerNetwork, ContainerReport } from "../inventory/container.ts";
+import { identityShape } from "../inventory/identity.ts";
+import { ipText, list, matching, maybe, object, oneOf, type Parser, text, textSet } from "../lib/formats/shape.ts";
+import { LIMIT } from "./limit.ts";
+
+const name = text(LIMIT.text);
+
+export const NETWORK_FIELDS = {
+  network: name,
+  addresses: list(ipText, LIMIT.addresses, 1),
+  aliases: textSet(name, LIMIT.aliases),
+  links: maybe(list(object<ContainerLink>({ alias: name, target: name }), LIMIT.aliases)),
+};
+
+/** Validates the body of an endpoint or a local endpoint. */
+export function containerShape<N extends ContainerNetwork>(network: Parser<N>): Parser<ContainerReport<N>> {
+  return object<ContainerReport<N>>({
+    id: matching(/^[\w.-]+$/, "a container ID of letters, digits, '.', '_' and '-'", 253),
+    name,
+    networks: list(network, LIMIT.overlays, 1),
+    runtime: maybe(text(LIMIT.word)),
+    identity: maybe(identityShape),
+    group: maybe(name),
+    service: maybe(name),
+    health: maybe(oneOf("healthy", "unhealthy", "unknown")),
+  });
+}

@@ -1,0 +1,246 @@
+import { chooseHolder } from "../../inventory/holder.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
+import type { Inventory, Workload } from "../../inventory/workload.ts";
+import type { Changes } from "../../lib/collections/delta.ts";
+import { sameItems } from "../../lib/collections/memo.ts";
+import type { TrieMap } from "../../lib/collections/trie.ts";
+import { TrieIndex } from "../../lib/collections/trie-index.ts";
+import { type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
+import { findContainerId } from "./names.ts";
+import { findOverlay, listHostKeys, listOverlayPrefixes, type NodeTable, type Site } from "./site.ts";
+import { type FindHostPorts, findNode, listTaskAddresses, type Reports, translate } from "./translate.ts";
+
+const REPORT_TABLES = ["tasks", "endpoints", "localEndpoints", "attachments"] as const;
+type ReportTable = (typeof REPORT_TABLES)[number];
+
+/** The tables of a snapshot that the inventory reads. */
+export type InventoryTables = {
+  readonly [T in ReportTable | "hostPorts" | "assignments"]: TrieMap<FactsByTable[T]>;
+} & { readonly nodes: NodeTable };
+type InventoryChanges = { readonly [T in ReportTable]: Changes<FactsByTable[T]> };
+
+interface Indexes {
+  /** The keys of the Docker and Podman tasks, by the ID of their workload. */
+  readonly tasks: TrieIndex;
+  /** For each address, the workload ID of every fact that reports it. */
+  readonly addresses: TrieIndex;
+}
+
+/** How much a report says about a container. See {@link FactInventory.#findAbsorbers}. */
+const RANK = { unclaimedMesosContainer: 0, attachment: 1, identified: 2 } as const;
+
+/**
+ * Presents the facts of one snapshot as workloads. It stores only two indexes of IDs, so that a large cluster does not
+ * hold each task twice. A workload's ID is the key of its task, `NODE~CONTAINER` or `NODE~~ATTACHMENT`.
+ */
+export class FactInventory implements Inventory {
+  readonly #tables: InventoryTables;
+  readonly #site: Site;
+  readonly #indexes: Indexes;
+
+  private constructor(tables: InventoryTables, site: Site, indexes: Indexes) {
+    this.#tables = tables;
+    this.#site = site;
+    this.#indexes = indexes;
+  }
+
+  /** `tables` must be empty. */
+  static create(tables: InventoryTables, self: string | undefined): FactInventory {
+    const indexes = { tasks: TrieIndex.EMPTY, addresses: TrieIndex.EMPTY };
+    return new FactInventory(tables, { self, overlays: [], nodes: tables.nodes }, indexes);
+  }
+
+  /** Returns the inventory of the next snapshot. */
+  advance(tables: InventoryTables, delta: InventoryChanges): FactInventory {
+    let indexes = this.#indexes;
+    for (const table of REPORT_TABLES) {
+      const { added, changed, removed }: Changes<WorkloadFact> = delta[table];
+      for (const { value } of removed) indexes = reindex(indexes, value, "without");
+      for (const { value } of added) indexes = reindex(indexes, value, "with");
+      for (const { before, after } of changed)
+        if (idOf(before) !== idOf(after) || !sameItems(listReported(before), listReported(after)))
+          indexes = reindex(reindex(indexes, before, "without"), after, "with");
+    }
+    const site = { ...this.#site, overlays: this.#readOverlays(tables), nodes: tables.nodes };
+    return new FactInventory(tables, site, indexes);
+  }
+
+  get(id: string): Workload | undefined {
+    const own = this.#readReports(id);
+    if (own === undefined || this.#findAbsorbers(id, own).length > 0) return undefined;
+    const absorbed = this.#listNeighbors(id, own).filter(({ reports }) => rankOf(reports) < rankOf(own));
+    const all = [own, ...absorbed.map(({ reports }) => reports)];
+    const containers = all.flatMap((each) => each.containers);
+    const attachments = all.flatMap((each) => each.attachments);
+    return translate(id, { tasks: own.tasks, containers, attachments }, this.#site, this.#findHostPorts);
+  }
+
+  *values(): Generator<Workload> {
+    for (const id of this.#listIds()) {
+      const workload = this.get(id);
+      if (workload !== undefined) yield workload;
+    }
+  }
+
+  at(address: string): Workload | undefined {
+    return chooseHolder(this.claimants(address), address, this.#site.self);
+  }
+
+  claimants(address: string): Workload[] {
+    const ids = new Set(this.#indexes.addresses.get(address));
+    // A set's iterator also visits the entries that the loop adds.
+    for (const id of ids) for (const absorber of this.#findAbsorbers(id, this.#readReports(id))) ids.add(absorber);
+    const workloads = [...ids].flatMap((id) => this.get(id) ?? []);
+    return workloads.filter(({ addresses }) => addresses.some((each) => each.address === address));
+  }
+
+  ofTask(task: RegisteredTask): Workload {
+    const id = idOfTask(task);
+    const known = this.#tables.tasks.has(task.key) ? this.get(id) : undefined;
+    return known ?? translate(id, { tasks: [task], containers: [], attachments: [] }, this.#site, () => undefined);
+  }
+
+  since(before: Inventory): Set<string> {
+    if (!(before instanceof FactInventory)) throw new Error("the inventories come from different views");
+    if (before.#site.overlays !== this.#site.overlays) return new Set([...before.#listIds(), ...this.#listIds()]);
+    const facts = REPORT_TABLES.flatMap((table) =>
+      listChanged<WorkloadFact>(before.#tables[table], this.#tables[table]),
+    );
+    const published = listChanged(before.#tables.hostPorts, this.#tables.hostPorts);
+    return new Set([
+      ...facts.map(idOf),
+      ...[before, this].flatMap((inventory) => inventory.#listSharingIds(facts)),
+      ...published.flatMap(({ body }) => this.claimants(body.address).map(({ id }) => id)),
+      ...this.#listMoved(before),
+    ]);
+  }
+
+  overlayOf(address: string): string | undefined {
+    return findOverlay(this.#site, address);
+  }
+
+  readonly #findHostPorts: FindHostPorts = (node, address) => {
+    const { hostPorts } = this.#tables;
+    if (hostPorts.size === 0) return undefined;
+    return hostPorts.get(`${node}/${KIND_BY_NAME["host-ports"].keyOf({ address, ranges: [] }, node)}`)?.body.ranges;
+  };
+
+  /** A node has no assignment for a moment while the leader changes. A view without a node uses any assignment. */
+  #readOverlays({ assignments }: InventoryTables): Site["overlays"] {
+    const { self, overlays } = this.#site;
+    if (assignments === this.#tables.assignments) return overlays;
+    const own = self === undefined ? assignments.values().find(({ body }) => body.vtep) : assignments.get(self);
+    const listed = own?.body.vtep === undefined ? overlays : listOverlayPrefixes(own.body);
+    return Bun.deepEquals(listed, overlays) ? overlays : listed;
+  }
+
+  *#listIds(): Generator<string> {
+    const { tasks, endpoints, localEndpoints, attachments } = this.#tables;
+    for (const task of tasks.values()) if (findContainerId(task.body) === undefined) yield task.key;
+    yield* new Set([...this.#indexes.tasks.keys(), ...endpoints.keys(), ...localEndpoints.keys()]);
+    yield* attachments.values().map(idOf);
+  }
+
+  /** Lists the workloads that may absorb the facts, or be absorbed by them. */
+  #listSharingIds(facts: readonly WorkloadFact[]): string[] {
+    const addresses = this.#mayAbsorb ? facts.flatMap(listReported) : [];
+    return addresses.flatMap((address) => (this.overlayOf(address) ? this.#indexes.addresses.get(address) : []));
+  }
+
+  /** Yields the workloads whose node has another ID or name now. */
+  *#listMoved(before: FactInventory): Generator<string> {
+    const describe = (entry: ReturnType<NodeTable["get"]>) =>
+      entry && `${entry.fact.body.name} ${listHostKeys(entry.fact)}`;
+    const changes = this.#site.nodes.since(before.#site.nodes);
+    const moved = new Set(
+      changes.filter((each) => describe(each.before) !== describe(each.after)).map(({ key }) => key),
+    );
+    if (moved.size === 0) return;
+    for (const table of REPORT_TABLES)
+      for (const fact of this.#tables[table].values()) {
+        const nodes = fact.kind === "task" ? [findNode(fact, before.#site), findNode(fact, this.#site)] : [fact.owner];
+        if (nodes.some((node) => moved.has(node))) yield idOf(fact);
+      }
+  }
+
+  #readReports(id: string): Reports | undefined {
+    const { tasks, endpoints, localEndpoints, attachments } = this.#tables;
+    if (id.includes("/")) {
+      const task = tasks.get(id);
+      return task && idOfTask(task) === id ? { tasks: [task], containers: [], attachments: [] } : undefined;
+    }
+    const attachment = id.includes("~~") ? attachments.get(id.replace("~~", "/")) : undefined;
+    if (attachment !== undefined) return { tasks: [], containers: [], attachments: [attachment] };
+    const keys = this.#indexes.tasks.get(id).toSorted();
+    const containers = [endpoints.get(id), localEndpoints.get(id)].filter((fact) => fact !== undefined);
+    if (keys.length + containers.length === 0) return undefined;
+    return { tasks: keys.flatMap((key) => tasks.get(key) ?? []), containers, attachments: [] };
+  }
+
+  get #mayAbsorb(): boolean {
+    return this.#tables.attachments.size + this.#tables.endpoints.size > 0;
+  }
+
+  /**
+   * An attachment, and Docker's report of a Mesos task's container, share no ID with the container's other reports.
+   * They become part of each better report from the same node that has one of their addresses.
+   */
+  #findAbsorbers(id: string, own: Reports | undefined): string[] {
+    if (own === undefined || rankOf(own) === RANK.identified) return [];
+    return this.#listNeighbors(id, own).flatMap((each) => (rankOf(each.reports) > rankOf(own) ? each.id : []));
+  }
+
+  /** Lists the other reports from the same node that have one of the same overlay addresses. */
+  #listNeighbors(id: string, own: Reports): { readonly id: string; readonly reports: Reports }[] {
+    if (!this.#mayAbsorb || hasEnded(own)) return [];
+    const addresses = [...own.tasks, ...own.containers, ...own.attachments].flatMap(listReported);
+    const shared = addresses.filter((address) => this.#indexes.addresses.get(address).some((other) => other !== id));
+    const ids = shared.flatMap((address) => (this.overlayOf(address) ? this.#indexes.addresses.get(address) : []));
+    return [...new Set(ids)].sort().flatMap((other) => {
+      const reports = other === id ? undefined : this.#readReports(other);
+      return reports && !hasEnded(reports) && this.#nodeOf(reports) === this.#nodeOf(own) ? { id: other, reports } : [];
+    });
+  }
+
+  #nodeOf({ tasks, containers, attachments }: Reports): string | undefined {
+    return tasks[0] === undefined ? (containers[0] ?? attachments[0])?.owner : findNode(tasks[0], this.#site);
+  }
+}
+
+/** Lists the old and new values of the entries that differ. */
+function listChanged<T>(old: TrieMap<T>, current: TrieMap<T>): T[] {
+  return [...current.since(old)].flatMap(({ before, after }) => [before, after].filter((each) => each !== undefined));
+}
+
+function reindex({ tasks, addresses }: Indexes, fact: WorkloadFact, operation: "with" | "without"): Indexes {
+  const id = idOf(fact);
+  return {
+    tasks: fact.kind === "task" && id !== fact.key ? tasks[operation](id, fact.key) : tasks,
+    addresses: listReported(fact).reduce((index, address) => index[operation](address, id), addresses),
+  };
+}
+
+function idOf(fact: WorkloadFact): string {
+  if (fact.kind === "task") return idOfTask(fact);
+  return fact.kind === "attachment" ? `${fact.owner}~~${fact.key}` : fact.key;
+}
+
+function idOfTask({ key, owner, body }: RegisteredTask): string {
+  const id = findContainerId(body);
+  return id === undefined ? key : `${owner}~${id}`;
+}
+
+function listReported(fact: WorkloadFact | RegisteredTask): readonly string[] {
+  const { body } = fact;
+  if ("networks" in body) return body.networks.flatMap(({ addresses }) => addresses);
+  return "agent" in body ? listTaskAddresses(body).map(({ address }) => address) : body.addresses;
+}
+
+function rankOf({ tasks, containers, attachments }: Reports): number {
+  if (attachments.length > 0) return RANK.attachment;
+  return tasks.length === 0 && containers[0]?.body.runtime === "mesos" ? RANK.unclaimedMesosContainer : RANK.identified;
+}
+
+function hasEnded({ tasks }: Reports): boolean {
+  return tasks[0]?.body.state === "terminal";
+}

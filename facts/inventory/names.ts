@@ -1,0 +1,79 @@
+import { PODMAN_FRAMEWORK } from "../../inventory/adapters/file/podman-files.ts";
+import { readComposeTaskName } from "../../inventory/adapters/mesos/task-ports.ts";
+import type { ContainerReport } from "../../inventory/container.ts";
+import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity } from "../../inventory/identity.ts";
+import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
+import { type LegacyIdentity, shortenId, type Workload } from "../../inventory/workload.ts";
+import type { AttachmentBody } from "../kinds/attachment.ts";
+
+// Released facts have no fields for a runtime, group or service. These functions derive them, for facts of any release.
+
+export type Names = Pick<Workload, "runtime" | "group" | "service" | "instance" | "runtimeId" | "legacy">;
+
+/** Begins the ID of a container that a CNI plugin has recorded. */
+const CNI_PREFIX = "cni.";
+const PODMAN_TASK_ID = /^[0-9a-f]{12}\.\d+$/;
+
+/** Returns the ID that a Docker or Podman task's container has in its own report. */
+export function findContainerId(task: Task): string | undefined {
+  const { id, framework } = task;
+  if (framework.id.startsWith("docker.") && shortenId(id) !== id) return shortenId(id);
+  // The Podman plugin registers a container as the task `ID.0`, and each of its aliases as a further task.
+  return framework.name === PODMAN_FRAMEWORK && PODMAN_TASK_ID.test(id) ? CNI_PREFIX + id.split(".")[0] : undefined;
+}
+
+export function nameTask({ body: task }: RegisteredTask, container: ContainerReport | undefined): Names {
+  const [framework, name] = [task.framework.name, discoveryName(task)];
+  const legacy: LegacyIdentity = { kind: "task", id: task.id, framework, name };
+  const containerId = findContainerId(task);
+  if (containerId === undefined) {
+    const runtime = findSource(task);
+    const compose = runtime === "mesos" ? readComposeTaskName(task) : undefined;
+    const { project: group = framework, service = name } = compose ?? {};
+    return { runtime, group, service, instance: task.id, runtimeId: task.id, legacy };
+  }
+  const isPodman = containerId.startsWith(CNI_PREFIX);
+  const labels = task.identity?.labels ?? {};
+  // A label that is too long to be selected still names the task.
+  const hasOwnName = labels["dcos.task"] !== undefined || (container !== undefined && container.name !== name);
+  const runtime = isPodman ? "podman" : "docker";
+  const hasOwnGroup = labels["dcos.framework"] !== undefined || framework !== runtime;
+  const runtimeId = isPodman ? containerId.slice(CNI_PREFIX.length) : task.id;
+  return {
+    runtime,
+    group: hasOwnGroup ? framework : (container?.group ?? labels[COMPOSE_PROJECT]) || framework,
+    service: hasOwnName ? name : (container?.service ?? labels[COMPOSE_SERVICE]) || name,
+    instance: container?.name ?? (hasOwnName ? shortenId(runtimeId) : name),
+    runtimeId,
+    legacy,
+  };
+}
+
+export function nameContainer(container: ContainerReport): Names {
+  const { id, name, runtime: reported, identity } = container;
+  const isCni = id.startsWith(CNI_PREFIX);
+  const labels: Identity["labels"] = identity?.labels ?? {};
+  const framework = isCni ? (reported ?? "cni") : labels["dcos.framework"] || "docker";
+  const runtime = reported === "nerdctl" ? "containerd" : (reported ?? (isCni ? "cni" : "docker"));
+  return {
+    runtime,
+    group: labels["dcos.framework"] || container.group || labels[COMPOSE_PROJECT] || runtime,
+    service: labels["dcos.task"] || container.service || labels[COMPOSE_SERVICE] || name,
+    instance: name,
+    runtimeId: isCni ? id.slice(CNI_PREFIX.length) : id,
+    // Docker reports the container before and after Mesos does, under a name that the task's policies do not select.
+    legacy: reported === "mesos" ? undefined : { kind: "container", id, framework, name },
+  };
+}
+
+export function nameAttachment({ id, framework, name }: AttachmentBody): Names {
+  const runtime = framework === "cni" || framework === "docker" ? framework : "mesos";
+  const legacy: LegacyIdentity = { kind: "attachment", id, framework, name };
+  return { runtime, group: framework, service: name, instance: shortenId(id), runtimeId: id, legacy };
+}
+
+/** The framework ID of a local source is `SOURCE.NODE.NAME`. */
+function findSource({ framework, agent }: Task): string {
+  const end = framework.id.indexOf(".");
+  return end > 0 && framework.id.startsWith(`.${agent.id}.`, end) ? framework.id.slice(0, end) : "mesos";
+}

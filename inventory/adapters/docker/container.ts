@@ -1,0 +1,88 @@
+import { formatIp, tryParseIp } from "../../../lib/address.ts";
+import type { TaskAddress } from "../../task.ts";
+import type { PortMap } from "./ports.ts";
+
+/** The fields used from `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
+export interface ContainerInspection {
+  readonly Id: string;
+  readonly Name: string;
+  readonly State: {
+    readonly Status: string;
+    readonly Pid?: number | undefined;
+    readonly StartedAt?: string | undefined;
+    readonly Health?: { readonly Status: string } | undefined;
+  };
+  readonly Config: {
+    readonly Hostname?: string | undefined;
+    readonly Labels?: Readonly<Record<string, string>> | null | undefined;
+    readonly ExposedPorts?: Readonly<Record<string, unknown>> | null | undefined;
+    /** A signal name or number. Podman reports a number as a JSON number. */
+    readonly StopSignal?: string | number | undefined;
+  };
+  readonly HostConfig: {
+    readonly NetworkMode?: string | undefined;
+    readonly PortBindings?: PortMap | null | undefined;
+    readonly PublishAllPorts?: boolean | undefined;
+  };
+  readonly NetworkSettings: {
+    readonly Ports?: PortMap | null;
+    readonly Networks?: Readonly<Record<string, NetworkInspection | undefined>> | null;
+  };
+  /** Set if `HostConfig` and `NetworkSettings` come from another container, whose network this container shares. */
+  readonly sharesNetwork?: true;
+  /** Set if the container can write to a volume or directory that exists only on this host. */
+  readonly hasLocalData?: true;
+  /** Set if the container has the environment that Mesos gives to an executor. */
+  readonly isMesosExecutor?: true;
+}
+
+interface NetworkInspection {
+  readonly NetworkID?: string;
+  readonly EndpointID?: string;
+  readonly IPAddress?: string;
+  readonly GlobalIPv6Address?: string;
+  readonly Aliases?: readonly string[] | null;
+  /** Entries of the form `name`, `name:alias` or `/name:/container/alias`. */
+  readonly Links?: readonly string[] | null;
+}
+
+export function containerName({ Name }: ContainerInspection): string {
+  return Name.replace(/^\//, "");
+}
+
+export function isRunning({ State: { Status } }: ContainerInspection): boolean {
+  return Status === "running" || Status === "paused";
+}
+
+/** The Mesos sources report the containers that Mesos started. */
+export function isMesosContainer({ Config }: ContainerInspection): boolean {
+  return Config.Labels?.["MESOS_TASK_ID"] !== undefined;
+}
+
+/**
+ * Returns true if the Docker containerizer started the container for a task, whose status will have its address. A
+ * custom executor's container is different: it needs the network to register, and Mesos does not learn its address.
+ */
+export function runsMesosTask(container: ContainerInspection): boolean {
+  const hasMesosName = /^mesos-(?:.+\.)?[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(containerName(container));
+  return hasMesosName && !container.isMesosExecutor;
+}
+
+/** Returns a container's canonical addresses, sorted by Docker network name. */
+export function containerAddresses({
+  NetworkSettings,
+}: ContainerInspection): Required<Pick<TaskAddress, "address" | "network">>[] {
+  return Object.entries(NetworkSettings.Networks ?? {})
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>
+      [IPAddress, GlobalIPv6Address].flatMap((text) => {
+        const address = canonicalizeIp(text);
+        return address === undefined ? [] : [{ address, network }];
+      }),
+    );
+}
+
+export function canonicalizeIp(text: string): string | undefined {
+  const ip = tryParseIp(text);
+  return ip === undefined ? undefined : formatIp(ip);
+}

@@ -1,0 +1,205 @@
+import type Docker from "dockerode";
+import { openDockerClient } from "../../../lib/clients/docker.ts";
+import { messageOf, NetError } from "../../../lib/error.ts";
+import { readMember, readString } from "../../../lib/formats/lenient-json.ts";
+import { isHostPath } from "../../../lib/host/path.ts";
+import type { ContainerInspection } from "./container.ts";
+
+/** A container event. */
+export interface EngineEvent {
+  /** Container id. */
+  readonly id: string;
+  /** Docker's action name, such as `start`, `kill`, `die`, `health_status: healthy` or a network `connect`. */
+  readonly action: string;
+  /** Signal number of a `kill`. */
+  readonly signal?: string;
+}
+
+export interface EngineListener {
+  event(event: EngineEvent): void;
+  /** Called once when the stream ends, unless the caller closed it. */
+  end(error?: unknown): void;
+}
+
+/** The Docker API calls that the source needs. Failures reject with a NetError `unavailable` or `timeout`. */
+export interface DockerEngine {
+  /** Returns the IDs of running containers. */
+  list(): Promise<readonly string[]>;
+  /**
+   * Returns undefined if the container does not exist. A container that shares another container's network inherits its
+   * addresses and ports.
+   */
+  inspect(id: string): Promise<ContainerInspection | undefined>;
+  /**
+   * Subscribes to events and resolves to a close function. Once the promise resolves, the listener receives every event
+   * until its `end` method is called.
+   */
+  listen(listener: EngineListener): Promise<() => void>;
+}
+
+/** Maximum event size. */
+const MAX_EVENT_BYTES = 1024 * 1024;
+
+/**
+ * Connects to Docker on a Unix socket. The client library loads on first use because of its memory cost. `timeoutMs`
+ * applies to each request.
+ */
+export function createDockerEngine(socketPath: string, timeoutMs: number): DockerEngine {
+  return new SocketEngine(socketPath, timeoutMs);
+}
+
+class SocketEngine implements DockerEngine {
+  readonly #socketPath: string;
+  readonly #timeoutMs: number;
+  #client: Promise<Docker> | undefined;
+
+  constructor(socketPath: string, timeoutMs: number) {
+    this.#socketPath = socketPath;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async list(): Promise<readonly string[]> {
+    const containers = await this.#request("list containers", (docker, abortSignal) =>
+      docker.listContainers({ abortSignal }),
+    );
+    return containers.map(({ Id }) => Id);
+  }
+
+  async inspect(id: string): Promise<ContainerInspection | undefined> {
+    const container = await this.#inspectOne(id);
+    const [, networkOwnerId] = /^container:(.+)$/.exec(container?.HostConfig.NetworkMode ?? "") ?? [];
+    if (container === undefined || networkOwnerId === undefined) return container;
+    const networkOwner = await this.#inspectOne(networkOwnerId);
+    if (networkOwner === undefined) return container;
+    const { NetworkSettings, HostConfig } = networkOwner;
+    return { ...container, NetworkSettings, HostConfig, sharesNetwork: true };
+  }
+
+  async listen(listener: EngineListener): Promise<() => void> {
+    const abort = new AbortController();
+    const stream = await this.#request("listen to events", (docker, timeout) => {
+      timeout.addEventListener("abort", () => abort.abort(timeout.reason));
+      const filters = JSON.stringify({ type: ["container", "network"] });
+      return docker.getEvents({ filters, abortSignal: abort.signal } as Docker.GetEventsOptions);
+    });
+    let open = true;
+    const finish = (error?: unknown): void => {
+      if (!open) return;
+      open = false;
+      abort.abort();
+      listener.end(error);
+    };
+    const lines = new EventLines((event) => open && listener.event(event));
+    stream.on("data", (chunk: Buffer) => lines.take(chunk, finish));
+    for (const eventName of ["end", "close", "aborted"]) stream.on(eventName, () => finish());
+    stream.on("error", finish);
+    return () => {
+      open = false;
+      abort.abort();
+    };
+  }
+
+  async #inspectOne(id: string): Promise<ContainerInspection | undefined> {
+    try {
+      return await this.#request(`inspect container ${id.slice(0, 12)}`, async (docker, abortSignal) => {
+        const { Id, Name, State, Config, HostConfig, NetworkSettings, Mounts } = await docker
+          .getContainer(id)
+          .inspect({ abortSignal });
+        const { NetworkMode, PortBindings, PublishAllPorts } = HostConfig;
+        const { Ports, Networks } = NetworkSettings;
+        // The source retains the result, so omit large and secret fields such as the environment.
+        const { Hostname, Labels, ExposedPorts, StopSignal }: ContainerInspection["Config"] = Config;
+        return {
+          Id,
+          Name,
+          ...(Config.Env?.some((entry) => entry.startsWith("MESOS_SLAVE_PID=")) && { isMesosExecutor: true as const }),
+          ...(Mounts?.some(holdsLocalData) && { hasLocalData: true as const }),
+          State: {
+            Status: State.Status,
+            Pid: State.Pid,
+            StartedAt: State.StartedAt,
+            Health: State.Health && { Status: State.Health.Status },
+          },
+          Config: { Hostname, Labels, ExposedPorts, StopSignal },
+          HostConfig: { NetworkMode, PortBindings, PublishAllPorts },
+          NetworkSettings: { Ports, Networks },
+        };
+      });
+    } catch (error) {
+      if (error instanceof NetError && error.code === "not-found") return undefined;
+      throw error;
+    }
+  }
+
+  /** Runs one request with a timeout. */
+  async #request<T>(tried: string, send: (docker: Docker, abort: AbortSignal) => Promise<T>): Promise<T> {
+    this.#client ??= openDockerClient(this.#socketPath);
+    const abort = new AbortController();
+    const timer = setTimeout(() => abort.abort(), this.#timeoutMs);
+    try {
+      return await send(await this.#client, abort.signal);
+    } catch (error) {
+      throw this.#toNetError(tried, error, abort.signal.aborted);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  #toNetError(tried: string, error: unknown, timedOut: boolean): NetError {
+    const operation = `${tried} of the Docker engine at ${this.#socketPath}`;
+    if (timedOut) {
+      const [reason, remedy] = [
+        `no answer in ${this.#timeoutMs} ms`,
+        "restart Docker; tasks keep their last known state",
+      ];
+      return new NetError("timeout", { tried: operation, said: reason, remedy, cause: error });
+    }
+    const status = readMember(error, "statusCode");
+    if (status === 404) return new NetError("not-found", { tried: operation, said: messageOf(error), cause: error });
+    const remedy = "start Docker or correct the socket path; tasks keep their last known state";
+    return new NetError("unavailable", { tried: operation, said: messageOf(error), remedy, cause: error });
+  }
+}
+
+/** A volume plugin can provide the same data on every host. */
+function holdsLocalData({
+  Type,
+  Source,
+  Driver = "local",
+  RW,
+}: Docker.ContainerInspectInfo["Mounts"][number]): boolean {
+  return RW && (Type === "volume" ? Driver === "local" : Type === "bind" && !isHostPath(Source));
+}
+
+/** Parses the newline-delimited JSON event stream. */
+class EventLines {
+  readonly #emit: (event: EngineEvent) => void;
+  readonly #decoder = new TextDecoder();
+  #partialLine = "";
+
+  constructor(onEvent: (event: EngineEvent) => void) {
+    this.#emit = onEvent;
+  }
+
+  take(chunk: Uint8Array, fail: (error: unknown) => void): void {
+    const lines = (this.#partialLine + this.#decoder.decode(chunk, { stream: true })).split("\n");
+    this.#partialLine = lines.pop() ?? "";
+    try {
+      if (this.#partialLine.length > MAX_EVENT_BYTES)
+        throw new Error(`an event is longer than ${MAX_EVENT_BYTES} bytes`);
+      for (const line of lines) if (line.trim() !== "") this.#handleMessage(JSON.parse(line));
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  #handleMessage(message: unknown): void {
+    const actor = readMember(message, "Actor");
+    const attributes = readMember(actor, "Attributes");
+    const isNetwork = readMember(message, "Type") === "network";
+    const id = isNetwork ? readString(attributes, "container") : readString(actor, "ID");
+    if (id === undefined || id === "") return;
+    const signal = readString(attributes, "signal");
+    this.#emit({ id, action: readString(message, "Action") ?? "", ...(signal !== undefined && { signal }) });
+  }
+}

@@ -1,0 +1,254 @@
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf, NetError } from "../../../lib/error.ts";
+import { ShapeError } from "../../../lib/formats/shape.ts";
+import { type Controller, startController, startTimer } from "../../../lib/scheduling/controller.ts";
+import { REST_MS } from "../../../lib/scheduling/rest.ts";
+import type { Services } from "../../../lib/services.ts";
+import type { ContainerReport } from "../../container.ts";
+import { keyOfTask, type Task } from "../../task.ts";
+import type { LocalAgent } from "../agent.ts";
+import type { LocalOverlays } from "../overlays.ts";
+import { Problems } from "../problems.ts";
+import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "../source.ts";
+import { type ContainerInspection, containerName, isRunning } from "./container.ts";
+import type { DockerEngine, EngineEvent } from "./engine.ts";
+import { KeyedQueue } from "./keyed-queue.ts";
+import type { FindLocalPorts } from "./ports.ts";
+import { reportContainer } from "./report.ts";
+import { isStopSignal } from "./signal.ts";
+import { containerToTask } from "./task.ts";
+
+/** Maximum concurrent Docker requests. */
+const MAX_CONCURRENT_REQUESTS = 32;
+/** A full listing uses only this many of them, so that events are still handled promptly. */
+const LISTING_CONCURRENCY = 8;
+/** Interval between checks for a new Docker installation. */
+const INSTALLATION_POLL_MS = 5000;
+/** Events that cannot change a task or an endpoint. */
+const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
+
+export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> {
+  readonly engine: DockerEngine;
+  /** If this function returns false, the source reports no tasks and no problem. By default, Docker is required. */
+  readonly isInstalled?: () => Promise<boolean>;
+  readonly agent: LocalAgent;
+  readonly overlays: LocalOverlays;
+  readonly findLocalPorts?: FindLocalPorts | undefined;
+  /** Whether to report endpoints. Default: true. */
+  readonly hasEndpoints?: boolean;
+  /** Returns true if another source reports the Mesos tasks of this host. */
+  readonly followsMesos?: () => boolean;
+  /** Interval between full listings. Default: 60 s. */
+  readonly listEveryMs?: number;
+  /** Maximum retry delay. Default: 5 s. */
+  readonly maxRetryMs?: number;
+}
+
+interface KnownContainer {
+  readonly container: ContainerInspection;
+  readonly task: Task | undefined;
+  readonly endpoint: ContainerReport | undefined;
+}
+
+/**
+ * Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they use an overlay.
+ * Subscribes before listing so that no event is lost. Keeps the last known tasks while Docker is down, because
+ * containers can outlive the daemon.
+ */
+export class DockerSource implements Source {
+  readonly name = "docker";
+  readonly #options: DockerSourceOptions;
+  readonly #problems = new Problems(
+    (error) => this.#sink?.problem(error),
+    (rest) => this.#sink?.problemResolved?.(rest),
+  );
+  /** Docker delays an inspection while it starts or stops that container, which must not delay other containers. */
+  readonly #inspections = new KeyedQueue((id) => this.#inspect(id), MAX_CONCURRENT_REQUESTS);
+  /** The signals that each container has received since it started. */
+  readonly #signals = new Map<string, Set<number>>();
+  /** The start time of each signaled container when the event stream ended. It may restart unnoticed after that. */
+  readonly #signaledStarts = new Map<string, string | undefined>();
+  /** Running and restarting containers by ID. */
+  readonly #containers = new Map<string, KnownContainer>();
+  #listed: readonly ContainerInspection[] | undefined;
+  #hasReported = false;
+  #sink: SourceSink | undefined;
+  #controller: Controller | undefined;
+  #close: (() => void) | undefined;
+  #cancelPoll: Cancel | undefined;
+  #unsubscribe: (() => void) | undefined;
+
+  constructor(options: DockerSourceOptions) {
+    this.#options = options;
+  }
+
+  start(sink: SourceSink): void {
+    const { clock, random, listEveryMs = 60_000, maxRetryMs = 5000 } = this.#options;
+    this.#sink = sink;
+    this.#unsubscribe = this.#options.overlays.subscribe(() => {
+      for (const [id, { container }] of this.#containers) this.#update(id, container);
+    });
+    this.#controller = startController(clock, {
+      name: "docker-tasks",
+      run: () => this.#runPass(),
+      pace: listEveryMs,
+      minGapMs: 5,
+      backoff: { first: 100, max: maxRetryMs },
+      random,
+      onFailure: (error) => this.#handleFailure(error),
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#sink = undefined;
+    this.#unsubscribe?.();
+    this.#disconnect();
+    await this.#controller?.stop();
+    this.#cancelPoll?.();
+    this.#disconnect();
+  }
+
+  listTaskProblems(): readonly NetError[] {
+    return this.#problems.list((subject) => subject !== "engine");
+  }
+
+  containers(): readonly ContainerInspection[] {
+    this.#listed ??= [...this.#containers.values()].map(({ container }) => container);
+    return this.#listed;
+  }
+
+  #handleFailure(error: unknown): void {
+    this.#disconnect();
+    const tried = "watch Docker containers";
+    const remedy = "check that Docker is running; tasks keep their last known state";
+    const unknown = () => new NetError("unavailable", { tried, said: messageOf(error), remedy, cause: error });
+    this.#problems.note("engine", error instanceof NetError ? error : unknown());
+  }
+
+  #disconnect(): void {
+    this.#close?.();
+    this.#close = undefined;
+    for (const id of this.#signals.keys())
+      this.#signaledStarts.set(id, this.#containers.get(id)?.container.State.StartedAt);
+  }
+
+  #reconnect(error: unknown): void {
+    this.#handleFailure(error);
+    this.#controller?.request();
+  }
+
+  async #runPass(): Promise<void> {
+    this.#cancelPoll?.();
+    if (this.#close === undefined) {
+      if ((await this.#options.isInstalled?.()) === false) return this.#awaitInstallation();
+      await this.#listen();
+    }
+    await this.#inspectAll();
+    if (this.#close !== undefined) this.#problems.clear("engine");
+    this.#reportOnce();
+  }
+
+  #awaitInstallation(): void {
+    for (const id of this.#containers.keys()) this.#update(id, undefined);
+    this.#problems.clearAll();
+    this.#reportOnce();
+    this.#cancelPoll = startTimer(this.#options.clock, "docker-installation", [INSTALLATION_POLL_MS, REST_MS], () =>
+      this.#controller?.request(),
+    );
+  }
+
+  async #listen(): Promise<void> {
+    const close = await this.#options.engine.listen({
+      event: (event) => this.#onEvent(event),
+      end: (error) => this.#reconnect(error ?? new Error("the event stream ended")),
+    });
+    this.#close = close;
+  }
+
+  #onEvent({ id, action, signal }: EngineEvent): void {
+    if (IRRELEVANT.test(action)) return;
+    if (action === "kill") this.#signals.set(id, (this.#signals.get(id) ?? new Set<number>()).add(Number(signal)));
+    else if (action === "start" || action === "die" || action === "destroy") this.#forgetSignals(id);
+    const connection = this.#close;
+    this.#inspections.request(id).catch((error) => {
+      // After a disconnect, the loop lists all containers again anyway.
+      if (this.#close === connection) this.#reconnect(error);
+    });
+  }
+
+  async #inspectAll(): Promise<void> {
+    const before = new Map(this.#containers);
+    const ids = await this.#options.engine.list();
+    const rest = ids.values();
+    const worker = async (): Promise<void> => {
+      for (const id of rest) await this.#inspections.request(id);
+    };
+    await Promise.all(Array.from({ length: LISTING_CONCURRENCY }, worker));
+    for (const id of ids) before.delete(id);
+    // An unlisted container that has been inspected in the meantime has started since.
+    for (const [id, { container }] of before)
+      if (this.#containers.get(id)?.container === container) this.#update(id, undefined);
+    for (const id of this.#signals.keys()) if (!this.#containers.has(id)) this.#forgetSignals(id);
+  }
+
+  #forgetSignals(id: string): void {
+    this.#signals.delete(id);
+    this.#signaledStarts.delete(id);
+  }
+
+  async #inspect(id: string): Promise<void> {
+    if (this.#sink !== undefined) this.#update(id, await this.#options.engine.inspect(id));
+  }
+
+  /** Reports the differences to the container's previous state. */
+  #update(id: string, container: ContainerInspection | undefined): void {
+    const { overlays, hasEndpoints = true } = this.#options;
+    const before = this.#containers.get(id);
+    if (this.#signaledStarts.has(id) && this.#signaledStarts.get(id) !== container?.State.StartedAt)
+      this.#forgetSignals(id);
+    const task = this.#toTask(id, container);
+    const endpoint =
+      container && hasEndpoints ? reportContainer(container, overlays, this.#options.followsMesos?.()) : undefined;
+    if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
+      this.#containers.set(id, { container, task, endpoint });
+    else this.#containers.delete(id);
+    this.#listed = undefined;
+
+    if (!Bun.deepEquals(before?.endpoint, endpoint)) {
+      const removed = endpoint === undefined && before?.endpoint !== undefined ? [before.endpoint.id] : [];
+      this.#sink?.changeContainers?.({ put: endpoint === undefined ? [] : [endpoint], removed });
+    }
+    if (!this.#hasReported) return;
+    const delta = diffTasks(toTaskMap(before?.task), toTaskMap(task));
+    if (!isEmptyDelta(delta)) this.#sink?.change(delta);
+  }
+
+  /** Records a problem, and returns undefined, if the container has an invalid label. */
+  #toTask(id: string, container: ContainerInspection | undefined): Task | undefined {
+    const { agent, overlays, findLocalPorts } = this.#options;
+    try {
+      const signals = [...(this.#signals.get(id) ?? [])];
+      const isStopping = container !== undefined && signals.some((signal) => isStopSignal(signal, container));
+      const task = container && containerToTask(container, agent, isStopping, overlays, findLocalPorts);
+      this.#problems.clear(id);
+      return task;
+    } catch (error) {
+      if (!(error instanceof ShapeError)) throw error;
+      const tried = `use the labels of container ${container === undefined ? id : containerName(container)}`;
+      const remedy = "recreate the container with valid labels to register it";
+      this.#problems.note(id, new NetError("invalid", { tried, said: error.message, remedy }));
+      return undefined;
+    }
+  }
+
+  /** Reports the initial task list. Later changes are reported per container. */
+  #reportOnce(): void {
+    if (this.#hasReported) return;
+    this.#hasReported = true;
+    this.#sink?.replace([...this.#containers.values()].flatMap(({ task }) => task ?? []));
+  }
+}
+
+function toTaskMap(task: Task | undefined): TaskMap {
+  return new Map(task === undefined ? [] : [[keyOfTask(task), task]]);
+}

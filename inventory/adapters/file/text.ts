@@ -1,0 +1,48 @@
+import { readDocument } from "../../../lib/formats/document.ts";
+import { DocumentError } from "../../../lib/formats/encoding.ts";
+import { ShapeError } from "../../../lib/formats/shape.ts";
+import type { Task } from "../../task.ts";
+import type { LocalAgent } from "../agent.ts";
+import { parseTaskDefinitions } from "./definition.ts";
+
+/** An error in a task file. */
+export interface FileProblem {
+  /** Line and column are 1-based. */
+  readonly line: number;
+  readonly column: number;
+  /** Key path, such as `tasks[3].ports[0].protocol`. Empty for syntax errors and whole-file errors. */
+  readonly key: string;
+  readonly said: string;
+}
+
+/** An error that invalidates one task. */
+export interface TaskProblem extends FileProblem {
+  readonly id: string;
+  readonly name: string | undefined;
+}
+
+export type FileContent =
+  | { readonly tasks: readonly Task[]; readonly refused: readonly TaskProblem[] }
+  | { readonly problem: FileProblem };
+
+/** Returns the file's valid tasks and per-task errors, or one error if the whole file is invalid. */
+export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAgent): FileContent {
+  try {
+    const document = readDocument(bytes, "yaml");
+    const toFileProblem = ({ at, problem }: ShapeError): FileProblem => ({
+      ...document.positionOf(at),
+      key: at,
+      said: problem,
+    });
+    try {
+      const { tasks, refused } = parseTaskDefinitions(document.value, stem, agent);
+      return { tasks, refused: refused.map(({ error, id, name }) => ({ ...toFileProblem(error), id, name })) };
+    } catch (cause) {
+      if (!(cause instanceof ShapeError)) throw cause;
+      return { problem: toFileProblem(cause) };
+    }
+  } catch (cause) {
+    if (!(cause instanceof DocumentError)) throw cause;
+    return { problem: { ...cause.position, key: "", said: cause.said } };
+  }
+}

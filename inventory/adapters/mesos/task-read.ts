@@ -1,0 +1,279 @@
+import { formatIp, tryParseIp } from "../../../lib/address.ts";
+import { asList, type JsonObject, readMember, stringOrUndefined } from "../../../lib/formats/lenient-json.ts";
+import { asRecord } from "../../../lib/formats/object.ts";
+import { extractIdentity, type Identity } from "../../identity.ts";
+import { extractL7Labels, type L7Labels } from "../../l7-labels.ts";
+import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "../../task.ts";
+import { createFieldSharer } from "../../task-sharing.ts";
+import { readId, readLabels } from "./task-json.ts";
+import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-ports.ts";
+import { selectVipLabels, type VipLabels } from "./task-vips.ts";
+
+/** The network mode declared in the task definition. */
+export type Attachment = "host" | "bridge" | "container";
+
+/**
+ * The task fields retained between events. Other fields are dropped to limit memory use, because labels can take
+ * megabytes.
+ */
+export interface MesosTask {
+  readonly id: string;
+  readonly frameworkId: string;
+  readonly agentId: string;
+  /** Undefined for a command task, which has its own executor. */
+  readonly executor: string | undefined;
+  readonly name: string;
+  readonly discovery: Omit<Discovery, "ports"> | undefined;
+  readonly container: "MESOS" | "DOCKER" | undefined;
+  readonly attachment: Attachment | undefined;
+  /** Port mappings from the task definition. If undefined, as for pods, the mappings in the status apply. */
+  readonly mappings: readonly MesosPort[] | undefined;
+  /** Ports named by task labels `VIP_PORT<n>`. */
+  readonly labelled: readonly MesosPort[];
+  /** The ports in the discovery information. */
+  readonly published: readonly MesosPort[];
+  readonly vipLabels: VipLabels | undefined;
+  readonly agentPorts: readonly number[];
+  readonly l7: L7Labels | undefined;
+  readonly identity: Identity | undefined;
+  readonly hasHealthCheck: boolean;
+  readonly state: TaskState;
+  readonly status: MesosStatus;
+}
+
+/** The fields retained from a task's latest status. */
+export interface MesosStatus {
+  /** Unix time in fractional seconds. */
+  readonly timestamp: number;
+  readonly healthy: boolean | undefined;
+  readonly addresses: readonly TaskAddress[];
+  readonly mappings: readonly MesosPort[];
+}
+
+const NO_STATUS: MesosStatus = { timestamp: 0, healthy: undefined, addresses: [], mappings: [] };
+
+const shareFields = createFieldSharer<MesosTask>([
+  "name",
+  "frameworkId",
+  "discovery",
+  "mappings",
+  "labelled",
+  "published",
+  "vipLabels",
+  "agentPorts",
+  "l7",
+  "identity",
+]);
+
+const FINAL_STATES = new Set([
+  "TASK_FINISHED",
+  "TASK_FAILED",
+  "TASK_KILLED",
+  "TASK_LOST",
+  "TASK_ERROR",
+  "TASK_DROPPED",
+  "TASK_GONE",
+  "TASK_GONE_BY_OPERATOR",
+]);
+
+const LOST_CONTACT_STATES = new Set(["TASK_UNREACHABLE", "TASK_LOST"]);
+
+/**
+ * Parses a v1 `Task` from the operator or agent API. Returns undefined if an ID is missing. Other malformed fields are
+ * treated as absent, so they do not invalidate the task.
+ */
+export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask | undefined {
+  const task = asRecord(value);
+  const id = readId(task["task_id"]);
+  const frameworkId = readId(task["framework_id"]);
+  const agentId = readId(task["agent_id"]);
+  if (!id || !frameworkId || !agentId) return undefined;
+  const executor = readId(task["executor_id"]) || undefined;
+  const agentPorts = resourcePorts(task["resources"]);
+  const labels = readLabels(task["labels"]);
+  const type = stringOrUndefined(readMember(task, "container", "type"));
+  const defined = shareFields({
+    id,
+    frameworkId,
+    agentId,
+    executor,
+    name: stringOrUndefined(task["name"]) ?? "",
+    discovery: readDiscovery(task["discovery"]),
+    container: type === "MESOS" || type === "DOCKER" ? type : undefined,
+    attachment: readAttachment(task["container"]),
+    mappings: readMappings(task["container"]),
+    labelled: readPortLabels(labels, agentPorts),
+    published: parseDiscoveryPorts(readMember(task, "discovery", "ports", "ports")),
+    vipLabels: selectVipLabels(labels),
+    agentPorts,
+    l7: extractL7Labels(labels),
+    identity: readIdentity([executor && executorOf?.(frameworkId, executor), task]),
+    hasHealthCheck: task["health_check"] !== undefined,
+    state: toTaskState(stringOrUndefined(task["state"])),
+    status: NO_STATUS,
+  });
+  // A snapshot is read as the events that led to it, so that both give the same result.
+  return asList(task["statuses"])
+    .toSorted((a, b) => readTimestamp(a) - readTimestamp(b))
+    .reduce<MesosTask>((earlier, status) => updateTask(earlier, { status, state: task["state"] }), defined);
+}
+
+/**
+ * Applies a `task_updated` event. The event's `state` takes precedence over `status.state`, which may be older. If the
+ * update has no addresses or port mappings, the task keeps its previous values; updates generated by a master or an
+ * agent omit them. The timestamp does not advance if the master has merely lost contact with the task.
+ */
+export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
+  const status = asRecord(updated["status"]);
+  const { timestamp, healthy, addresses, mappings } = readStatus(status);
+  const hasLostContact =
+    status["source"] === "SOURCE_MASTER" && LOST_CONTACT_STATES.has(stringOrUndefined(status["state"]) ?? "");
+  return {
+    ...task,
+    state: toTaskState(stringOrUndefined(updated["state"]) ?? stringOrUndefined(status["state"])),
+    status: {
+      timestamp: hasLostContact ? task.status.timestamp : Math.max(timestamp, task.status.timestamp),
+      healthy,
+      addresses: areTaskAddresses(task, addresses, status["state"]) ? addresses : task.status.addresses,
+      mappings: mappings.length > 0 ? mappings : task.status.mappings,
+    },
+  };
+}
+
+/**
+ * A Mesos agent adds its own address, without a network name, to each status that has none. The Docker executor reports
+ * the container's address only with TASK_RUNNING.
+ */
+function areTaskAddresses(task: MesosTask, addresses: readonly TaskAddress[], state: unknown): boolean {
+  const isNamed = ({ network }: TaskAddress): boolean => network !== undefined;
+  if (addresses.some(isNamed)) return true;
+  if (addresses.length === 0 || task.status.addresses.some(isNamed)) return false;
+  return task.container !== "DOCKER" || task.attachment === "host" || state === "TASK_RUNNING";
+}
+
+/** Any Mesos state that is not running, killing or final maps to `preparing`, including TASK_UNREACHABLE. */
+export function toTaskState(name: string | undefined): TaskState {
+  if (name === "TASK_RUNNING") return "running";
+  if (name === "TASK_KILLING") return "killing";
+  return name !== undefined && FINAL_STATES.has(name) ? "terminal" : "preparing";
+}
+
+/** A task with a health check is unhealthy until its first result, so that it receives no traffic too early. */
+export function mesosTaskHealth(task: MesosTask): Health {
+  const { healthy } = task.status;
+  if (healthy !== undefined) return healthy ? "healthy" : "unhealthy";
+  return task.hasHealthCheck ? "unhealthy" : "unknown";
+}
+
+function readTimestamp(status: unknown): number {
+  const timestamp = readMember(status, "timestamp");
+  return typeof timestamp === "number" ? timestamp : 0;
+}
+
+function readStatus(status: unknown): MesosStatus {
+  const infos = asList(readMember(status, "container_status", "network_infos"));
+  const healthy = readMember(status, "healthy");
+  const mappings = infos.flatMap((info) => parsePortMappings(readMember(info, "port_mappings")));
+  return {
+    timestamp: readTimestamp(status),
+    healthy: typeof healthy === "boolean" ? healthy : undefined,
+    addresses: infos.flatMap(readAddresses),
+    mappings: mappings.length === 0 ? NO_STATUS.mappings : mappings,
+  };
+}
+
+/** Mesos passes CNI results through, so an IPv6 address may include a prefix length. */
+function readAddresses(info: unknown): TaskAddress[] {
+  const network = stringOrUndefined(readMember(info, "name"));
+  return asList(readMember(info, "ip_addresses")).flatMap((entry) => {
+    const [text = ""] = (stringOrUndefined(readMember(entry, "ip_address")) ?? "").split("/");
+    const ip = tryParseIp(text);
+    if (ip === undefined) return [];
+    return [network ? { address: formatIp(ip), network } : { address: formatIp(ip) }];
+  });
+}
+
+/** Returns the ExecutorInfo of an executor. */
+export type ExecutorLookup = (frameworkId: string, executorId: string) => unknown;
+
+/** Indexes the executors in an agent's `get_state`. */
+export function indexExecutors(getState: unknown): ExecutorLookup {
+  const infos = asList(readMember(getState, "get_executors", "executors")).map((each) =>
+    readMember(each, "executor_info"),
+  );
+  const keyOf = (info: unknown) =>
+    `${readId(readMember(info, "framework_id"))}/${readId(readMember(info, "executor_id"))}`;
+  const byKey = new Map(infos.map((info) => [keyOf(info), info]));
+  return (frameworkId, executorId) => byKey.get(`${frameworkId}/${executorId}`);
+}
+
+/**
+ * Reads the labels and groups of an executor and its task. A pod's labels and networks belong to its executor. A task's
+ * label overrides its executor's, and a network's label overrides both.
+ */
+function readIdentity(owners: readonly unknown[]): Identity | undefined {
+  const networks = owners.flatMap((owner) => asList(readMember(owner, "container", "network_infos")));
+  return extractIdentity(
+    [...owners, ...networks].flatMap((owner) => readLabels(readMember(owner, "labels"))),
+    networks.flatMap((info) => asList(readMember(info, "groups")).flatMap((group) => stringOrUndefined(group) ?? [])),
+  );
+}
+
+function readDiscovery(value: unknown): MesosTask["discovery"] {
+  if (value === undefined || value === null) return undefined;
+  const name = stringOrUndefined(readMember(value, "name"));
+  const visibility = VISIBILITY[stringOrUndefined(readMember(value, "visibility")) ?? ""] ?? "framework";
+  return name === undefined ? { visibility } : { name, visibility };
+}
+
+const VISIBILITY: Readonly<Record<string, Visibility>> = {
+  FRAMEWORK: "framework",
+  CLUSTER: "cluster",
+  EXTERNAL: "external",
+};
+
+/** The DC/OS CNI network that exposes Mesos (UCR) containers through host ports, like Docker's `bridge` network. */
+export const UCR_BRIDGE = "mesos-bridge";
+
+function readAttachment(container: unknown): Attachment | undefined {
+  const type = stringOrUndefined(readMember(container, "type"));
+  const names = asList(readMember(container, "network_infos")).map((info) =>
+    stringOrUndefined(readMember(info, "name")),
+  );
+  if (type === "DOCKER") return dockerAttachment(readMember(container, "docker"), names[0]);
+  if (names.includes(UCR_BRIDGE)) return "bridge";
+  if (names.some((name) => name !== undefined)) return "container";
+  return type === "MESOS" ? "host" : undefined;
+}
+
+function dockerAttachment(docker: unknown, name: string | undefined): Attachment {
+  const network = readMember(docker, "network");
+  // Docker's own network `host` can also be selected by name, or with an option of `docker run`.
+  const option = asList(readMember(docker, "parameters")).findLast((each) =>
+    /^net(work)?$/.test(stringOrUndefined(readMember(each, "key")) ?? ""),
+  );
+  if ((readMember(option, "value") ?? name) === "host") return "host";
+  if (network === "BRIDGE") return "bridge";
+  return network === undefined || network === "HOST" ? "host" : "container";
+}
+
+function readMappings(container: unknown): readonly MesosPort[] | undefined {
+  const type = stringOrUndefined(readMember(container, "type"));
+  if (type === "DOCKER") return parsePortMappings(readMember(container, "docker", "port_mappings"));
+  const lists = asList(readMember(container, "network_infos")).map((info) => readMember(info, "port_mappings"));
+  return lists.some(Array.isArray) ? lists.flatMap(parsePortMappings) : undefined;
+}
+
+/**
+ * Parses task labels of the form `VIP_PORT<n>=tcp://<vip>`. Each label assigns a virtual IP to the port at index n in
+ * the task's resources.
+ */
+function readPortLabels(labels: ReturnType<typeof readLabels>, agentPorts: readonly number[]): MesosPort[] {
+  return labels.flatMap(([key, value]) => {
+    const index = /^vip_port(\d{1,4})$/i.exec(key)?.[1];
+    const [, protocol, vip] = /^(tcp|udp):\/\/(.+)$/s.exec(value) ?? [];
+    const host = agentPorts[Number(index ?? Number.NaN)];
+    if (host === undefined || vip === undefined) return [];
+    return [{ protocol: protocol as Protocol, host, vips: [vip] }];
+  });
+}

@@ -1,0 +1,38 @@
+import { compareText } from "../lib/text/compare.ts";
+import { prefer } from "./reachable.ts";
+import type { LegacyIdentity, Workload } from "./workload.ts";
+
+const DETAIL: Readonly<Record<LegacyIdentity["kind"], number>> = { task: 2, container: 1, attachment: 0 };
+
+/** Returns true if packets from node `self` to the address can reach the workload. */
+export function canHold(workload: Workload, address: string, self: string | undefined): boolean {
+  const scope = workload.addresses.find((each) => each.address === address)?.scope;
+  if (scope === undefined || workload.legacy === undefined || workload.state === "terminal") return false;
+  return scope !== "node" || workload.node === self;
+}
+
+/**
+ * Selects the holder of an address: the latest claimant. On one node, a task describes the same container as a report
+ * without a task, so only the most detailed kind competes. A pod is represented by its first task. The result is
+ * independent of the order of the claimants.
+ */
+export function chooseHolder(
+  claimants: readonly Workload[],
+  address: string,
+  self: string | undefined,
+): Workload | undefined {
+  const eligible = claimants.filter((each) => canHold(each, address, self));
+  if (eligible.length < 2) return eligible[0];
+  // Outside the overlays, an address on a local bridge hides the same address elsewhere.
+  const isOnOverlay = eligible[0]?.addresses.some((each) => each.address === address && each.scope === "overlay");
+  const visible = isOnOverlay ? eligible : prefer(eligible, ({ node }) => node === self);
+  const isShadowed = (workload: Workload): boolean =>
+    visible.some((other) => other.node === workload.node && detailOf(other) > detailOf(workload));
+  const sorted = visible.filter((each) => !isShadowed(each)).sort((a, b) => compareText(a.id, b.id));
+  const latest = sorted.reduce((a, b) => (b.since > a.since ? b : a));
+  return latest.pod === undefined ? latest : sorted.find(({ pod }) => pod === latest.pod);
+}
+
+function detailOf({ legacy }: Workload): number {
+  return legacy === undefined ? -1 : DETAIL[legacy.kind];
+}

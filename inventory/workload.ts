@@ -1,0 +1,101 @@
+import type { ContainerReport } from "./container.ts";
+import type { Flagged } from "./reachable.ts";
+import type { Health, RegisteredTask, TaskPort, TaskState } from "./task.ts";
+
+/** A container or host process, whatever its runtime. */
+export interface Workload extends Flagged {
+  /** Unique in the cluster, and opaque. */
+  readonly id: string;
+  /** `mesos`, `docker`, `podman`, `containerd`, `file`, `balancer` for a layer 7 pool, or `cni` if it is unknown. */
+  readonly runtime: string;
+  /** The framework, project or namespace. By default, the runtime's name. */
+  readonly group: string;
+  /** Shared by all replicas. */
+  readonly service: string;
+  /** The container name or task ID. Unique within a runtime on one node. */
+  readonly instance: string;
+  /** The runtime's ID for the container or task. The ID of a container may be shortened. */
+  readonly runtimeId: string;
+  /** The node's ID and name. On a host that is not a node, both are the Mesos agent ID. */
+  readonly node: string;
+  readonly nodeName: string;
+  /** If true, the workload has no addresses of its own. */
+  readonly usesHostNetwork: boolean;
+  readonly addresses: readonly WorkloadAddress[];
+  /** The declared and the published ports. */
+  readonly ports: readonly TaskPort[];
+  /** The labels that policies can select. */
+  readonly labels: Readonly<Record<string, string>>;
+  /** Mesos `NetworkInfo.groups`, sorted. */
+  readonly networkGroups: readonly string[];
+  /** The number of labels and network groups that exceeded the limits. */
+  readonly omittedLabels: number;
+  readonly state: TaskState;
+  readonly health: Health;
+  /** When the state began or was observed, as Unix time in milliseconds. */
+  readonly since: number;
+  /** Equal for the tasks of a Mesos pod, which share their addresses. */
+  readonly pod: string | undefined;
+  /** The registrations for task names, virtual IPs and routes. A Podman container has one for each alias. */
+  readonly tasks: readonly RegisteredTask[];
+  /** The container's short names on each network. */
+  readonly container: ContainerReport | undefined;
+  /** Undefined for a container whose Mesos task has not been reported yet. Such a workload holds no address. */
+  readonly legacy: LegacyIdentity | undefined;
+}
+
+export interface WorkloadAddress {
+  /** In canonical text. */
+  readonly address: string;
+  /** The overlay, or else the runtime's name for the network if it is known. */
+  readonly network: string | undefined;
+  /** Other nodes can use an address with the scope `node` for other containers. `routed` is outside the overlays. */
+  readonly scope: "overlay" | "routed" | "node";
+}
+
+/** How the selector keys `framework` and `name`, and the JSON of earlier releases, identify a workload. */
+export interface LegacyIdentity {
+  /** A `container` has no registration. An `attachment` is known only by its address leases. */
+  readonly kind: "task" | "container" | "attachment";
+  readonly id: string;
+  readonly framework: string;
+  readonly name: string;
+}
+
+/**
+ * The cluster's workloads at one moment. It is immutable, and builds each workload on demand, so compare workloads by
+ * ID or by value.
+ */
+export interface Inventory {
+  get(id: string): Workload | undefined;
+  /** Visits every workload, so use it only for a command, or in time slices. */
+  values(): Generator<Workload>;
+  /** Returns the workload to which this node's packets for a canonical address go. */
+  at(address: string): Workload | undefined;
+  /** Returns all workloads that report an address, including those that another has replaced and those out of scope. */
+  claimants(address: string): Workload[];
+  /** Returns the workload of a registration. For one that has ended, only the registration is used. */
+  ofTask(task: RegisteredTask): Workload;
+  /** Returns the IDs of the workloads that may differ. The cost is proportional to the changes. */
+  since(before: Inventory): Set<string>;
+  /** Returns the overlay whose range contains a canonical address. */
+  overlayOf(address: string): string | undefined;
+}
+
+const CONTAINER_ID = /^[0-9a-f]{64}$/;
+const SHORT_ID_LENGTH = 12;
+
+/** Shortens a container ID as the runtimes do. Returns any other ID unchanged. */
+export function shortenId(id: string): string {
+  return CONTAINER_ID.test(id) ? id.slice(0, SHORT_ID_LENGTH) : id;
+}
+
+/** Returns `SERVICE.GROUP`, the name of all replicas. */
+export function formatService({ service, group }: Pick<Workload, "service" | "group">): string {
+  return `${service}.${group}`;
+}
+
+/** Returns `INSTANCE@NODE`, the name of one replica. */
+export function formatInstance({ instance, nodeName }: Pick<Workload, "instance" | "nodeName">): string {
+  return `${instance}@${nodeName}`;
+}
