@@ -70,6 +70,8 @@ export interface Inventory {
   get(id: string): Workload | undefined;
   /** Visits every workload, so use it only for a command, or in time slices. */
   values(): Generator<Workload>;
+  /** Visits only the workloads that have a `container`, without the cost of the others. */
+  containers(): Generator<Workload>;
   /** Returns the workload to which this node's packets for a canonical address go. */
   at(address: string): Workload | undefined;
   /** Returns all workloads that report an address, including those that another has replaced and those out of scope. */

@@ -110,7 +110,7 @@ export class LabelRules {
     this.#checked.add(address);
     this.#tasks ??= new TaskAddresses(this.#options.snapshot());
     this.#reserved ??= this.#buildReserved();
-    const owner = this.#reserved.findOwner(ip) ?? this.#tasks.describe(address);
+    const owner = this.#reserved.findOwner(ip) ?? this.#tasks.describe(address, this.#options.snapshot().inventory);
     if (owner !== undefined) return { kind: "reserved", reason: `${address} is ${owner}` };
     if (this.#allowedRanges.length > 0 && !this.#allowedRanges.some((range) => contains(range, ip)))
       return {

@@ -7,12 +7,12 @@ const MAX_SUSPECTS = 100;
 /** Consecutive failed probes at which a server is reported. */
 const MIN_FAILURES = 2;
 
-interface Endpoint {
+interface ServerAddress {
   readonly ip: string;
   readonly port: number;
 }
 
-interface Suspect extends Endpoint {
+interface Suspect extends ServerAddress {
   failures: number;
   error?: string;
   isProbing?: boolean;
@@ -27,7 +27,10 @@ export class ConnectErrors {
   readonly #suspects = new Map<string, Suspect>();
 
   /** Takes the error count and the active servers of each HAProxy backend. Resolves when the probes have ended. */
-  async update(counts: ReadonlyMap<string, number>, servers: ReadonlyMap<string, readonly Endpoint[]>): Promise<void> {
+  async update(
+    counts: ReadonlyMap<string, number>,
+    servers: ReadonlyMap<string, readonly ServerAddress[]>,
+  ): Promise<void> {
     const current = new Set([...servers.values()].flat().map(endpointOf));
     for (const key of this.#suspects.keys()) if (!current.has(key)) this.#suspects.delete(key);
     for (const [backend, endpoints] of servers) {
@@ -57,7 +60,7 @@ export class ConnectErrors {
   }
 }
 
-async function tryConnect({ ip, port }: Endpoint): Promise<string | undefined> {
+async function tryConnect({ ip, port }: ServerAddress): Promise<string | undefined> {
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
   const socket = connect({ host: ip, port }, () => resolve(undefined)).unref();
   socket.on("error", ({ code = "error" }: NodeJS.ErrnoException) => resolve(code));

@@ -13,7 +13,7 @@ import { conflistFileName } from "../overlay/cni-config.ts";
 import { waitForDrain } from "./drain.ts";
 import { inNamespace, type Lab, type LabContext, withLabLock } from "./lab.ts";
 import { type ContainerLayout, containerLayout, type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
-import { type Attachment, attach, buildPluginConfigs, detach, type PortMapping } from "./runtime.ts";
+import { attach, buildPluginConfigs, detach, type PortMapping, type RuntimeRecord } from "./runtime.ts";
 import { markTaskKilling, removeTaskFile, writeTaskFile } from "./task-file.ts";
 
 const IFNAME = "eth0";
@@ -35,7 +35,7 @@ export interface ContainerRecord {
   readonly publish: readonly PortMapping[];
   /** The container's virtual IP labels, in the form `<name or address>:<port>`. */
   readonly vips: readonly string[];
-  readonly attachment: Attachment;
+  readonly attachment: RuntimeRecord;
   /** Absent while the container is being created. */
   readonly addresses?: readonly string[];
   readonly process?: ProcessId;

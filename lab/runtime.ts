@@ -4,7 +4,7 @@ import { messageOf, NetError } from "../lib/error.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 
 /** The runtime's record of a container's connection to one network. */
-export interface Attachment {
+export interface RuntimeRecord {
   readonly containerId: string;
   /** Path of the container's network namespace. */
   readonly netns: string;
@@ -72,7 +72,7 @@ export function buildPluginConfigs(
 }
 
 /** Runs ADD on each plugin in order, passing along the previous result. */
-export async function attach(host: PluginHost, attachment: Attachment): Promise<AttachResult> {
+export async function attach(host: PluginHost, attachment: RuntimeRecord): Promise<AttachResult> {
   let result: unknown;
   for (const plugin of attachment.plugins) {
     const config = result === undefined ? plugin : { ...plugin, prevResult: result };
@@ -82,14 +82,14 @@ export async function attach(host: PluginHost, attachment: Attachment): Promise<
 }
 
 /** Runs DEL on each plugin in reverse order. Succeeds even if the container is not attached. */
-export async function detach(host: PluginHost, attachment: Attachment): Promise<void> {
+export async function detach(host: PluginHost, attachment: RuntimeRecord): Promise<void> {
   for (const plugin of attachment.plugins.toReversed()) await callPlugin(host, "DEL", attachment, plugin);
 }
 
 async function callPlugin(
   host: PluginHost,
   verb: string,
-  attachment: Attachment,
+  attachment: RuntimeRecord,
   config: PluginConfig,
 ): Promise<string> {
   const { containerId, netns, ifname } = attachment;

@@ -1,5 +1,5 @@
-import type { EndpointFact } from "../../facts/kinds/endpoint.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import type { Inventory } from "../../inventory/workload.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import type { Overlay } from "../networks/cluster.ts";
 
@@ -13,28 +13,24 @@ export interface AddressHolder {
 
 type Reservation = Pick<Overlay, "name" | "static">;
 
-/** Returns the holders of the overlays' static addresses among `endpoints`, sorted by node ID. */
-export function listStaticHolders(
-  endpoints: Iterable<EndpointFact>,
-  overlays: readonly Reservation[],
-): AddressHolder[] {
-  const reserved = new Map(overlays.flatMap((overlay) => (overlay.static ? [[overlay.name, overlay.static]] : [])));
-  if (reserved.size === 0) return [];
-  const holders: AddressHolder[] = [];
-  for (const { owner, body } of endpoints) {
-    for (const { overlay, addresses } of body.networks) {
-      for (const address of addresses) {
-        if (reserved.get(overlay)?.includes(address)) holders.push({ address, node: owner, container: body.name });
-      }
-    }
-  }
-  return holders.sort((a, b) => compareText(a.node, b.node));
+/** Returns the containers that have the overlays' static addresses, sorted by node ID. */
+export function listStaticHolders(inventory: Inventory, overlays: readonly Reservation[]): AddressHolder[] {
+  const listHolders = (overlay: string, address: string): AddressHolder[] =>
+    inventory.claimants(address).flatMap(({ node, container }) => {
+      const hasAddress = container?.networks.some(
+        (each) => each.overlay === overlay && each.addresses.includes(address),
+      );
+      return container !== undefined && hasAddress ? { address, node, container: container.name } : [];
+    });
+  return overlays
+    .flatMap((overlay) => (overlay.static ?? []).flatMap((address) => listHolders(overlay.name, address)))
+    .sort((a, b) => compareText(a.node, b.node));
 }
 
 /** Omits the holders on nodes whose agent is absent, because such a node cannot release an address. */
 export function listLiveStaticHolders(view: Snapshot, overlays: readonly Reservation[]): AddressHolder[] {
   const isLive = ({ node }: AddressHolder): boolean => view.nodes.get(node)?.liveness !== "unreachable";
-  return listStaticHolders(view.endpoints.values(), overlays).filter(isLive);
+  return listStaticHolders(view.inventory, overlays).filter(isLive);
 }
 
 /**
@@ -42,7 +38,7 @@ export function listLiveStaticHolders(view: Snapshot, overlays: readonly Reserva
  * absent, and then the lowest node ID wins. A local container precedes both, because it always answers ARP requests.
  */
 export function locateStaticAddresses(view: Snapshot, overlays: readonly Overlay[], self: string): Map<string, string> {
-  const all = listStaticHolders(view.endpoints.values(), overlays);
+  const all = listStaticHolders(view.inventory, overlays);
   const ranked = [...all.filter(({ node }) => node === self), ...listLiveStaticHolders(view, overlays), ...all];
   return new Map(ranked.reverse().map(({ address, node }) => [address, node]));
 }
@@ -55,5 +51,6 @@ export function affectsStaticAddresses({ endpoints, nodes }: ViewDelta, overlays
     ...[...endpoints.added, ...endpoints.removed].map(({ value }) => value),
     ...endpoints.changed.flatMap(({ before, after }) => [before, after]),
   ];
-  return facts.length > 0 && listStaticHolders(facts, overlays).length > 0;
+  const addresses = facts.flatMap(({ body }) => body.networks.flatMap((network) => network.addresses));
+  return addresses.some((address) => overlays.some((overlay) => overlay.static?.includes(address)));
 }

@@ -30,7 +30,7 @@ const vipsSchema = v.array(
   }),
 );
 
-interface Endpoint {
+interface BackendAddress {
   readonly ip: Ip;
   readonly port: number;
 }
@@ -38,7 +38,7 @@ interface Endpoint {
 /** An IPVS service that the daemon inherits. */
 export interface InheritedService {
   readonly key: ServiceKey;
-  readonly backends: readonly Endpoint[];
+  readonly backends: readonly BackendAddress[];
 }
 
 /** A virtual IP that the daemon lists. `addresses` is empty if the name does not resolve yet. */
@@ -46,7 +46,7 @@ export interface ListedVip {
   readonly protocol: string;
   readonly addresses: readonly Ip[];
   readonly port: number;
-  readonly backends: readonly Endpoint[];
+  readonly backends: readonly BackendAddress[];
 }
 
 export interface PruneOptions {
@@ -179,6 +179,6 @@ function createContainerTest(kernel: Kernel, address: string): (ip: Ip) => boole
   return (ip) => routes.some(({ dst }) => contains(dst, ip));
 }
 
-function includes(endpoints: readonly Endpoint[], { ip, port }: Endpoint): boolean {
+function includes(endpoints: readonly BackendAddress[], { ip, port }: BackendAddress): boolean {
   return endpoints.some((each) => each.port === port && equalIp(each.ip, ip));
 }

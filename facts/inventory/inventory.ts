@@ -82,14 +82,20 @@ export class FactInventory implements Inventory {
     }
   }
 
+  *containers(): Generator<Workload> {
+    const { endpoints, localEndpoints } = this.#tables;
+    for (const id of this.#addAbsorbers([...endpoints.keys(), ...localEndpoints.keys()])) {
+      const workload = this.get(id);
+      if (workload?.container !== undefined) yield workload;
+    }
+  }
+
   at(address: string): Workload | undefined {
     return chooseHolder(this.claimants(address), address, this.#site.self);
   }
 
   claimants(address: string): Workload[] {
-    const ids = new Set(this.#indexes.addresses.get(address));
-    // A set's iterator also visits the entries that the loop adds.
-    for (const id of ids) for (const absorber of this.#findAbsorbers(id, this.#readReports(id))) ids.add(absorber);
+    const ids = this.#addAbsorbers(this.#indexes.addresses.get(address));
     const workloads = [...ids].flatMap((id) => this.get(id) ?? []);
     return workloads.filter(({ addresses }) => addresses.some((each) => each.address === address));
   }
@@ -188,6 +194,13 @@ export class FactInventory implements Inventory {
   #findAbsorbers(id: string, own: Reports | undefined): string[] {
     if (own === undefined || rankOf(own) === RANK.identified) return [];
     return this.#listNeighbors(id, own).flatMap((each) => (rankOf(each.reports) > rankOf(own) ? each.id : []));
+  }
+
+  #addAbsorbers(reported: Iterable<string>): Set<string> {
+    const ids = new Set(reported);
+    // A set's iterator also visits the entries that the loop adds.
+    for (const id of ids) for (const absorber of this.#findAbsorbers(id, this.#readReports(id))) ids.add(absorber);
+    return ids;
   }
 
   /** Lists the other reports from the same node that have one of the same overlay addresses. */

@@ -9,7 +9,7 @@ export const IDLE_LINK_MS = 20_000;
 /** Each detachment blocks until the kernel's readers have left the program. */
 const MAX_DETACHMENTS_PER_SWEEP = 2;
 
-interface Attachment {
+interface LinkUse {
   readonly role: LinkRole;
   /** The number of cached connections and peers. */
   users: number;
@@ -25,7 +25,7 @@ export class Links {
   readonly #datapath: Datapath;
   readonly #clock: Clock;
   /** In the order of their last check. */
-  readonly #attached = new Map<number, Attachment>();
+  readonly #attached = new Map<number, LinkUse>();
   readonly #refusedAt = new Map<number, number>();
 
   constructor(datapath: Datapath, clock: Clock) {

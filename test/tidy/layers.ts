@@ -120,6 +120,17 @@ function isSharedModel(path: string, target: string, typeOnly: boolean): boolean
   );
 }
 
+/** The wire format of containers. Only the code that publishes, stores or translates facts may read it. */
+const CONTAINER_TABLES =
+  /\b(?:snapshot(?:\(\))?|facts\(\)|delta|view)\.(?:endpoints|localEndpoints|attachments|hostPorts)\b|Snapshot\["(?:endpoints|localEndpoints|attachments|hostPorts)"\]/;
+
+export function checkInventoryReaders(files: readonly SourceFile[]): string[] {
+  return files
+    .filter((file) => isShipped(file) && !/^(?:facts|cluster)\//.test(file.path))
+    .filter(({ text }) => CONTAINER_TABLES.test(withoutComments(text)))
+    .map(({ path }) => path);
+}
+
 /** Declaration merging makes every setting visible everywhere, so imports do not reveal this dependency. */
 export function checkAgentSettings(files: readonly SourceFile[]): string[] {
   const agent = files.filter((file) => isShipped(file) && file.path.startsWith("agent/"));

@@ -70,6 +70,11 @@ const CASES: readonly Case[] = [
     good: { "dns/agent/a.ts": "startController(clock, options);\n" },
   },
   {
+    rule: "features read containers from the inventory",
+    bad: { "dns/a.ts": "view.snapshot().endpoints.values();\n" },
+    good: { "dns/a.ts": "view.snapshot().inventory.values();\n", "facts/a.ts": "snapshot.endpoints.values();\n" },
+  },
+  {
     rule: "only the scheduler reads the rest state",
     bad: { "dns/agent/a.ts": "if (clock.rest?.isResting) return;\n" },
     good: {

@@ -5,6 +5,7 @@ import {
   checkAgentSettings,
   checkBuildImports,
   checkFeatureClocks,
+  checkInventoryReaders,
   checkLayerList,
   checkLayers,
   isApplication,
@@ -128,6 +129,7 @@ export const RULES: readonly Rule[] = [
   { name: "the agent reads no setting of a feature", check: checkAgentSettings },
   { name: "the agent names no feature", check: checkAgentNames },
   { name: "features run periodic work on their own clock", check: checkFeatureClocks },
+  { name: "features read containers from the inventory", check: checkInventoryReaders },
   { name: "only the scheduler reads the rest state", check: restReaders },
   {
     name: "Node.js and npm imports outside application directories are allowlisted",

@@ -1,7 +1,8 @@
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
-import type { EndpointFact } from "../../../facts/fact.ts";
+import { isOnOverlay } from "../../../inventory/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { isReachable } from "../../../inventory/reachable.ts";
+import type { Workload } from "../../../inventory/workload.ts";
 import type { ProjectRecord } from "../api.ts";
 import { toClusterName } from "../names.ts";
 import type { LocalBridge } from "./rules.ts";
@@ -10,15 +11,17 @@ import type { LocalService } from "./services.ts";
 /** Returns the other nodes on which a service's name resolves in the same cluster network, for each such service. */
 export function findCopies(
   services: readonly LocalService[],
-  endpoints: Iterable<EndpointFact>,
+  workloads: Iterable<Workload>,
   self: string,
 ): Map<LocalService, string[]> {
   const byKey = new Map(services.map((service) => [`${service.project} ${service.name}`, service]));
-  const members = [...endpoints].flatMap((fact) => {
-    const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name = "" } = fact.body.identity?.labels ?? {};
-    const service = isReachable(fact) ? byKey.get(`${project} ${name}`) : undefined;
-    const named = fact.body.networks.filter(({ aliases }) => fact.body.name === name || aliases.includes(name));
-    return service === undefined ? [] : named.map(({ overlay }) => ({ service, overlay, node: fact.owner }));
+  const members = [...workloads].flatMap((workload) => {
+    const { labels, container, node } = workload;
+    const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name = "" } = labels;
+    const service = isReachable(workload) ? byKey.get(`${project} ${name}`) : undefined;
+    if (service === undefined || container === undefined) return [];
+    const named = container.networks.filter(({ aliases }) => container.name === name || aliases.includes(name));
+    return named.filter(isOnOverlay).map(({ overlay }) => ({ service, overlay, node }));
   });
   const copies = [...Map.groupBy(members, ({ service }) => service)].map(([service, group]) => {
     const own = new Set(group.flatMap(({ node, overlay }) => (node === self ? overlay : [])));

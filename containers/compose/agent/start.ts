@@ -40,9 +40,9 @@ export class ComposeProjects {
   readonly records: ProjectRecords;
   readonly #dependencies: ComposeDependencies;
   readonly #listServices = memoLast(listLocalServices);
-  readonly #findCopies = memoLast((services: readonly LocalService[], endpoints: Snapshot["endpoints"]) => {
+  readonly #findCopies = memoLast((services: readonly LocalService[], inventory: Snapshot["inventory"]) => {
     const stateful = services.filter(({ hasLocalData }) => hasLocalData);
-    return findCopies(stateful, stateful.length === 0 ? [] : endpoints.values(), this.#dependencies.source.self.id);
+    return findCopies(stateful, stateful.length === 0 ? [] : inventory.containers(), this.#dependencies.source.self.id);
   });
   /** The projects of the nodes that run a copy of a placed service, by node ID. */
   readonly #peers = new Map<string, { readonly askedAt: number; projects: readonly ProjectState[] | undefined }>();
@@ -75,7 +75,7 @@ export class ComposeProjects {
     const { source, isOwnNetwork } = this.#dependencies;
     const services = this.#listServices(source.containers());
     if (services.length === 0) return undefined;
-    const copies = this.#findCopies(services, source.facts.view.snapshot().endpoints);
+    const copies = this.#findCopies(services, source.facts.view.snapshot().inventory);
     const peers = new Set([...copies.values()].flat());
     for (const node of this.#peers.keys()) if (!peers.has(node)) this.#peers.delete(node);
     const overlays = source.current()?.cluster.overlays ?? [];

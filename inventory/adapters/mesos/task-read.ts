@@ -3,14 +3,11 @@ import { asList, type JsonObject, readMember, stringOrUndefined } from "../../..
 import { asRecord } from "../../../lib/formats/object.ts";
 import { extractIdentity, type Identity } from "../../identity.ts";
 import { extractL7Labels, type L7Labels } from "../../l7-labels.ts";
-import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "../../task.ts";
+import type { Discovery, Health, NetworkMode, Protocol, TaskAddress, TaskState, Visibility } from "../../task.ts";
 import { createFieldSharer } from "../../task-sharing.ts";
 import { readId, readLabels } from "./task-json.ts";
 import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-ports.ts";
 import { selectVipLabels, type VipLabels } from "./task-vips.ts";
-
-/** The network mode declared in the task definition. */
-export type Attachment = "host" | "bridge" | "container";
 
 /**
  * The task fields retained between events. Other fields are dropped to limit memory use, because labels can take
@@ -25,7 +22,8 @@ export interface MesosTask {
   readonly name: string;
   readonly discovery: Omit<Discovery, "ports"> | undefined;
   readonly container: "MESOS" | "DOCKER" | undefined;
-  readonly attachment: Attachment | undefined;
+  /** The network mode that the task definition declares. */
+  readonly attachment: NetworkMode | undefined;
   /** Port mappings from the task definition. If undefined, as for pods, the mappings in the status apply. */
   readonly mappings: readonly MesosPort[] | undefined;
   /** Ports named by task labels `VIP_PORT<n>`. */
@@ -235,7 +233,7 @@ const VISIBILITY: Readonly<Record<string, Visibility>> = {
 /** The DC/OS CNI network that exposes Mesos (UCR) containers through host ports, like Docker's `bridge` network. */
 export const UCR_BRIDGE = "mesos-bridge";
 
-function readAttachment(container: unknown): Attachment | undefined {
+function readAttachment(container: unknown): NetworkMode | undefined {
   const type = stringOrUndefined(readMember(container, "type"));
   const names = asList(readMember(container, "network_infos")).map((info) =>
     stringOrUndefined(readMember(info, "name")),
@@ -246,7 +244,7 @@ function readAttachment(container: unknown): Attachment | undefined {
   return type === "MESOS" ? "host" : undefined;
 }
 
-function dockerAttachment(docker: unknown, name: string | undefined): Attachment {
+function dockerAttachment(docker: unknown, name: string | undefined): NetworkMode {
   const network = readMember(docker, "network");
   // Docker's own network `host` can also be selected by name, or with an option of `docker run`.
   const option = asList(readMember(docker, "parameters")).findLast((each) =>

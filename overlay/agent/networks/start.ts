@@ -2,11 +2,9 @@ import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { ContainerCounter } from "../../../cluster/allocation/containers.ts";
 import { NO_LEADER_REMEDY, nodeName, requireLeader, requireSynced } from "../../../cluster/change-support.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
-import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { listUsedRanges } from "../../../cluster/networks/free-range.ts";
 import { NoResponseError } from "../../../cluster/rpc/rpc.ts";
 import { formatPrefix } from "../../../lib/address.ts";
-import { memoLast } from "../../../lib/collections/memo.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { NetworkRequest, NetworkResult, NetworksState } from "../../api/networks.ts";
 import type { ContainerEngine } from "../inputs.ts";
@@ -62,18 +60,13 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   );
   const forward = (request: NetworkRequest) => forwardToLeader(options, request);
   const ensureContext = { source, clock, applied: () => applied, forwardToLeader: forward };
-  // The endpoints are an argument only to invalidate the cache.
-  const findDuplicates = memoLast((_endpoints: object, _nodes: object, overlays: readonly Overlay[] | undefined) =>
-    findDuplicateAddresses(source, overlays ?? []),
-  );
   const networks: NetworksState = {
     observe() {
-      const { endpoints, nodes } = source.facts.view.snapshot();
       return {
         file: file?.unapplied,
         conflicts: report.conflicts(),
         olderNodes: report.olderNodes(),
-        duplicates: findDuplicates(endpoints, nodes, applied?.cluster.overlays),
+        duplicates: findDuplicateAddresses(source, applied?.cluster.overlays ?? []),
       };
     },
     checkStaticAddress: (network, address) => checkStaticAddress(options, network, address),

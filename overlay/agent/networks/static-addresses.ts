@@ -45,7 +45,7 @@ export function requireUnusedAddresses(
 ): void {
   const changed = [...new Set(before).symmetricDifference(new Set(after))];
   if (changed.length === 0) return;
-  const [holder] = listStaticHolders(source.facts.view.snapshot().endpoints.values(), [{ name, static: changed }]);
+  const [holder] = listStaticHolders(source.facts.view.snapshot().inventory, [{ name, static: changed }]);
   if (holder === undefined) return;
   const change = after.includes(holder.address) ? "become" : "stop being";
   throw new NetError("busy", {

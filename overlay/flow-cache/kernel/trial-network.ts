@@ -4,7 +4,7 @@ import { type Family, type Ip, parseIp } from "../../../lib/address.ts";
 import type { Datapath, LinkRole } from "./datapath.ts";
 
 /** One end of a link. The last byte of its MAC address and of its IP addresses is `host`. */
-interface Endpoint {
+interface LinkEnd {
   readonly dev: string;
   readonly subnet: number;
   readonly host: number;
@@ -18,16 +18,16 @@ export const ENDPOINTS = {
   peer: { dev: "tunnel", subnet: 2, host: 2 },
   uplink: { dev: "uplink", subnet: 3, host: 1 },
   peerUplink: { dev: "eth0", subnet: 3, host: 2 },
-} as const satisfies Record<string, Endpoint>;
+} as const satisfies Record<string, LinkEnd>;
 
 const ROLES: readonly LinkRole[] = ["tunnel", "container", "uplink"];
 export const TUNNEL = { kind: "vxlan", name: "tunnel", vni: 0x123456, port: 4790, learning: false, mtu: 1450 } as const;
 
-export function addressOf({ subnet, host }: Endpoint, family: Family): Ip {
+export function addressOf({ subnet, host }: LinkEnd, family: Family): Ip {
   return parseIp(family === 4 ? `198.18.${subnet}.${host}` : `2001:db8:${subnet}::${host}`);
 }
 
-export function macOf({ subnet, host }: Endpoint): Mac {
+export function macOf({ subnet, host }: LinkEnd): Mac {
   return `02:00:00:00:0${subnet}:0${host}`;
 }
 
@@ -75,7 +75,7 @@ export class TunnelNetwork {
     }
   }
 
-  #addTunnel(own: Endpoint, other: Endpoint, remote: Endpoint): Operation[] {
+  #addTunnel(own: LinkEnd, other: LinkEnd, remote: LinkEnd): Operation[] {
     return [
       { do: "link.add", link: TUNNEL },
       ...this.#connect(own, other),
@@ -84,7 +84,7 @@ export class TunnelNetwork {
   }
 
   /** Static neighbors avoid the wait for duplicate address detection. */
-  #connect(own: Endpoint, other: Endpoint): Operation[] {
+  #connect(own: LinkEnd, other: LinkEnd): Operation[] {
     const { dev } = own;
     return [
       { do: "link.set", dev, set: { mac: macOf(own), up: true } },
@@ -99,7 +99,7 @@ export class TunnelNetwork {
     ];
   }
 
-  #routeThrough(gateway: Endpoint): Operation[] {
+  #routeThrough(gateway: LinkEnd): Operation[] {
     return this.families.map((family) => ({
       do: "route.add",
       route: { dst: { ip: { family, value: 0n }, length: 0 }, gateway: addressOf(gateway, family) },

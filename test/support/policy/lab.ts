@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { type Attachment, attach, buildPluginConfigs, detach } from "../../../lab/runtime.ts";
+import { attach, buildPluginConfigs, detach, type RuntimeRecord } from "../../../lab/runtime.ts";
 import type { Prefix } from "../../../lib/address.ts";
 import { conflistFileName } from "../../../overlay/cni-config.ts";
 import type { EnforcementBody, PolicyChangeBody, PolicyListBody } from "../../../policy/api/policies.ts";
@@ -47,7 +47,7 @@ export async function attachContainer(
     ...plugin,
     runtimeConfig: { ips, ...capabilities },
   }));
-  const attachment: Attachment = { containerId, netns: path, ifname: "eth0", plugins };
+  const attachment: RuntimeRecord = { containerId, netns: path, ifname: "eth0", plugins };
   const host = { kernel: lab.host(node), bin: join(lab.labs.root, "lab", "bin") };
   const result = await attach(host, attachment);
   const addresses = (result.ips ?? []).map(({ address }) => address.replace(/\/\d+$/, ""));

@@ -14,7 +14,7 @@ describe("the table of fact kinds", () => {
   });
 
   it("gives each kind its own field in snapshots", () => {
-    const fields = ["generation", ...KINDS.map(({ table }) => table)];
+    const fields = ["generation", "inventory", ...KINDS.map(({ table }) => table)];
     expect(Object.keys(new FactView().snapshot())).to.have.members(fields);
   });
 });

@@ -341,8 +341,8 @@ const verdict = fc.oneof(
     .map(({ key, isReachable }): FactChange => ({ type: "probe", fact: { kind: "task", key }, isReachable })),
 );
 
-function contentOf({ generation: _, ...tables }: Snapshot): unknown {
-  return Object.values(tables).map((table) => [...(table as TrieMap<unknown>)]);
+function contentOf(snapshot: Snapshot): unknown {
+  return KINDS.map(({ table }) => [...snapshot[table]]);
 }
 
 /** Rebuilds the state from deltas and checks each one for consistency. */

@@ -1,0 +1,203 @@
+import { expect } from "chai";
+import fc from "fast-check";
+import { type Fact, factName } from "../../../../facts/fact.ts";
+import type { FactChange } from "../../../../facts/view.ts";
+import { formatInstance, formatService, type Inventory } from "../../../../inventory/workload.ts";
+import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import {
+  attachmentFact,
+  composeFact,
+  containerFact,
+  localContainerFact,
+  localTaskFact,
+  viewWith,
+} from "../../../support/cluster/inventory.ts";
+
+const ID = "ab".repeat(32);
+const SHORT_ID = ID.slice(0, 12);
+const [FIRST, SECOND] = ["9.0.1.6", "9.0.1.7"];
+
+const inventoryOf = (...facts: Fact[]): Inventory => viewWith(...facts).snapshot().inventory;
+const summarize = (inventory: Inventory): string[] =>
+  [...inventory.values()]
+    .map((each) => [each.runtime, formatService(each), formatInstance(each), ...each.addresses.map((a) => a.address)])
+    .map((words) => words.join(" "))
+    .sort();
+const removal = (fact: Fact): FactChange => ({ type: "remove", owner: fact.owner, name: factName(fact) });
+
+/** Applies a change to the expected facts, and returns it. */
+function record(current: Map<string, Fact>, fact: Fact, isPut: boolean): FactChange {
+  const key = `${fact.owner} ${factName(fact)}`;
+  if (isPut) current.set(key, fact);
+  else current.delete(key);
+  return isPut ? { type: "put", fact } : removal(fact);
+}
+
+const MESOS = taskFact("n1", sampleTask());
+const COMPOSE = composeFact("n1", "hello", "db", FIRST, SHORT_ID);
+const LABELED = localTaskFact("n1", "docker", "docker", {
+  id: ID,
+  name: "hello-db-1",
+  identity: COMPOSE.body.identity ?? {},
+});
+const MESOS_CONTAINER = containerFact("n1", "mesos-1", FIRST, {
+  runtime: "mesos",
+  networks: [{ overlay: "dcos", network: "dcos", addresses: [FIRST, SECOND], aliases: [] }],
+});
+const PODMAN = [
+  containerFact("n1", "shop_db", FIRST, { id: `cni.${SHORT_ID}`, runtime: "podman" }),
+  ...["shop_db", "db"].map((name, index) =>
+    localTaskFact("n1", "file", "podman", { id: `${SHORT_ID}.${index}`, name }),
+  ),
+];
+const HOST_PORTS: Fact = {
+  kind: "host-ports",
+  owner: "n1",
+  key: `n1~${FIRST}`,
+  version: 1,
+  observedAt: 1000,
+  body: { address: FIRST, ranges: [{ protocol: "tcp", host: 8080, container: 80, count: 2 }] },
+};
+
+describe("the inventory", () => {
+  const cases: [string, Fact[], string][] = [
+    ["a Mesos task", [MESOS], `mesos app.marathon app.1@host1 ${FIRST}`],
+    [
+      "a task that a Mesos master reports",
+      [taskFact("n1", sampleTask({ observer: "master", agent: { id: "S2", addresses: ["10.0.0.2"] } }))],
+      `mesos app.marathon app.1@host2 ${FIRST}`,
+    ],
+    [
+      "a task of mesos-compose",
+      [
+        taskFact(
+          "n1",
+          sampleTask({ name: "mc:shop:web", discovery: { name: "mc.shop.web", visibility: "cluster", ports: [] } }),
+        ),
+      ],
+      `mesos web.shop app.1@host1 ${FIRST}`,
+    ],
+    ["a task in host mode", [taskFact("n1", sampleTask({ mode: "host" }))], "mesos app.marathon app.1@host1"],
+    ["a task file", [localTaskFact("n2", "file", "shop", { id: "a" })], `file app.shop a@host2 ${FIRST}`],
+    ["a Docker container without labels", [containerFact("n1", "web", FIRST)], `docker web.docker web@host1 ${FIRST}`],
+    ["a Compose container", [COMPOSE], `docker db.hello hello-db-1@host1 ${FIRST}`],
+    ["a Compose container with a task", [COMPOSE, LABELED], `docker db.hello hello-db-1@host1 ${FIRST}`],
+    [
+      "a container that a label names",
+      [COMPOSE, { ...LABELED, body: { ...LABELED.body, name: "api" } }],
+      `docker api.hello hello-db-1@host1 ${FIRST}`,
+    ],
+    ["a Podman container with an alias", PODMAN, `podman shop_db.podman shop_db@host1 ${FIRST}`],
+    [
+      "a nerdctl container",
+      [containerFact("n1", "web", FIRST, { id: "cni.1", runtime: "nerdctl", group: "ci" })],
+      `containerd web.ci web@host1 ${FIRST}`,
+    ],
+    [
+      "a container on an overlay and a local network",
+      [containerFact("n2", "web", FIRST), localContainerFact("n2", "web", "10.91.0.2")],
+      `docker web.docker web@host2 ${FIRST} 10.91.0.2`,
+    ],
+    ["a container of an unknown runtime", [attachmentFact("n1", "job", FIRST)], `cni job.cni job@host1 ${FIRST}`],
+    [
+      "a Mesos task with an address that only its lease shows",
+      [MESOS, attachmentFact("n1", "uuid", FIRST, SECOND)],
+      `mesos app.marathon app.1@host1 ${FIRST} ${SECOND}`,
+    ],
+    [
+      "a Mesos task with an address that only Docker reports",
+      [MESOS, MESOS_CONTAINER],
+      `mesos app.marathon app.1@host1 ${FIRST} ${SECOND}`,
+    ],
+  ];
+  for (const [title, facts, expected] of cases) {
+    it(`has one workload for ${title}`, () => {
+      const inventory = inventoryOf(...facts);
+      expect(summarize(inventory)).to.deep.equal([expected]);
+      for (const workload of inventory.values()) {
+        expect(inventory.get(workload.id)).to.deep.equal(workload);
+        expect([...inventory.containers()]).to.deep.equal(workload.container ? [workload] : []);
+        for (const task of workload.tasks) expect(inventory.ofTask(task)).to.deep.equal(workload);
+        for (const { address } of workload.addresses) expect(inventory.claimants(address)).to.deep.equal([workload]);
+      }
+    });
+  }
+
+  it("keeps the names of released selectors", () => {
+    const expected = { framework: "docker", name: "hello-db-1" };
+    expect(inventoryOf(COMPOSE).at(FIRST)?.legacy).to.include({ ...expected, kind: "container" });
+    expect(inventoryOf(COMPOSE, LABELED).at(FIRST)?.legacy).to.include({ ...expected, kind: "task" });
+  });
+
+  it("gives a Mesos task's container no identity before Mesos reports the task", () => {
+    const inventory = inventoryOf(MESOS_CONTAINER);
+    expect(inventory.at(FIRST)).to.equal(undefined);
+    expect(inventory.claimants(FIRST)).to.have.lengthOf(1);
+  });
+
+  it("does not merge the reports of different nodes, and lets the later one hold the address", () => {
+    const inventory = inventoryOf(MESOS, { ...attachmentFact("n2", "job", FIRST, SECOND), observedAt: 2000 });
+    expect(summarize(inventory)).to.have.lengthOf(2);
+    expect([FIRST, SECOND].map((address) => inventory.at(address)?.service)).to.deep.equal(["job", "job"]);
+  });
+
+  it("finds the holder of a local address only on its own node", () => {
+    const [own, other] = [localContainerFact("n1", "a", "10.91.0.2"), localContainerFact("n2", "b", "10.91.0.2")];
+    expect(inventoryOf(own, { ...other, observedAt: 2000 }).at("10.91.0.2")?.service).to.equal("a");
+    expect(inventoryOf(other).at("10.91.0.2")).to.equal(undefined);
+  });
+
+  it("represents a pod by its first task", () => {
+    const tasks = ["a", "b"].map((id, index) => taskFact("n1", sampleTask({ id, executor: "pod", at: 1000 + index })));
+    expect(inventoryOf(...tasks).at(FIRST)?.instance).to.equal("a");
+  });
+
+  it("adds published ports to the declared ones", () => {
+    expect(inventoryOf(MESOS, HOST_PORTS).at(FIRST)?.ports).to.deep.equal([
+      { protocol: "tcp", host: 8080, container: 80, name: "http", vips: ["/app:80"] },
+      { protocol: "tcp", host: 8081, container: 81, vips: [] },
+    ]);
+  });
+
+  it("keeps the overlays while the node has no assignment", () => {
+    const view = viewWith();
+    view.apply([removal(assignmentFact("n1", "n1", 1))]);
+    expect(view.snapshot().inventory.overlayOf(FIRST)).to.equal("dcos");
+  });
+
+  it("reports only the changed workload", () => {
+    const view = viewWith(MESOS, containerFact("n2", "web", "9.0.2.2"));
+    const before = view.snapshot().inventory;
+    view.apply([{ type: "put", fact: { ...MESOS, body: { ...MESOS.body, health: "healthy" } } }]);
+    expect([...view.snapshot().inventory.since(before)]).to.deep.equal([MESOS.key]);
+  });
+
+  it("equals a new inventory after any changes, and reports every workload that differs", () => {
+    const moved = nodeFact("n2");
+    const facts = [
+      ...cases.flatMap(([, each]) => each),
+      HOST_PORTS,
+      { ...HOST_PORTS, key: `n1~${SECOND}`, body: { ...HOST_PORTS.body, address: SECOND } } as Fact,
+      attachmentFact("n1", "uuid", SECOND),
+      { ...moved, body: { ...moved.body, addresses: ["10.0.0.9"] } },
+    ];
+    const index = (inventory: Inventory) => new Map(inventory.values().map((each) => [each.id, each]));
+    const batches = fc.array(fc.array(fc.tuple(fc.constantFrom(...facts), fc.boolean()), { maxLength: 4 }));
+    fc.assert(
+      fc.property(batches, (steps) => {
+        const view = viewWith();
+        const current = new Map<string, Fact>();
+        for (const batch of steps) {
+          const before = view.snapshot().inventory;
+          view.apply(batch.map(([fact, isPut]) => record(current, fact, isPut || fact.kind === "node")));
+          const { inventory } = view.snapshot();
+          const [old, now, fresh] = [index(before), index(inventory), inventoryOf(...current.values())];
+          expect(now).to.deep.equal(index(fresh));
+          for (const address of [FIRST, SECOND]) expect(inventory.at(address)).to.deep.equal(fresh.at(address));
+          const differing = [...old.keys(), ...now.keys()].filter((id) => !Bun.deepEquals(old.get(id), now.get(id)));
+          expect([...inventory.since(before)]).to.include.members(differing);
+        }
+      }),
+    );
+  });
+});
