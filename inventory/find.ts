@@ -2,7 +2,14 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { findClosestMatch } from "../lib/text/nearest.ts";
-import { formatInstance, formatService, type Inventory, shortenId, type Workload } from "./workload.ts";
+import {
+  formatInstance,
+  formatService,
+  type Inventory,
+  shortenId,
+  type Workload,
+  type WorkloadNames,
+} from "./workload.ts";
 
 // The one way in which commands, the API and the web UI name workloads.
 
@@ -42,16 +49,12 @@ export function findWorkload(inventory: Inventory, word: string): Workload {
 }
 
 /** Lists the names of a workload, including those that earlier releases accepted. May repeat a name. */
-export function listNames(workload: Workload): string[] {
+export function listNames(workload: WorkloadNames): string[] {
   const { service, instance, runtimeId, legacy, tasks } = workload;
-  return [
-    formatService(workload),
-    service,
-    instance,
-    runtimeId,
-    ...(legacy === undefined ? [] : [legacy.name, `${legacy.name}.${legacy.framework}`]),
-    ...tasks.flatMap(({ body }) => [body.id, body.name]),
-  ];
+  const names = [formatService(workload), service, instance, runtimeId];
+  if (legacy !== undefined) names.push(legacy.name, `${legacy.name}.${legacy.framework}`);
+  for (const { body } of tasks) names.push(body.id, body.name);
+  return names;
 }
 
 /** Sorts by group, service, node and instance. */
@@ -66,7 +69,7 @@ export function compareWorkloads(a: Workload, b: Workload): number {
 }
 
 export function unknownWorkloadError(inventory: Inventory, word: string): NetError {
-  const names = new Set(inventory.values().flatMap((each) => [formatService(each), each.service, each.instance]));
+  const names = new Set(inventory.names().flatMap((each) => [formatService(each), each.service, each.instance]));
   const closest = findClosestMatch(word.slice(0, MAX_QUOTED_LENGTH), names);
   return new NetError("not-found", {
     tried: `find ${quote(word)}`,
@@ -92,17 +95,18 @@ function matchName(inventory: Inventory, name: string, node: string | undefined)
     return holder !== undefined && isOnNode(holder) ? [holder] : inventory.claimants(formatIp(ip)).filter(isOnNode);
   }
   const prefix = ID_PREFIX.test(name) ? name : undefined;
-  const [qualified, named, abbreviated]: [Workload[], Workload[], Workload[]] = [[], [], []];
-  for (const workload of inventory.values().filter(isOnNode)) {
-    if (formatService(workload) === name) qualified.push(workload);
-    else if (listNames(workload).includes(name)) named.push(workload);
-    else if (prefix !== undefined && hasIdPrefix(workload, prefix)) abbreviated.push(workload);
+  const [qualified, named, abbreviated]: [string[], string[], string[]] = [[], [], []];
+  for (const names of inventory.names()) {
+    if (formatService(names) === name) qualified.push(names.id);
+    else if (listNames(names).includes(name)) named.push(names.id);
+    else if (prefix !== undefined && hasIdPrefix(names, prefix)) abbreviated.push(names.id);
   }
-  return [qualified, named, abbreviated].find(({ length }) => length > 0) ?? [];
+  const build = (ids: string[]): Workload[] => ids.flatMap((id) => inventory.get(id) ?? []).filter(isOnNode);
+  return [qualified, named, abbreviated].map(build).find(({ length }) => length > 0) ?? [];
 }
 
 /** The inventory may know only the short form of the ID that the user has pasted. */
-function hasIdPrefix({ runtimeId }: Workload, prefix: string): boolean {
+function hasIdPrefix({ runtimeId }: WorkloadNames, prefix: string): boolean {
   return runtimeId.startsWith(prefix) || runtimeId === shortenId(prefix.padEnd(64, "0"));
 }
 

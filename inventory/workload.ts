@@ -44,6 +44,11 @@ export interface Workload extends Flagged {
   readonly legacy: LegacyIdentity | undefined;
 }
 
+export type WorkloadNames = Pick<
+  Workload,
+  "id" | "runtime" | "group" | "service" | "instance" | "runtimeId" | "legacy" | "tasks"
+>;
+
 export interface WorkloadAddress {
   /** In canonical text. */
   readonly address: string;
@@ -70,6 +75,8 @@ export interface Inventory {
   get(id: string): Workload | undefined;
   /** Visits every workload, so use it only for a command, or in time slices. */
   values(): Generator<Workload>;
+  /** Like `values`, but several times faster. */
+  names(): Generator<WorkloadNames>;
   /** Visits only the workloads that have a `container`, without the cost of the others. */
   containers(): Generator<Workload>;
   /** Returns the workload to which this node's packets for a canonical address go. */

@@ -1,12 +1,12 @@
 import { chooseHolder } from "../../inventory/holder.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
-import type { Inventory, Workload } from "../../inventory/workload.ts";
+import type { Inventory, Workload, WorkloadNames } from "../../inventory/workload.ts";
 import type { Changes } from "../../lib/collections/delta.ts";
 import { sameItems } from "../../lib/collections/memo.ts";
 import type { TrieMap } from "../../lib/collections/trie.ts";
 import { TrieIndex } from "../../lib/collections/trie-index.ts";
 import { type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
-import { findContainerId } from "./names.ts";
+import { findContainerId, nameTask } from "./names.ts";
 import { findOverlay, listHostKeys, listOverlayPrefixes, type NodeTable, type Site } from "./site.ts";
 import { type FindHostPorts, findNode, listTaskAddresses, type Reports, translate } from "./translate.ts";
 
@@ -69,25 +69,30 @@ export class FactInventory implements Inventory {
     const own = this.#readReports(id);
     if (own === undefined || this.#findAbsorbers(id, own).length > 0) return undefined;
     const absorbed = this.#listNeighbors(id, own).filter(({ reports }) => rankOf(reports) < rankOf(own));
+    if (absorbed.length === 0) return translate(id, own, this.#site, this.#findHostPorts);
     const all = [own, ...absorbed.map(({ reports }) => reports)];
     const containers = all.flatMap((each) => each.containers);
     const attachments = all.flatMap((each) => each.attachments);
     return translate(id, { tasks: own.tasks, containers, attachments }, this.#site, this.#findHostPorts);
   }
 
-  *values(): Generator<Workload> {
-    for (const id of this.#listIds()) {
-      const workload = this.get(id);
-      if (workload !== undefined) yield workload;
+  values(): Generator<Workload> {
+    return this.#build(this.#listIds());
+  }
+
+  *names(): Generator<WorkloadNames> {
+    for (const task of this.#tables.tasks.values()) {
+      if (findContainerId(task.body) !== undefined) continue;
+      const { runtime, group, service, instance, runtimeId, legacy } = nameTask(task, undefined);
+      yield { id: task.key, runtime, group, service, instance, runtimeId, legacy, tasks: [task] };
     }
+    yield* this.#build(this.#listContainerIds());
   }
 
   *containers(): Generator<Workload> {
     const { endpoints, localEndpoints } = this.#tables;
-    for (const id of this.#addAbsorbers([...endpoints.keys(), ...localEndpoints.keys()])) {
-      const workload = this.get(id);
-      if (workload?.container !== undefined) yield workload;
-    }
+    const ids = this.#addAbsorbers([...endpoints.keys(), ...localEndpoints.keys()]);
+    yield* this.#build(ids).filter(({ container }) => container !== undefined);
   }
 
   at(address: string): Workload | undefined {
@@ -96,8 +101,7 @@ export class FactInventory implements Inventory {
 
   claimants(address: string): Workload[] {
     const ids = this.#addAbsorbers(this.#indexes.addresses.get(address));
-    const workloads = [...ids].flatMap((id) => this.get(id) ?? []);
-    return workloads.filter(({ addresses }) => addresses.some((each) => each.address === address));
+    return [...this.#build(ids)].filter(({ addresses }) => addresses.some((each) => each.address === address));
   }
 
   ofTask(task: RegisteredTask): Workload {
@@ -140,9 +144,20 @@ export class FactInventory implements Inventory {
     return Bun.deepEquals(listed, overlays) ? overlays : listed;
   }
 
+  *#build(ids: Iterable<string>): Generator<Workload> {
+    for (const id of ids) {
+      const workload = this.get(id);
+      if (workload !== undefined) yield workload;
+    }
+  }
+
   *#listIds(): Generator<string> {
-    const { tasks, endpoints, localEndpoints, attachments } = this.#tables;
-    for (const task of tasks.values()) if (findContainerId(task.body) === undefined) yield task.key;
+    for (const task of this.#tables.tasks.values()) if (findContainerId(task.body) === undefined) yield task.key;
+    yield* this.#listContainerIds();
+  }
+
+  *#listContainerIds(): Generator<string> {
+    const { endpoints, localEndpoints, attachments } = this.#tables;
     yield* new Set([...this.#indexes.tasks.keys(), ...endpoints.keys(), ...localEndpoints.keys()]);
     yield* attachments.values().map(idOf);
   }

@@ -3,12 +3,12 @@ import { readComposeTaskName } from "../../inventory/adapters/mesos/task-ports.t
 import type { ContainerReport } from "../../inventory/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity } from "../../inventory/identity.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
-import { type LegacyIdentity, shortenId, type Workload } from "../../inventory/workload.ts";
+import { type LegacyIdentity, shortenId, type WorkloadNames } from "../../inventory/workload.ts";
 import type { AttachmentBody } from "../kinds/attachment.ts";
 
 // Released facts have no fields for a runtime, group or service. These functions derive them, for facts of any release.
 
-export type Names = Pick<Workload, "runtime" | "group" | "service" | "instance" | "runtimeId" | "legacy">;
+export type Names = Omit<WorkloadNames, "id" | "tasks">;
 
 /** Begins the ID of a container that a CNI plugin has recorded. */
 const CNI_PREFIX = "cni.";

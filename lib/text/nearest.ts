@@ -6,6 +6,7 @@ export function findClosestMatch(word: string, candidates: Iterable<string>): st
   let best: string | undefined;
   let minDistance = Math.min(2, Math.floor(word.length / 2)) + 1;
   for (const candidate of candidates) {
+    if (Math.abs(word.length - candidate.length) >= minDistance) continue;
     const edits = editDistance(word.toLowerCase(), candidate.toLowerCase());
     if (edits < minDistance) [best, minDistance] = [candidate, edits];
   }

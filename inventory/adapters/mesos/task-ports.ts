@@ -73,6 +73,7 @@ export function resolveScopes(
 
 /** Returns the project and service of a task of mesos-compose, whose discovery name repeats the parts of its name. */
 export function readComposeTaskName({ name, discovery }: Task): { project: string; service: string } | undefined {
+  if (!name.includes(":")) return undefined;
   const [prefix, project, service, ...rest] = name.split(":");
   if (!prefix || !project || !service || rest.length > 0) return undefined;
   const delimiter = discovery?.name?.[prefix.length];
