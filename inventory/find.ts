@@ -57,8 +57,10 @@ export function listNames(workload: WorkloadNames): string[] {
   return names;
 }
 
+type SortKeys = Pick<Workload, "group" | "service" | "nodeName" | "instance" | "id">;
+
 /** Sorts by group, service, node and instance. */
-export function compareWorkloads(a: Workload, b: Workload): number {
+export function compareWorkloads(a: SortKeys, b: SortKeys): number {
   return (
     compareText(a.group, b.group) ||
     compareText(a.service, b.service) ||

@@ -108,3 +108,10 @@ export function formatService({ service, group }: Pick<Workload, "service" | "gr
 export function formatInstance({ instance, nodeName }: Pick<Workload, "instance" | "nodeName">): string {
   return `${instance}@${nodeName}`;
 }
+
+/** Names a task in a message. A runtime's container ID is replaced with the instance and its service. */
+export function formatTask(inventory: Inventory, task: RegisteredTask): string {
+  const workload = inventory.ofTask(task);
+  const { instance } = workload;
+  return instance === task.body.id ? shortenId(instance) : `${instance} (${formatService(workload)})`;
+}
