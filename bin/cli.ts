@@ -13,6 +13,7 @@ import { addLeave } from "./commands/leave.ts";
 import { addNode } from "./commands/node.ts";
 import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addPreflight } from "./commands/preflight.ts";
+import { addPs } from "./commands/ps.ts";
 import { addReport } from "./commands/report.ts";
 import { addRollback } from "./commands/rollback.ts";
 import { addSecret } from "./commands/secret.ts";
@@ -41,6 +42,7 @@ Examples:
   dcos-net status                         show this node's health
   dcos-net ui                             print the web UI address
   dcos-net node ls                        list the nodes
+  dcos-net ps                             list the containers and tasks
   dcos-net vip ls                         list the virtual IPs
   dcos-net trace vip web.marathon:80      troubleshoot a virtual IP
   dcos-net overlay explain 10.240.1.5     show the owner of an address and the route to it
@@ -61,6 +63,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addStatus(program, app);
   addNodeIdentity(addNode(program, app), app);
   addStore(program, app);
+  addPs(program, app);
   addTask(program, app);
   addReport(program, app);
   addFacts(program, app);

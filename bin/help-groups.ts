@@ -2,10 +2,10 @@ import { type Command, Help } from "commander";
 
 /** The sections of `dcos-net --help`, in order. A command can also select its section with `helpGroup`. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  "Everyday commands:": ["status", "ui", "node", "task", "trace"],
+  "Everyday commands:": ["status", "ui", "ps", "inspect", "node", "trace"],
   "Setup:": ["preflight", "init", "join", "token", "cni", "config", "leave"],
   "Networks:": ["network", "compose", "policy", "encryption"],
-  "Services:": ["dns", "vip", "l7", "pool", "certificate", "binding"],
+  "Services:": ["task", "dns", "vip", "l7", "pool", "certificate", "binding"],
   "Diagnosis:": ["traffic", "ping", "report", "debug"],
   "Maintenance:": ["drain", "backup", "restore", "secret", "rollback", "cleanup"],
   "Mesos and DC/OS:": ["migrate", "mesos-dns"],

@@ -8,7 +8,8 @@ import { withoutConfigOption } from "./global-options.ts";
  */
 const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])[] = [
   [["node", "nodes", "no", "members", "hosts", "peers"], "`dcos-net node ls`"],
-  [["task", "tasks", "ps", "pod", "pods", "po", "containers", "container"], "`dcos-net task ls`"],
+  [["task", "tasks"], "`dcos-net task ls`"],
+  [["pod", "pods", "po", "containers", "container", "workloads", "workload"], "`dcos-net ps`"],
   [["vips", "service", "services", "svc"], "`dcos-net vip ls`"],
   [["network", "networks", "net", "overlays", "subnets"], "`dcos-net network ls` or `dcos-net overlay show`"],
   [["address", "addresses", "ip", "ips", "leases"], "`dcos-net ipam show`"],
@@ -25,7 +26,7 @@ const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])
   [["uninstall", "remove", "purge", "reset", "clean"], "`dcos-net cleanup`"],
   [["up", "down", "demo", "try"], "`dcos-net lab --help`"],
 ];
-const GENERIC_VERBS = new Set(["get", "list", "ls", "show", "describe", "inspect"]);
+const GENERIC_VERBS = new Set(["get", "list", "ls", "show", "describe"]);
 const HELP_WORDS = ["help", "--help", "-h"];
 const VERSION_WORDS = ["--version", "-v"];
 

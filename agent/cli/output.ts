@@ -11,6 +11,8 @@ export interface Output {
   note(text: string): void;
   /** Returns true once the output is closed, so that a command that only prints can stop early. */
   readonly isClosed?: () => boolean;
+  /** Returns the terminal's width, or undefined if standard output is not a terminal. */
+  readonly columns?: () => number | undefined;
 }
 
 /** The first write error on standard output. */
@@ -59,6 +61,7 @@ export const terminal: Output = {
   line: (text) => void process.stdout.write(`${text}\n`),
   note: (text) => void process.stderr.write(`${text}\n`),
   isClosed: () => writeError !== undefined,
+  columns: () => process.stdout.columns || undefined,
 };
 
 /** Prints `value` as one JSON document, or as the text that `lines` returns. */
@@ -67,9 +70,13 @@ export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) 
   else for (const line of lines(value)) out.line(line);
 }
 
-/** Formats aligned `  name  value` lines, omitting empty values. */
-export function fields(values: Readonly<Record<string, string | undefined>>): string[] {
-  const rows = Object.entries(values).filter(([, value]) => value !== undefined && value !== "");
+export type Fields = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+/** Formats aligned `  name  value` lines, omitting empty values. Each item of a list gets its own line. */
+export function fields(values: Fields): string[] {
+  const rows = Object.entries(values).flatMap(([name, value]) =>
+    [value || []].flat().map((item, index) => [index === 0 ? name : "", item] as const),
+  );
   const width = Math.max(...rows.map(([name]) => name.length));
   return rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`);
 }

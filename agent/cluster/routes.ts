@@ -5,10 +5,11 @@ import { changeNode, moveStore, showStore } from "../http/masters.ts";
 import { listClusterHosts } from "../http/nodes.ts";
 import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
-import { getJson, ok, post, watchable, watchJson } from "../http/route-builders.ts";
+import { get, getJson, ok, post, watchable, watchJson } from "../http/route-builders.ts";
 import { secretRoutes } from "../http/secrets.ts";
 import type { ApiState } from "../http/state.ts";
 import { buildTaskPage } from "../http/tasks.ts";
+import { buildServicePage, buildWorkloadPage } from "../http/workloads.ts";
 
 export function clusterRoutes(state: ApiState): Route[] {
   return [
@@ -28,6 +29,8 @@ export function clusterRoutes(state: ApiState): Route[] {
     watchJson("/v1/drains", () => listDrainEntries(state)),
     post("/v1/drains", (body) => changeDrain(state, body)),
     watchable("/v1/tasks", ({ query }) => ok(buildTaskPage(state, query))),
+    get("/v1/workloads", ({ query }) => ok(buildWorkloadPage(state, query))),
+    get("/v1/workloads/find", ({ query }) => ok(buildServicePage(state, query, (found) => found))),
     watchable("/v1/facts", ({ query, caller }) => ok(buildFactPage(state, query, caller.hasWriteAccess()))),
   ];
 }

@@ -280,6 +280,23 @@ paths:
         { $ref: "#/components/parameters/limit" },
         { $ref: "#/components/parameters/after" }],
       responses: { "200": { description: "One page of tasks. `total` counts all pages, and `generation` changes with this node's copy of the cluster state.", content: { application/json: { schema: { type: object, required: [generation, total, tasks], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, tasks: { type: array, items: { $ref: "#/components/schemas/Task" } } } } } } }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/workloads:
+    get: { operationId: workloads, tags: [Tasks and drains], summary: List the containers and tasks of all runtimes,
+      description: "`name` is a service, `SERVICE.GROUP`, instance, ID or address, optionally followed by `@NODE`. `all=true` includes unreachable and ended workloads. Pages work as in `GET /v1/tasks`.",
+      parameters: [
+        { name: name, in: query, schema: { type: string } },
+        { name: node, in: query, schema: { type: string } },
+        { name: group, in: query, schema: { type: string } },
+        { name: runtime, in: query, schema: { type: string } },
+        { name: network, in: query, schema: { type: string } },
+        { name: all, in: query, schema: { type: boolean } },
+        { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
+      responses: { "200": { $ref: "#/components/responses/Workloads" }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/workloads/find:
+    get: { operationId: findWorkloads, tags: [Tasks and drains], summary: Resolve a name to the replicas of one service,
+      description: "Returns 404 for an unknown name, and 400 with the candidates for an ambiguous one.",
+      parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
+      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and its `NAME.FRAMEWORK` as `selectorName`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policies:
     get: { operationId: policies, tags: [Network policies], summary: List the network policies,
       responses: { "200": { $ref: "#/components/responses/Object", description: "`policies`, each with its `document` and the number of attachments that it has `selected`, and the fields of GET /v1/policy/nodes." }, default: { $ref: "#/components/responses/Error" } } }
@@ -432,6 +449,7 @@ components:
     limit: { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 1000, default: 100 } }
     after: { name: after, in: query, description: The `next` value from the previous page, schema: { type: string } }
   responses:
+    Workloads: { description: One page of workloads, content: { application/json: { schema: { type: object, required: [total, workloads], properties: { total: { type: integer }, next: { type: string }, workloads: { type: array, items: { $ref: "#/components/schemas/Workload" } } } } } } }
     Object: { description: A JSON object, content: { application/json: { schema: { type: object } } } }
     List: { description: A JSON array, content: { application/json: { schema: { type: array, items: { type: object } } } } }
     OverlayState: { description: The overlay state in the DC/OS format, content: { application/json: { schema: { type: object, required: [network], properties: { network: { type: object, required: [vtep_subnet, vtep_mac_oui] }, agents: { type: array, items: { type: object, required: [ip] } } } } } } }
@@ -503,6 +521,16 @@ components:
         health: { enum: [healthy, unhealthy, unknown] }
         owner: { type: string }
         observedAt: { type: string }
+        reachable: { const: false }
+    Workload:
+      type: object
+      required: [id, runtime, group, service, instance, runtimeId, node, nodeName, addresses, ports, labels, state, health]
+      properties:
+        addresses: { type: array, items: { type: object, required: [address, scope], properties: { network: { type: string }, scope: { enum: [overlay, routed, node] } } } }
+        ports: { type: array, items: { type: object, required: [protocol, vips] } }
+        labels: { type: object }
+        state: { enum: [preparing, running, killing, terminal] }
+        health: { enum: [healthy, unhealthy, unknown] }
         reachable: { const: false }
     Fact: { type: object, required: [kind, owner, key, version, observedAt, body], properties: { kind: { type: string }, owner: { type: string }, key: { type: string }, version: { type: integer }, observedAt: { type: integer }, body: { type: object } } }
     Finding:

@@ -67,7 +67,7 @@ describe("the command line", () => {
     [[], "Usage: dcos-net"],
     [["lab"], "Usage: dcos-net lab"],
     [["help", "stauts"], "(Did you mean status?)"],
-    [["help", "ps"], "(Did you mean `dcos-net task ls`?)"],
+    [["help", "containers"], "(Did you mean `dcos-net ps`?)"],
     [["--config", "a.json", "stauts", "--help"], "(Did you mean status?)"],
     [["node", "lss", "-h"], "(Did you mean ls?)"],
     [["node", "help", "lss"], "(Did you mean ls?)"],
@@ -101,9 +101,9 @@ describe("the command line", () => {
 
   for (const [typed, expected] of [
     ["get nodes", "node ls"],
-    ["get pods -o wide", "task ls"],
+    ["get pods -o wide", "ps"],
     ["--config x.json describe service web", "vip ls"],
-    ["ps", "task ls"],
+    ["get tasks", "task ls"],
     ["networks", "overlay show"],
     ["list", "node ls"],
     ["start", "agent"],

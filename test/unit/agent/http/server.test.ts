@@ -107,7 +107,7 @@ describe("the HTTP API on a loopback port", () => {
     expect(routes).to.include("GET /health");
     sample.dns = dnsState().dns;
     sample.vips = new VipNode().running();
-    sample.learn(nodeFact("m1"));
+    sample.learn(nodeFact("m1"), taskFact("m1", sampleTask()));
     const status = async () => ({ store: "file", masters: ["m1"] });
     const masters: MasterControl = {
       commands: { status, promote: status, demote: status, moveStore: status, renumber: async () => ({ subnets: [] }) },
@@ -133,6 +133,7 @@ describe("the HTTP API on a loopback port", () => {
         .replace(/^\/status$/, "/status?application=dcos_dns")
         .replace("{name}", "ready.spartan")
         .replace("policy/check", "policy/check?from=web&to=db&port=tcp/80")
+        .replace(/workloads\/\w+/, "$&?name=app")
         .replace("drains/connections", "drains/connections?node=m1")
         .replace("query", "query?name=ready.spartan");
       const drain = '{"target": "node", "id": "m1", "drain": true}';

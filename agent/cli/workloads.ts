@@ -1,0 +1,72 @@
+import { compareWorkloads } from "../../inventory/find.ts";
+import type { TaskPort } from "../../inventory/task.ts";
+import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
+import { NetError } from "../../lib/error.ts";
+import type { App } from "../feature.ts";
+import type { FoundWorkload, WorkloadEntry, WorkloadPage } from "../http/workloads.ts";
+import { type ApiOptions, queryAgentPages } from "./api-option.ts";
+import { type Fields, fields } from "./output.ts";
+
+/** Fetches all pages of a workload route, and sorts the entries for display. */
+export async function fetchWorkloads<Entry extends WorkloadEntry>(
+  app: App,
+  options: ApiOptions,
+  path: string,
+  filters: Readonly<Record<string, string | undefined>>,
+): Promise<Entry[]> {
+  const entries = await queryAgentPages(app, options, path, filters, (page: WorkloadPage<Entry>) => page.workloads);
+  return entries.sort(compareWorkloads);
+}
+
+/** Returns the replicas that a word names. Throws a NetError `not-found`, or `invalid` if the word is ambiguous. */
+export function findReplicas(app: App, options: ApiOptions, name: string): Promise<FoundWorkload[]> {
+  return fetchWorkloads(app, options, "/v1/workloads/find", { name });
+}
+
+/** Replaces the error for an unknown name, and the error of an agent without an inventory, with an empty list. */
+export function ignoreUnknownWorkload(error: unknown): FoundWorkload[] {
+  if (error instanceof NetError && (error.code === "not-found" || error.code === "unsupported")) return [];
+  throw error;
+}
+
+/** Omits the addresses on another node's local networks, which can belong to other containers on this node. */
+export function listUsableAddresses({ addresses, isLocal }: FoundWorkload): string[] {
+  return addresses.flatMap(({ address, scope }) => (isLocal || scope !== "node" ? address : []));
+}
+
+/** Formats a heading and one line for each field. `more` adds fields. */
+export function formatWorkload(workload: FoundWorkload, more: Fields = {}): string[] {
+  const { runtime, runtimeId, nodeName, addresses, usesHostNetwork, ports, labels } = workload;
+  const located = addresses.map(({ address, network, scope }) =>
+    [address, ...(network === undefined ? [] : [`on ${network}`]), ...(scope === "node" ? ["(local)"] : [])].join(" "),
+  );
+  return [
+    `${formatService(workload)} (${formatInstance(workload)})`,
+    ...fields({
+      runtime,
+      ID: shortenId(runtimeId),
+      node: nodeName,
+      state: formatState(workload),
+      addresses: usesHostNetwork ? "(host network)" : located,
+      ports: ports.map((port) => [formatPort(port), ...port.vips].join(" ")),
+      labels: Object.entries(labels).map(([key, value]) => `${key}=${value}`),
+      ...more,
+    }),
+  ].map(escapeControls);
+}
+
+export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "reachable">): string {
+  const { state, health, reachable } = workload;
+  return [state, ...(health === "unknown" ? [] : [health]), ...(reachable === false ? ["unreachable"] : [])].join(", ");
+}
+
+/** Formats a port as `8080→80/tcp(http)`, with the host port first. */
+export function formatPort({ host, container, protocol, name }: TaskPort): string {
+  const numbers = [host, container].flatMap((port) => port ?? []).join("→");
+  return `${numbers}/${protocol}${name === undefined ? "" : `(${name})`}`;
+}
+
+/** The owner of a workload chooses its names and labels, which must not control the operator's terminal. */
+export function escapeControls(text: string): string {
+  return text.replace(/\p{Cc}/gu, "?");
+}

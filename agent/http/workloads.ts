@@ -1,0 +1,120 @@
+import type { Snapshot } from "../../facts/view.ts";
+import { findService, matchWorkloads } from "../../inventory/find.ts";
+import { isReachable } from "../../inventory/reachable.ts";
+import type { Workload } from "../../inventory/workload.ts";
+import { NetError } from "../../lib/error.ts";
+import { type PageRequest, paginate, readPage } from "./page.ts";
+import { readChoice, readQuery } from "./query.ts";
+import type { ApiState } from "./state.ts";
+
+/** An entry of `GET /v1/workloads`. */
+export type WorkloadEntry = Pick<
+  Workload,
+  | "id"
+  | "runtime"
+  | "group"
+  | "service"
+  | "instance"
+  | "runtimeId"
+  | "node"
+  | "nodeName"
+  | "addresses"
+  | "ports"
+  | "labels"
+  | "state"
+  | "health"
+  | "reachable"
+>;
+
+/** An entry of `GET /v1/workloads/find`. */
+export interface FoundWorkload extends WorkloadEntry {
+  /** True if the workload runs on the responding node. */
+  readonly isLocal: boolean;
+  readonly usesHostNetwork: boolean;
+  /** The keys of the workload's tasks, as `POST /v1/drains` takes them. */
+  readonly tasks: readonly string[];
+  /** `NAME.FRAMEWORK`, from the values of the selector keys `name` and `framework`. */
+  readonly selectorName?: string;
+}
+
+export interface WorkloadPage<Entry = WorkloadEntry> {
+  readonly total: number;
+  readonly workloads: readonly Entry[];
+  readonly next?: string;
+}
+
+const LIST_KEYS = ["name", "node", "group", "runtime", "network", "all", "limit", "after"] as const;
+
+/** Returns a page of workloads, sorted by ID. Unreachable and ended workloads are listed only with `all=true`. */
+export function buildWorkloadPage(state: ApiState, query: URLSearchParams): WorkloadPage {
+  const { name, node, group, runtime, network, all, limit, after } = readQuery(query, LIST_KEYS);
+  const listsAll = readChoice("all", all, ["true", "false"]) === "true";
+  const page = readPage(limit, after);
+  const { inventory, nodes } = state.facts();
+  const matches = (workload: Workload): boolean =>
+    (listsAll || (isReachable(workload) && workload.state !== "terminal")) &&
+    (node === undefined || isOnNode(workload, node, nodes)) &&
+    (group === undefined || group === workload.group) &&
+    (runtime === undefined || runtime === workload.runtime) &&
+    (network === undefined || isOnNetwork(workload, network));
+  const named = name === undefined ? inventory.values() : matchWorkloads(inventory, name).values();
+  return toPage(named.filter(matches).map(toWorkloadEntry), page, (entry) => entry);
+}
+
+/** Returns a page of the replicas that the parameter `name` selects. Throws like `findService`. */
+export function buildServicePage<Entry>(
+  state: ApiState,
+  query: URLSearchParams,
+  describe: (found: FoundWorkload, workload: Workload) => Entry,
+): WorkloadPage<Entry> {
+  const { name, limit, after } = readQuery(query, ["name", "limit", "after"]);
+  const page = readPage(limit, after);
+  if (!name) throw new NetError("invalid", { tried: "find a workload", said: "the name is missing or empty" });
+  const self = state.self.id;
+  const replicas = findService(state.facts().inventory, name);
+  return toPage(replicas, page, (workload) => describe(toFoundWorkload(workload, self), workload));
+}
+
+function toPage<Item extends Pick<Workload, "id">, Entry>(
+  items: Iterable<Item>,
+  page: PageRequest,
+  describe: (item: Item) => Entry,
+): WorkloadPage<Entry> {
+  const byId = new Map(Array.from(items, (item) => [item.id, item]));
+  // A description can be expensive, so it is built only for this page and for the entry that shows whether more follow.
+  const ids = [...byId.keys()].filter((id) => id > page.after).sort();
+  const find = (id: string): Entry | undefined => {
+    const item = byId.get(id);
+    return item && describe(item);
+  };
+  const { entries, next } = paginate(ids.slice(0, page.limit + 1), find, page);
+  return { total: byId.size, workloads: entries, ...(next !== undefined && { next }) };
+}
+
+function isOnNode({ node, nodeName, tasks }: Workload, word: string, nodes: Snapshot["nodes"]): boolean {
+  const addresses = nodes.get(node)?.fact.body.addresses ?? tasks[0]?.body.agent.addresses ?? [];
+  return word === node || word === nodeName || addresses.includes(word);
+}
+
+/** A runtime can have its own name for an overlay. */
+function isOnNetwork({ addresses, container }: Workload, name: string): boolean {
+  return [...addresses, ...(container?.networks ?? [])].some(({ network }) => network === name);
+}
+
+function toWorkloadEntry(workload: Workload): WorkloadEntry {
+  const { id, runtime, group, service, instance, runtimeId, node, nodeName } = workload;
+  const { addresses, ports, labels, state, health } = workload;
+  const identity = { id, runtime, group, service, instance, runtimeId, node, nodeName };
+  return { ...identity, addresses, ports, labels, state, health, ...(!isReachable(workload) && { reachable: false }) };
+}
+
+function toFoundWorkload(workload: Workload, self: string): FoundWorkload {
+  const { node, usesHostNetwork, tasks, legacy } = workload;
+  return {
+    ...toWorkloadEntry(workload),
+    isLocal: node === self,
+    usesHostNetwork,
+    tasks: tasks.map(({ key }) => key),
+    ...(legacy && { selectorName: `${legacy.name}.${legacy.framework}` }),
+  };
+}
