@@ -49,10 +49,13 @@ export type PairTraffic = Pair & Counts;
 export const HISTORY_MINUTES = 60;
 export const MINUTE_MS = 60_000;
 export const MAX_PAIRS = 1000;
+export const MAX_ALIASES = 200;
 
 export interface TrafficFilter {
   /** The name of either party. A service also matches without its framework. */
   readonly service?: string | undefined;
+  /** Further recorded names that `service` stands for. Older releases ignore them. */
+  readonly aliases?: string[] | undefined;
   /** Limits `service` to the server (`in`) or the client (`out`). */
   readonly direction?: "in" | "out" | undefined;
   /** With or without the port. */
@@ -88,6 +91,11 @@ export interface TrafficService {
   readonly framework: string;
   /** The Compose project. */
   readonly project?: string;
+  /** The workloads' service and group. Absent if `name` and `framework` imply them, or if the workloads disagree. */
+  readonly service?: string;
+  readonly group?: string;
+  /** `SERVICE.GROUP`, if `service` is set. */
+  readonly qualifiedName?: string;
 }
 
 export interface TrafficReport {

@@ -18,9 +18,9 @@ export interface Arrow extends Counts {
 export interface Card {
   readonly key: string;
   readonly party: TrafficParty;
-  /** The name without the framework. */
+  /** The name without the group. */
   readonly name: string;
-  /** The Compose project or else the framework. Only services have a group. */
+  /** The framework, project or namespace. Only services have a group. */
   readonly group: string | undefined;
   /** The ports on which the party receives traffic. */
   readonly ports: string[];
@@ -39,7 +39,7 @@ export function isVisitors({ kind, name }: TrafficParty): boolean {
 
 /** Traffic within one service counts toward its card, and has no arrow. */
 export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs" | "services">): ServiceGraph {
-  const known = new Map(services.map((service) => [service.name, service]));
+  const known = new Map(services.map((service) => [service.qualifiedName ?? service.name, service]));
   const cards = new Map<string, Card>();
   const arrows = new Map<string, Arrow>();
   const addCard = (party: TrafficParty): Card => {
@@ -64,8 +64,8 @@ function nameParty(party: TrafficParty, known: ReadonlyMap<string, TrafficServic
   if (isVisitors(party)) return { name: "Visitors", group: undefined };
   if (kind !== "service" || !name.includes(".")) return { name, group: undefined };
   // Only the name remains of a service that has ended.
-  const { framework = name.slice(name.lastIndexOf(".") + 1), project } = known.get(name) ?? {};
-  return { name: name.slice(0, -framework.length - 1), group: project ?? framework };
+  const { framework = name.slice(name.lastIndexOf(".") + 1), project, service, group } = known.get(name) ?? {};
+  return { name: service ?? name.slice(0, -framework.length - 1), group: group ?? project ?? framework };
 }
 
 /** Removes the DNS server, and the clients that have no other traffic. */

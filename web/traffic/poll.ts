@@ -1,4 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
+import { mergeReplicas } from "../../diagnosis/traffic/pairs.ts";
 import { MAX_PAIRS, type TrafficReport } from "../../diagnosis/traffic/report.ts";
 import type { ApiError } from "../stream.ts";
 import { browserNow } from "../time.tsx";
@@ -50,7 +51,8 @@ async function request(url: string, leaving: AbortSignal): Promise<Polled> {
   try {
     const response = await fetch(url, { signal: AbortSignal.any([leaving, AbortSignal.timeout(TIMEOUT_MS)]) });
     const body: unknown = await response.json();
-    if (response.ok) return { report: body as TrafficReport };
+    const report = body as TrafficReport;
+    if (response.ok) return { report: { ...report, pairs: mergeReplicas(report) } };
     const { tried, said, remedy } = (body as { readonly error: ApiError }).error;
     return { problem: [said ?? tried, remedy].filter(Boolean).join("; ") };
   } catch {

@@ -36,6 +36,7 @@ function Body({ address }: ViewProps) {
     <>
       <h1>
         <UserText text={["Traffic", ...scope].filter(Boolean).join(" ")} />
+        {service !== undefined && <a href={linkTo(["tasks"], { search: service })}>Show workloads</a>}
         {scope.some(Boolean) && <a href={linkTo(["traffic"], { minutes })}>Show all traffic</a>}
       </h1>
       <div class="traffic-controls">

@@ -1,21 +1,13 @@
 import type { FactView, Snapshot } from "../../../facts/view.ts";
+import { canHold, chooseHolder } from "../../../inventory/holder.ts";
+import type { RegisteredTask, Task } from "../../../inventory/task.ts";
+import type { Inventory, Workload } from "../../../inventory/workload.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import type { Edge } from "../../../lib/net/edge.ts";
-import { formatWorkload } from "../../../policy/selector.ts";
-import {
-  buildClaims,
-  type Claim,
-  type ClaimContext,
-  chooseHolder,
-  containerKey,
-  describeFact,
-  type WorkloadFact,
-} from "../../../policy/workload-claims.ts";
-import { listAddresses } from "../../../reachability/task-targets.ts";
+import { formatPartyName } from "./services.ts";
 import { portKey, type Target } from "./targets.ts";
 
-const TABLES = ["tasks", "endpoints", "attachments"] as const;
-/** A short job ends before its traffic is read, and clients keep trying a task that has ended. */
+/** A short job ends before its traffic is read, and clients keep trying a workload that has ended. */
 const ENDED_MEMORY_MS = 120_000;
 const MAX_ENDED = 2000;
 
@@ -29,92 +21,114 @@ export interface Holder {
 /** Keyed by a container address or by {@link portKey}. */
 export type Holders = ReadonlyMap<string, Holder>;
 
-interface Search {
+/** Host ports, as a {@link portKey} and as a number that rules out most tasks quickly. */
+interface PortSearch {
   readonly keys: ReadonlySet<string>;
   readonly ports: ReadonlySet<number>;
 }
 
-/**
- * Finds the services that hold the addresses of a reading. It scans the facts instead of keeping the workload index of
- * the policies, so that its memory grows with this node's traffic and not with the cluster.
- */
+/** Finds the workloads at the ends of a reading's edges, including those that have recently ended. */
 export class HolderFinder {
   readonly stop: Cancel;
   readonly #view: Pick<FactView, "snapshot">;
-  readonly #context: ClaimContext;
+  readonly #self: string;
   readonly #now: () => number;
-  #ended: { readonly fact: WorkloadFact; readonly at: number }[] = [];
-  #last: { readonly snapshot: Snapshot; readonly search: Search; readonly holders: Holders } | undefined;
+  #ended: { readonly workload: Workload; readonly at: number }[] = [];
+  #last: { readonly tasks: Snapshot["tasks"]; readonly search: PortSearch; readonly holders: Holders } | undefined;
 
-  constructor(view: Pick<FactView, "snapshot" | "subscribe">, context: ClaimContext, now: () => number) {
+  constructor(view: Pick<FactView, "snapshot" | "subscribe">, self: string, now: () => number) {
     this.#view = view;
-    this.#context = context;
+    this.#self = self;
     this.#now = now;
-    this.stop = view.subscribe((delta) => {
-      for (const table of TABLES)
-        for (const { value } of delta[table].removed) this.#ended.push({ fact: value, at: now() });
-      if (this.#ended.length > MAX_ENDED) this.#ended = this.#ended.slice(-MAX_ENDED / 2);
+    let previous = view.snapshot().inventory;
+    this.stop = view.subscribe((_, { inventory }) => {
+      this.#rememberEnded(previous, inventory);
+      previous = inventory;
     });
   }
 
   *find(edges: readonly (Edge & Target)[]): Generator<void, Holders> {
-    const ended = this.#ended.filter(({ at }) => this.#now() - at < ENDED_MEMORY_MS);
-    if (ended.length < this.#ended.length) this.#last = undefined;
-    this.#ended = [...ended];
-    const search = { keys: new Set<string>(), ports: new Set<number>() };
-    for (const { client, backend, targetKey, targetPort } of edges) {
-      search.keys.add(client).add(backend).add(targetKey);
-      search.ports.add(targetPort);
-      yield;
-    }
+    this.#ended = this.#ended.filter(({ at }) => this.#now() - at < ENDED_MEMORY_MS);
+    const ended = this.#ended.map(({ workload }) => workload);
     const snapshot = this.#view.snapshot();
-    const last = this.#last;
-    const isKnown = last !== undefined && TABLES.every((table) => last.snapshot[table] === snapshot[table]);
-    if (isKnown && search.keys.isSubsetOf(last.search.keys)) return last.holders;
-    this.#last = undefined;
-    if (edges.length === 0) return new Map();
-    const past = yield* this.#scan([ended.map(({ fact }) => fact)], search);
-    const present = yield* this.#scan(
-      TABLES.map((table) => snapshot[table].values()),
-      search,
-    );
-    const holders = new Map([...past, ...present]);
-    this.#last = { snapshot, search, holders };
-    return holders;
+    const addresses = new Set(edges.flatMap(({ client, backend }) => [client, backend]));
+    const holders = yield* this.#findAddresses(addresses, snapshot.inventory, ended);
+    const search = {
+      keys: new Set(edges.map(({ targetKey }) => targetKey)),
+      ports: new Set(edges.map(({ targetPort }) => targetPort)),
+    };
+    const endedTasks = ended.flatMap(({ tasks }) => tasks);
+    const past = yield* findHostPorts(endedTasks, search, snapshot.inventory);
+    return new Map([...holders, ...past, ...(yield* this.#findCurrentHostPorts(search, snapshot))]);
   }
 
-  *#scan(tables: readonly Iterable<WorkloadFact>[], search: Search): Generator<void, Holders> {
+  #rememberEnded(previous: Inventory, inventory: Inventory): void {
+    for (const id of inventory.since(previous)) {
+      const workload = previous.get(id);
+      if (workload !== undefined && this.#hasEnded(workload, inventory.get(id)))
+        this.#ended.push({ workload, at: this.#now() });
+    }
+    if (this.#ended.length > MAX_ENDED) this.#ended = this.#ended.slice(-MAX_ENDED / 2);
+  }
+
+  /** A container's task can end before the container does, and a running container can leave a network. */
+  #hasEnded(before: Workload, after: Workload | undefined): boolean {
+    if (after === undefined || after.tasks.length < before.tasks.length) return true;
+    return before.addresses.some(
+      ({ address }) => canHold(before, address, this.#self) && !canHold(after, address, this.#self),
+    );
+  }
+
+  *#findAddresses(
+    addresses: ReadonlySet<string>,
+    inventory: Inventory,
+    ended: readonly Workload[],
+  ): Generator<void, Holders> {
+    const former = new Map<string, Workload[]>();
+    for (const workload of ended)
+      for (const { address } of workload.addresses)
+        if (addresses.has(address)) former.getOrInsert(address, []).push(workload);
     const holders = new Map<string, Holder>();
-    const claims = new Map<string, Claim[]>();
-    for (const table of tables)
-      for (const fact of table) {
-        this.#claimAddresses(fact, search, claims);
-        this.#claimHostPorts(fact, search, holders);
-        yield;
-      }
-    for (const [address, candidates] of claims) {
-      const workload = chooseHolder(candidates)?.workload;
-      if (workload !== undefined) holders.set(address, { name: formatWorkload(workload) });
+    for (const address of addresses) {
+      const holder = inventory.at(address) ?? chooseHolder(former.get(address) ?? [], address, this.#self);
+      if (holder?.legacy !== undefined) holders.set(address, { name: formatPartyName(holder.legacy) });
       yield;
     }
     return holders;
   }
 
-  #claimAddresses(fact: WorkloadFact, { keys }: Search, claims: Map<string, Claim[]>): void {
-    if (!listAddresses(fact).some((address) => keys.has(address))) return;
-    for (const claim of buildClaims(containerKey(fact), { [fact.kind]: fact }, this.#context))
-      for (const address of claim.workload.addresses) claims.set(address, [...(claims.get(address) ?? []), claim]);
+  /** Host ports have no index, so the result is reused until a task changes or another port has traffic. */
+  *#findCurrentHostPorts(search: PortSearch, { tasks, inventory }: Snapshot): Generator<void, Holders> {
+    if (this.#last?.tasks === tasks && search.keys.isSubsetOf(this.#last.search.keys)) return this.#last.holders;
+    const holders = yield* findHostPorts(tasks.values(), search, inventory);
+    this.#last = { tasks, search, holders };
+    return holders;
   }
+}
 
-  #claimHostPorts(fact: WorkloadFact, { keys, ports }: Search, holders: Map<string, Holder>): void {
-    if (fact.kind !== "task" || fact.body.state === "terminal") return;
-    const task = fact.body;
-    for (const { protocol, host, container = 0 } of task.ports) {
-      const published = task.mode === "host" ? container : host;
-      if (published === undefined || !ports.has(published)) continue;
-      const port = task.mode === "host" && task.agentPorts.includes(container) ? 0 : container;
-      for (const key of task.agent.addresses.map((address) => portKey(address, protocol, published)))
-        if (keys.has(key)) holders.set(key, { name: formatWorkload(describeFact(fact, this.#context)), port });
+function* findHostPorts(
+  tasks: Iterable<RegisteredTask>,
+  { keys, ports }: PortSearch,
+  inventory: Inventory,
+): Generator<void, Holders> {
+  const holders = new Map<string, Holder>();
+  for (const task of keys.size === 0 ? [] : tasks) {
+    for (const { key, port } of listHostPorts(task.body, ports)) {
+      const legacy = keys.has(key) ? inventory.ofTask(task).legacy : undefined;
+      if (legacy !== undefined) holders.set(key, { name: formatPartyName(legacy), port });
     }
+    yield;
   }
+  return holders;
+}
+
+/** Lists the task's host ports that are in `wanted`, each with the port for its {@link Holder}. */
+function listHostPorts(task: Task, wanted: ReadonlySet<number>): { key: string; port: number }[] {
+  if (task.state === "terminal") return [];
+  return task.ports.flatMap(({ protocol, host, container = 0 }) => {
+    const published = task.mode === "host" ? container : host;
+    if (published === undefined || !wanted.has(published)) return [];
+    const port = task.mode === "host" && task.agentPorts.includes(container) ? 0 : container;
+    return task.agent.addresses.map((address) => ({ key: portKey(address, protocol, published), port }));
+  });
 }

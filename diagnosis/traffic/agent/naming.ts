@@ -4,6 +4,7 @@ import type { Party } from "../../../policy/denials/denial.ts";
 import { HISTORY_MINUTES, MINUTE_MS, type Pair, type TrafficParty, VISITORS } from "../report.ts";
 import { isVisitor } from "../table.ts";
 import type { Holders } from "./holders.ts";
+import { formatPartyName } from "./services.ts";
 import type { Target } from "./targets.ts";
 
 /** A crawler or a scan must not fill the history with addresses. */
@@ -43,7 +44,7 @@ export class PairNamer {
   }
 
   nameParty(party: Party): TrafficParty {
-    if ("labels" in party) return serviceParty(`${party.name}.${party.framework}`);
+    if ("labels" in party) return serviceParty(formatPartyName(party));
     return party.kind === "node" ? { kind: "node", name: party.name } : this.#nameAddress(party.address);
   }
 

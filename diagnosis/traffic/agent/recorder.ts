@@ -57,17 +57,12 @@ export class TrafficRecorder {
     const { view } = source.facts;
     const locator = createLocator(source, config);
     const now = (): number => clock.monotonic();
-    const nodeAt = (address: string): string | undefined => locator.nodeAt(address)?.node;
     const dnsAddresses = new Set(listDnsAddresses(config).map(formatIp));
     this.#context = context;
     this.#failures = failures;
     this.#locator = locator;
     this.#source = source;
-    this.#holders = new HolderFinder(
-      view,
-      { ...locator, self: source.self.id, nodeAt, hostPortsAt: () => undefined },
-      now,
-    );
+    this.#holders = new HolderFinder(view, source.self.id, now);
     this.#namer = new PairNamer({ ...locator, dnsAddresses, now });
     this.#requests = new RequestSampler(() =>
       view

@@ -5,7 +5,7 @@ import type { ApiState } from "../../../agent/http/state.ts";
 import { NetError } from "../../../lib/error.ts";
 import { SERVICE_MAP_STATE } from "../api/service-map.ts";
 import { HISTORY_MINUTES, MAX_PAIRS } from "../report.ts";
-import { describeServices } from "./services.ts";
+import { describeServices, listAliases } from "./services.ts";
 
 const PARAMETERS = ["service", "direction", "node", "vip", "protocol", "minutes", "limit"] as const;
 const TRIED = "read the traffic";
@@ -28,8 +28,9 @@ export function trafficRoutes(state: ApiState): Route[] {
     };
     const map = SERVICE_MAP_STATE.read(state);
     if (map === undefined) throw new NetError("unavailable", { tried: TRIED, said: "the agent is starting" });
-    const report = await map.report(query, node);
-    return ok({ ...report, services: await describeServices(report.pairs, state.facts()) });
+    const aliases = service === undefined ? [] : listAliases(state.facts().inventory, service);
+    const report = await map.report({ ...query, ...(aliases.length > 0 && { aliases }) }, node);
+    return ok({ ...report, services: await describeServices(report.pairs, state.facts().inventory) });
   });
   return [get("/v1/traffic", answer)];
 }

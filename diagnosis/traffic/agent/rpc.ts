@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
-import { COUNTERS, type Counts, HISTORY_MINUTES, MAX_PAIRS, PARTY_KINDS } from "../report.ts";
+import { COUNTERS, type Counts, HISTORY_MINUTES, MAX_ALIASES, MAX_PAIRS, PARTY_KINDS } from "../report.ts";
 
 const text = v.pipe(v.string(), v.maxLength(1100));
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(Number.MAX_SAFE_INTEGER));
@@ -41,6 +41,7 @@ export const READ_TRAFFIC = defineMethod({
   name: "traffic.read",
   request: v.object({
     service: v.optional(text),
+    aliases: v.optional(v.pipe(v.array(text), v.maxLength(MAX_ALIASES))),
     direction: v.optional(v.picklist(["in", "out"])),
     vip: v.optional(text),
     protocol: v.optional(text),

@@ -1,33 +1,41 @@
-import type { Snapshot } from "../../../facts/view.ts";
+import { matchWorkloads } from "../../../inventory/find.ts";
 import { COMPOSE_PROJECT } from "../../../inventory/identity.ts";
+import { formatService, type Inventory, type LegacyIdentity } from "../../../inventory/workload.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
-import { formatWorkload } from "../../../policy/selector.ts";
-import { type ClaimContext, describeFact, type WorkloadFact } from "../../../policy/workload-claims.ts";
-import type { Pair, TrafficService } from "../report.ts";
+import { isNamed } from "../pairs.ts";
+import { MAX_ALIASES, type Pair, type TrafficService } from "../report.ts";
 
-/** Finds the framework and Compose project of each service in `pairs`, which its name does not reveal. */
-export async function describeServices(
-  pairs: readonly Pair[],
-  { tasks, endpoints, attachments }: Pick<Snapshot, "tasks" | "endpoints" | "attachments">,
-): Promise<TrafficService[]> {
-  const parties = pairs.flatMap(({ client, server }) => [client, server]);
-  const wanted = new Set(parties.filter(({ kind }) => kind === "service").map(({ name }) => name));
-  const services: TrafficService[] = [];
-  for (const table of [tasks, endpoints, attachments]) {
-    if (wanted.size === 0) break;
-    await forEachSliced<WorkloadFact>(table.values(), (fact) => {
-      const workload = describeFact(fact, NO_NODES);
-      const [name, project] = [formatWorkload(workload), workload.labels[COMPOSE_PROJECT]];
-      if (wanted.delete(name)) services.push({ name, framework: workload.framework, ...(project && { project }) });
-    });
-  }
-  return services;
+/** Returns the name under which every release records a workload's traffic. */
+export function formatPartyName({ name, framework }: Pick<LegacyIdentity, "name" | "framework">): string {
+  return `${name}.${framework}`;
 }
 
-/** A name does not depend on the node or the overlay. */
-const NO_NODES: ClaimContext = {
-  self: "",
-  nodeAt: () => undefined,
-  overlayOf: () => undefined,
-  hostPortsAt: () => undefined,
-};
+/** Lists the recorded names of the workloads that a word names, except those that the word already matches. */
+export function listAliases(inventory: Inventory, word: string): string[] {
+  const names = matchWorkloads(inventory, word).flatMap(({ legacy }) => (legacy ? formatPartyName(legacy) : []));
+  return [...new Set(names)].filter((name) => !isNamed({ kind: "service", name }, word)).slice(0, MAX_ALIASES);
+}
+
+/** Finds the service and group behind each recorded name in `pairs`. */
+export async function describeServices(pairs: readonly Pair[], inventory: Inventory): Promise<TrafficService[]> {
+  const parties = pairs.flatMap(({ client, server }) => [client, server]);
+  const wanted = new Set(parties.filter(({ kind }) => kind === "service").map(({ name }) => name));
+  const services = new Map<string, TrafficService>();
+  await forEachSliced(wanted.size === 0 ? [] : inventory.values(), (workload) => {
+    const { legacy, labels, service, group } = workload;
+    if (legacy === undefined) return;
+    const name = formatPartyName(legacy);
+    if (!wanted.has(name)) return;
+    const [project, qualifiedName] = [labels[COMPOSE_PROJECT], formatService(workload)];
+    const known = services.get(name);
+    const recorded = { name, framework: legacy.framework, ...(project && { project }) };
+    if (known === undefined)
+      services.set(
+        name,
+        qualifiedName === name && !project ? recorded : { ...recorded, service, group, qualifiedName },
+      );
+    // Containers of different services can have one name on different nodes, and their traffic is then inseparable.
+    else if ((known.qualifiedName ?? name) !== qualifiedName) services.set(name, { name, framework: legacy.framework });
+  });
+  return [...services.values()];
+}

@@ -8,7 +8,7 @@ import type { TrafficOptions } from "./format.ts";
 export function addTraffic(program: Command, app: App): void {
   withApi(program.command("traffic"))
     .description("show the cluster's traffic between services: rates, failures and policy denials")
-    .option("--service <name>", "filter by the NAME, NAME.FRAMEWORK or address of either end")
+    .option("--service <name>", "filter by the workload name or address of either end")
     .addOption(new Option("--direction <direction>", "only traffic to or from --service").choices(["in", "out"]))
     .option("--node <node>", "only the traffic that this node recorded, by name or ID")
     .option("--vip <vip>", "filter by virtual IP, such as web.marathon:80")

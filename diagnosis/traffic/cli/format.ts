@@ -10,7 +10,7 @@ import {
   formatSampledBytes,
   formatTrafficParty,
 } from "../format.ts";
-import { weigh } from "../pairs.ts";
+import { mergeReplicas, weigh } from "../pairs.ts";
 import type { Counts, TrafficQuery, TrafficReport } from "../report.ts";
 
 export interface TrafficOptions extends ApiOptions, TrafficQuery {
@@ -33,7 +33,8 @@ export async function showTraffic(app: App, options: TrafficOptions): Promise<vo
 }
 
 function formatTraffic(report: TrafficReport, view: TrafficOptions): string[] {
-  const { pairs, other, history, nodes, seconds, incomplete } = report;
+  const { other, history, nodes, seconds, incomplete } = report;
+  const pairs = mergeReplicas(report);
   const gaps = formatMissingNodes(incomplete).map((line) => `incomplete: ${escapeControls(line)}`);
   if (view.vip !== undefined) gaps.push("policy denials appear only as failures here; use --service to count them");
   if (pairs.length === 0 && (view.service ?? view.vip) !== undefined)

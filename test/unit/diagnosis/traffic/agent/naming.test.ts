@@ -5,16 +5,15 @@ import { addTargets } from "../../../../../diagnosis/traffic/agent/targets.ts";
 import { formatTrafficParty } from "../../../../../diagnosis/traffic/format.ts";
 import { FactView } from "../../../../../facts/view.ts";
 import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
+import { endpointFact } from "../../../../support/cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 import { finish } from "../../../../support/diagnosis/traffic-pairs.ts";
 
 function setUp() {
-  const view = new FactView();
+  const view = new FactView("a");
   const time = { now: 0 };
   const isOverlayAddress = (address: string): boolean => address.startsWith("9.");
-  const overlayOf = (address: string) => (isOverlayAddress(address) ? "dcos" : undefined);
-  const context = { self: "a", overlayOf, nodeAt: () => undefined, hostPortsAt: () => undefined };
-  const finder = new HolderFinder(view, context, () => time.now);
+  const finder = new HolderFinder(view, "a", () => time.now);
   const nodeAt = (address: string) => (address === "10.0.0.1" ? { node: "a", name: "a" } : undefined);
   const namer = new PairNamer({
     nodeAt,
@@ -36,7 +35,7 @@ function setUp() {
       .map((each) => namer.nameEdge(each, holders))
       .map((pair) => `${formatTrafficParty(pair.server)}:${pair.port}`);
   };
-  return { time, start, nameServer };
+  return { view, time, start, nameServer };
 }
 
 describe("naming traffic", () => {
@@ -51,6 +50,15 @@ describe("naming traffic", () => {
     expect(nameServer("9.0.1.6")).to.deep.equal(["second.marathon:80"]);
     time.now += 600_000;
     expect(nameServer("9.0.1.6")).to.deep.equal(["unknown 9.0.1.6:80"]);
+  });
+
+  it("names each address of an unlabeled container, also after it has left a network", () => {
+    const { view, nameServer } = setUp();
+    const networks = ["9.0.2.2", "9.1.2.2"].map((address, index) => ({ overlay: `o${index}`, addresses: [address] }));
+    for (const attached of [networks, networks.slice(1)]) {
+      view.apply([{ type: "put", fact: endpointFact("b", "db", ...attached) }]);
+      expect([...nameServer("9.0.2.2"), ...nameServer("9.1.2.2")]).to.deep.equal(["db.docker:80", "db.docker:80"]);
+    }
   });
 
   it("finds tasks by host port, and ignores the local bridges of other nodes", () => {
