@@ -60,6 +60,8 @@ export interface Observations {
   readonly outdatedAddresses?: readonly { readonly container: string; readonly address: string }[];
   readonly disconnectedContainers?: readonly DisconnectedContainer[];
   readonly containerFaults?: readonly ContainerFault[];
+  /** The workloads at the addresses of the local containers that have a problem. */
+  readonly containerHolders?: readonly AddressHolder[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly PendingRetry[];
   readonly sources?: readonly SourceObservation[];
@@ -237,6 +239,15 @@ export interface OverflowingListener extends Pick<ListenerMismatch, "task" | "ad
 }
 
 export type ListenerObservation = Pick<ListeningSocket, "protocol" | "ip" | "port" | "isDual">;
+
+export interface AddressHolder {
+  readonly address: string;
+  /** The task ID, or the container ID if the workload has no task. */
+  readonly id: string;
+  readonly isTask: boolean;
+  /** `SERVICE.GROUP`. */
+  readonly name: string;
+}
 
 export interface DuplicateAddress {
   readonly address: string;

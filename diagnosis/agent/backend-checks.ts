@@ -9,7 +9,7 @@ const MAX_CONCURRENT_PROBES = 32;
 /** Dropped connections between two samples that count as an overflow. */
 const MIN_DROPS = 5;
 
-/** A listening socket of a local task. */
+/** A listening socket of a local workload. */
 export interface TaskSocket extends Pick<OverflowingListener, "task" | "address"> {
   readonly socket: Pick<ListeningSocket, "port" | "overflow">;
 }

@@ -2,8 +2,10 @@ import type { FeatureContext } from "../../agent/feature.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet.ts";
+import { canHold } from "../../inventory/holder.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { Task } from "../../inventory/task.ts";
+import { formatService, type Workload } from "../../inventory/workload.ts";
 import { LEASE_LIMIT } from "../../ipam/lease.ts";
 import { probe } from "../../kernel/sockets/probe.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
@@ -12,7 +14,13 @@ import { memoLast } from "../../lib/collections/memo.ts";
 import { tryOr } from "../../lib/error.ts";
 import { readText } from "../../lib/storage/text-file.ts";
 import { diagnoseListener } from "../listening.ts";
-import type { DuplicateAddress, ExpectedEndpoint, ListenerMismatch, Observations } from "../observations.ts";
+import type {
+  AddressHolder,
+  DuplicateAddress,
+  ExpectedEndpoint,
+  ListenerMismatch,
+  Observations,
+} from "../observations.ts";
 import { BackendChecks, type TaskSocket } from "./backend-checks.ts";
 import { ContainerChanges } from "./container-changes.ts";
 import { ContainerFaults } from "./container-faults.ts";
@@ -64,7 +72,9 @@ export class ContainerProblems {
       outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
     };
     this.exist = Object.values(problems).some((list) => list.length > 0);
-    return problems;
+    const { disconnectedContainers, containerFaults, overflowingListeners, outdatedAddresses } = problems;
+    const affected = [...disconnectedContainers, ...containerFaults, ...overflowingListeners, ...outdatedAddresses];
+    return { ...problems, containerHolders: affected.flatMap(({ address }) => describeHolder(address, state)) };
   }
 }
 
@@ -94,43 +104,45 @@ function findOutdatedAddresses(
   });
 }
 
-/** Lists the sockets of running tasks that have overflowed at some time. */
-function listOverflowedSockets(inspections: readonly ContainerInspection[], { facts }: ApiState): TaskSocket[] {
-  const byAddress = new Map(
-    inspections.flatMap(({ addresses, sockets }) => {
-      const overflowed = sockets.flatMap(({ port, overflow }) => (overflow === undefined ? [] : { port, overflow }));
-      if (overflowed.length === 0) return [];
-      return addresses.map(({ ip }) => [ip, overflowed] as const);
-    }),
-  );
-  if (byAddress.size === 0) return [];
-  return [...facts().tasks.values()].flatMap((fact) => {
-    const { id: task, state, addresses } = fact.body;
-    const address = addresses.find((each) => byAddress.has(each.address))?.address;
-    if (address === undefined || state !== "running" || !isReachable(fact)) return [];
-    return byAddress.get(address)?.map((socket) => ({ task, address, socket })) ?? [];
+/** Lists the running workloads that have a local container's address. A pod has several. */
+function listRunningAt(address: string, { facts, self }: ApiState): Workload[] {
+  return facts()
+    .inventory.claimants(address)
+    .filter((each) => each.state === "running" && isReachable(each) && canHold(each, address, self.id));
+}
+
+function describeHolder(address: string | undefined, { facts }: ApiState): AddressHolder[] {
+  const holder = address === undefined ? undefined : facts().inventory.at(address);
+  if (address === undefined || holder?.legacy === undefined) return [];
+  return [{ address, id: holder.legacy.id, isTask: holder.legacy.kind === "task", name: formatService(holder) }];
+}
+
+/** Lists the sockets of running workloads that have overflowed at some time. */
+function listOverflowedSockets(inspections: readonly ContainerInspection[], state: ApiState): TaskSocket[] {
+  return inspections.flatMap(({ addresses, sockets }) => {
+    const overflowed = sockets.filter(({ overflow }) => overflow !== undefined);
+    if (overflowed.length === 0) return [];
+    // A dual-stack workload is listed once, with its first address.
+    const firstAddresses = new Map<string, string>();
+    for (const { ip } of addresses)
+      for (const { legacy } of listRunningAt(ip, state)) if (legacy) firstAddresses.getOrInsert(legacy.id, ip);
+    return [...firstAddresses].flatMap(([task, address]) => overflowed.map((socket) => ({ task, address, socket })));
   });
 }
 
 /** Finds virtual IP backends on which no process listens. */
-function findMissingListeners(
-  inspections: readonly ContainerInspection[],
-  { facts, now }: ApiState,
-): ListenerMismatch[] {
-  if (inspections.length === 0) return [];
-  const byAddress = new Map(
-    inspections.flatMap((inspection) => inspection.addresses.map(({ ip }) => [ip, inspection] as const)),
+function findMissingListeners(inspections: readonly ContainerInspection[], state: ApiState): ListenerMismatch[] {
+  const socketsByAddress = new Map(
+    inspections.flatMap(({ addresses, sockets }) => addresses.map(({ ip }) => [ip, sockets] as const)),
   );
   const found: ListenerMismatch[] = [];
-  for (const { body, observedAt } of facts().tasks.values().filter(isReachable)) {
-    if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
-    if (body.state !== "running" || now() - observedAt < LISTEN_GRACE_MS) continue;
-    for (const expected of listExpectedEndpoints(body)) {
-      const listening = byAddress.get(expected.address)?.sockets;
-      if (listening && diagnoseListener(expected, listening) !== undefined)
-        found.push({ ...expected, task: body.id, listening });
+  for (const [address, listening] of socketsByAddress)
+    for (const { body, observedAt } of listRunningAt(address, state).flatMap(({ tasks }) => tasks)) {
+      if (state.now() - observedAt < LISTEN_GRACE_MS) continue;
+      for (const expected of listExpectedEndpoints(body))
+        if (expected.address === address && diagnoseListener(expected, listening) !== undefined)
+          found.push({ ...expected, task: body.id, listening });
     }
-  }
   return found;
 }
 

@@ -1,11 +1,18 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
-import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import { diagnoseListener } from "../listening.ts";
-import type { ContainerFault, Observations } from "../observations.ts";
+import type { AddressHolder, ContainerFault, Observations } from "../observations.ts";
 import { explainExhaustion } from "../source-ports.ts";
 
 function describeContainer({ container, address }: Pick<ContainerFault, "container" | "address">): string {
   return `container ${container}${address === undefined ? "" : ` (${address})`}`;
+}
+
+/** A finding's object has only the container's ID, so the cause adds the name by which users know the workload. */
+function addWorkload(holders: readonly AddressHolder[], address: string | undefined, match: RuleMatch): RuleMatch {
+  const holder = holders.find((each) => each.address === address);
+  if (holder === undefined) return match;
+  return { subjects: subjectsOf("task", holder.id), ...match, cause: `${match.cause} (workload ${holder.name})` };
 }
 
 /** Rules for problems inside local containers. */
@@ -31,24 +38,24 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "address-outdated",
     severity: "failing",
-    *find({ outdatedAddresses = [] }) {
+    *find({ outdatedAddresses = [], containerHolders = [] }) {
       for (const { container, address } of outdatedAddresses) {
-        yield {
+        yield addWorkload(containerHolders, address, {
           object: `container ${container}`,
           cause: `the address ${address} is in a subnet that no longer belongs to this node`,
           remedy: "restart the container, so that it gets a new address",
           impact: `other nodes cannot reach container ${container}`,
           scope: address,
-        };
+        });
       }
     },
   },
   {
     kind: "container-disconnected",
     severity: "failing",
-    *find({ disconnectedContainers = [] }) {
+    *find({ disconnectedContainers = [], containerHolders = [] }) {
       for (const { container, address, change, command } of disconnectedContainers) {
-        yield {
+        yield addWorkload(containerHolders, address, {
           object: describeContainer({ container, address }),
           cause: `the container's network has changed: ${change}`,
           remedy:
@@ -58,7 +65,7 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
           impact: `connections from and to container ${container} fail`,
           // A workload may change its own namespace on purpose.
           ...(command === undefined && { severity: "degraded", area: "application" }),
-        };
+        });
       }
     },
   },
@@ -66,15 +73,15 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "container-resolver-dead",
     severity: "failing",
     area: "application",
-    *find({ containerFaults = [] }) {
+    *find({ containerFaults = [], containerHolders = [] }) {
       for (const { problem, ...fault } of containerFaults) {
         if (problem.type !== "resolver") continue;
-        yield {
+        yield addWorkload(containerHolders, fault.address, {
           object: describeContainer(fault),
           cause: `the container's resolv.conf lists only its own loopback interface (${problem.servers.join(", ")}), where no DNS server listens`,
           remedy: "start the container with the node's DNS server as its name server, not with the host's resolv.conf",
           impact: `container ${fault.container} cannot resolve names`,
-        };
+        });
       }
     },
   },
@@ -82,16 +89,16 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "container-mtu",
     severity: "degraded",
     area: "application",
-    *find({ containerFaults = [] }) {
+    *find({ containerFaults = [], containerHolders = [] }) {
       for (const { problem, ...fault } of containerFaults) {
         if (problem.type !== "mtu") continue;
         const { link, mtu, hostMtu } = problem;
-        yield {
+        yield addWorkload(containerHolders, fault.address, {
           object: describeContainer(fault),
           cause: `${link} in the container drops packets: its MTU is ${mtu}, but the host's end of the link has ${hostMtu}`,
           remedy: `correct the MTU: \`nsenter --net=/proc/${fault.pid}/ns/net ip link set dev ${link} mtu ${hostMtu}\``,
           impact: `large packets ${mtu < hostMtu ? "to" : "from"} container ${fault.container} are lost`,
-        };
+        });
       }
     },
   },
@@ -99,14 +106,14 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "container-ports-exhausted",
     severity: "failing",
     area: "application",
-    *find({ containerFaults = [] }) {
+    *find({ containerFaults = [], containerHolders = [] }) {
       for (const { problem, ...fault } of containerFaults) {
         if (problem.type !== "ports") continue;
-        yield {
+        yield addWorkload(containerHolders, fault.address, {
           object: describeContainer(fault),
           ...explainExhaustion(problem, `/proc/${fault.pid}/ns/net`),
           impact: `container ${fault.container} cannot open connections to ${problem.destination}`,
-        };
+        });
       }
     },
   },
@@ -132,14 +139,16 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "accept-queue-full",
     severity: "failing",
     area: "application",
-    *find({ overflowingListeners = [] }) {
+    *find({ overflowingListeners = [], containerHolders = [] }) {
       for (const { task, address, port, backlog } of overflowingListeners) {
+        const container = containerHolders.find(({ id, isTask }) => id === task && !isTask);
+        const name = container === undefined ? `task ${task}` : `container ${container.name}`;
         yield {
-          object: `task ${task} (${address})`,
+          object: `${name} (${address})`,
           subjects: subjectsOf("task", task),
           cause: `the accept queue of port ${port} overflows: the application does not accept connections fast enough for its backlog of ${backlog}`,
           remedy: "if the application is hung, restart it; otherwise add tasks or workers, or raise its listen backlog",
-          impact: `connections to task ${task} on port ${port} are slow or time out`,
+          impact: `connections to ${name} on port ${port} are slow or time out`,
           scope: address,
         };
       }

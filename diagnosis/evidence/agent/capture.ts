@@ -22,7 +22,7 @@ export interface CaptureOptions {
   readonly containers: readonly AttachedContainer[];
   /** The layout, or the reason that the kernel has none. */
   readonly dropLayout: DropLayout | string;
-  readonly listTaskAddresses: Scene["listTaskAddresses"];
+  readonly listWorkloadAddresses: Scene["listWorkloadAddresses"];
 }
 
 /** An open namespace of a capture. */
@@ -122,7 +122,7 @@ export class LocalCapture {
   }
 
   #inspect(flow: CapturedFlow, listDrops: (site: OpenSite) => Site["events"]): void {
-    const { containers, listTaskAddresses } = this.#options;
+    const { containers, listWorkloadAddresses } = this.#options;
     const open = (container: AttachedContainer) => {
       const site = this.#open(container);
       if (site !== undefined && site.trace === undefined) site.events = listDrops(site);
@@ -134,7 +134,7 @@ export class LocalCapture {
       sites: this.#sites,
       containers,
       open,
-      listTaskAddresses,
+      listWorkloadAddresses,
     }))
       for (const [where, event] of this.#attempt("the last point was not examined", inspect) ?? [])
         this.#sites.find((site) => site === where)?.conditions.push(event);

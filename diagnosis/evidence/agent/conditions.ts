@@ -2,7 +2,7 @@ import { SocketDiag } from "../../../kernel/sockets/diag.ts";
 import type { Direction, Packet } from "../../../kernel/trace/events.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { inspectDrops, listIngressPrograms } from "./drop-sources.ts";
-import { inspectSegment, openEndpoint } from "./link-layer.ts";
+import { inspectSegment, openLinkEnd } from "./link-layer.ts";
 import { inspectNat } from "./nat-state.ts";
 import { inspectReturnRoute, inspectRouting, inspectUnsent } from "./routing.ts";
 import {
@@ -49,7 +49,7 @@ function inspectPath(scene: Scene, direction: Direction): Observation[] {
   const entry = frames.findLast(({ hook }) => hook === "prerouting");
   if (entry === undefined || frames.some(({ hook }) => hook === "input"))
     return [...inspectRouting(scene, host, direction), ...inspectEgress(scene, host, direction), ...receivers];
-  const sender = openEndpoint(scene, ({ name }) => name === entry.incoming);
+  const sender = openLinkEnd(scene, ({ name }) => name === entry.incoming);
   const bridge = findLink(host, sender?.port?.master);
   if (sender === undefined || bridge === undefined) return receivers;
   const isTranslated = last !== undefined && last.packet.destination !== frames[0]?.packet.destination;

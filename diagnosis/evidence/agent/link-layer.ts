@@ -23,7 +23,7 @@ import {
 // Examines the link between the namespace that routed a packet last and its next hop.
 
 /** One end of a link. `port` is the host's end of a container's veth pair. */
-export interface Endpoint {
+export interface LinkEnd {
   readonly site: Site;
   readonly link: Link;
   readonly port?: Link | undefined;
@@ -32,13 +32,13 @@ export interface Endpoint {
 interface Segment {
   readonly scene: Scene;
   readonly packet: Packet;
-  readonly sender: Endpoint;
+  readonly sender: LinkEnd;
   readonly hop: string;
   readonly neighbor: NeighborState | undefined;
 }
 
 /** Returns the container's end of a host link. */
-export function openEndpoint(scene: Scene, isPort: (port: Link) => boolean): Endpoint | undefined {
+export function openLinkEnd(scene: Scene, isPort: (port: Link) => boolean): LinkEnd | undefined {
   const container = scene.containers.find(({ ports }) => ports.some(isPort));
   const port = container && findLink(scene.host, container.ports.find(isPort)?.index);
   const site = container && port && scene.open(container);
@@ -47,7 +47,7 @@ export function openEndpoint(scene: Scene, isPort: (port: Link) => boolean): End
 }
 
 /** `entry` is the port through which a bridged packet entered, if the host translated it and resolves the next hop. */
-export function inspectSegment(scene: Scene, packet: Packet, sender: Endpoint, entry = sender.port): Observation[] {
+export function inspectSegment(scene: Scene, packet: Packet, sender: LinkEnd, entry = sender.port): Observation[] {
   const { site, link, port } = sender;
   const hop = link.loopback ? undefined : findNextHop(scene, site, packet, link.name);
   if (hop === undefined) return [];
@@ -64,7 +64,7 @@ export function inspectSegment(scene: Scene, packet: Packet, sender: Endpoint, e
   const receiver =
     owner === undefined
       ? findOwnAddress(scene.host, hop) && { site: scene.host, link: bridge }
-      : openEndpoint(scene, (each) => owner.ports.includes(each) && isOnBridge(each));
+      : openLinkEnd(scene, (each) => owner.ports.includes(each) && isOnBridge(each));
   if (receiver === undefined) return inspectMissingOwner(segment, bridge);
   if (receiver.site !== sender.site && receiver.site !== scene.host && hasArrived(receiver.site, packet)) return [];
   const found =
@@ -81,7 +81,7 @@ function hasArrived(site: Site, { direction }: Packet): boolean {
   return listSightings(site, direction).some(({ hook }) => hook === "prerouting");
 }
 
-function findLinkFault({ scene, packet, hop }: Segment, { site, link }: Endpoint): Observation | undefined {
+function findLinkFault({ scene, packet, hop }: Segment, { site, link }: LinkEnd): Observation | undefined {
   if (!link.up)
     return observe(site, packet, "link-down", { device: link.name, gateway: findMissingGateway(scene, site, hop) });
   // A veth pair accepts a VLAN tag in addition to the MTU. A length above the sender's MTU is an offloaded batch.
@@ -130,7 +130,7 @@ function findPairFault(
 /** Examines a next hop that exists and is connected, but has no neighbor entry. */
 function findResolutionFault(
   { scene, packet, hop, neighbor }: Segment,
-  { site, link, port }: Endpoint,
+  { site, link, port }: LinkEnd,
 ): Observation | undefined {
   if (neighbor === undefined) return undefined;
   const [device, isIpv6] = [link.name, hop.includes(":")];
@@ -149,7 +149,7 @@ function findResolutionFault(
 }
 
 /** Examines a resolved next hop that the frame did not reach. */
-function findAddressingFault(segment: Segment, bridge: Link, { link, port }: Endpoint): Observation | undefined {
+function findAddressingFault(segment: Segment, bridge: Link, { link, port }: LinkEnd): Observation | undefined {
   const { scene, packet, sender, hop, neighbor } = segment;
   const { host } = scene;
   if (neighbor?.mac !== link.mac) {
@@ -158,7 +158,7 @@ function findAddressingFault(segment: Segment, bridge: Link, { link, port }: End
   }
   if (port === undefined) return undefined;
   const entry = host.kernel.enter(() => readBridgeEntry(bridge.index, link.mac));
-  const twin = openEndpoint(scene, (each) => each.index !== port.index && hasPeerMac(host, bridge, each, link.mac));
+  const twin = openLinkEnd(scene, (each) => each.index !== port.index && hasPeerMac(host, bridge, each, link.mac));
   if (twin !== undefined) {
     const fresh = formatMac(Uint8Array.of(2, ...randomBytes(5)));
     const details = { device: twin.link.name, value: fresh, ports: [port.name, bridge.name] };
@@ -176,7 +176,7 @@ function hasPeerMac({ kernel }: Site, bridge: Link, port: Link, mac: string): bo
   return port.master === bridge.index && kernel.enter(() => readPeerMac(port.index)) === mac;
 }
 
-function inspectResolution({ packet, sender, hop, neighbor }: Segment, receiver?: Endpoint): Observation[] {
+function inspectResolution({ packet, sender, hop, neighbor }: Segment, receiver?: LinkEnd): Observation[] {
   const { site, link } = sender;
   const details = { device: link.name, address: hop };
   if (!link.running && link.kind !== "bridge") return [observe(site, packet, "no-carrier", details)];
@@ -191,7 +191,7 @@ function inspectResolution({ packet, sender, hop, neighbor }: Segment, receiver?
 
 function describeDuplicateAddress({ scene, packet, hop }: Segment, ...owners: AttachedContainer[]): Observation[] {
   const isRegistered = (container: AttachedContainer) =>
-    container.addresses.every((address) => scene.listTaskAddresses(hop).includes(address));
+    container.addresses.every((address) => scene.listWorkloadAddresses(hop).includes(address));
   // A container that has further addresses is more likely to have taken another container's address.
   const [suspect, other] = owners.sort(
     (a, b) => Number(isRegistered(a)) - Number(isRegistered(b)) || b.addresses.length - a.addresses.length,
@@ -203,13 +203,13 @@ function describeDuplicateAddress({ scene, packet, hop }: Segment, ...owners: At
   return [observe(site, packet, "duplicate-address", { ...describeAddress(own), ports })];
 }
 
-/** Identifies the container that has lost the address by its task's other addresses, or by the neighbor entry. */
+/** Identifies the container that has lost the address by its workload's other addresses, or by the neighbor entry. */
 function inspectMissingOwner(segment: Segment, bridge: Link): Observation[] {
   const { scene, packet, hop, neighbor } = segment;
   const { host, containers } = scene;
-  const siblings = scene.listTaskAddresses(hop);
+  const siblings = scene.listWorkloadAddresses(hop);
   const relative = containers.find(({ addresses }) => addresses.some((address) => siblings.includes(address)));
-  const former = openEndpoint(scene, (port) =>
+  const former = openLinkEnd(scene, (port) =>
     relative === undefined
       ? neighbor?.mac !== undefined && hasPeerMac(host, bridge, port, neighbor.mac)
       : port.master === bridge.index && relative.ports.includes(port),

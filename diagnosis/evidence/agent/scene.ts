@@ -23,8 +23,8 @@ export interface Scene {
   readonly containers: readonly AttachedContainer[];
   /** Returns undefined if the container has exited. */
   open(container: AttachedContainer): Site | undefined;
-  /** Returns all addresses of the task that has this address. */
-  listTaskAddresses(address: string): readonly string[];
+  /** Returns all addresses of the workload that has this address. */
+  listWorkloadAddresses(address: string): readonly string[];
 }
 
 /** A condition, and the namespace in which it can be repaired. */

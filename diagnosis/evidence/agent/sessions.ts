@@ -20,8 +20,8 @@ export interface SessionRequest extends Pick<CaptureOptions, "flow" | "servers">
 export interface SessionHost extends Pick<FeatureContext, "kernel" | "files" | "clock"> {
   /** The DC/OS mode supports kernels without nftables, and never loads it next to the host's iptables. */
   readonly isDcosMode?: boolean;
-  readonly listTaskAddresses?: Scene["listTaskAddresses"] | undefined;
-  /** Returns the addresses of the tasks that publish the flow's destination as a host port. */
+  readonly listWorkloadAddresses?: Scene["listWorkloadAddresses"] | undefined;
+  /** Returns the addresses of the workloads that publish the flow's destination as a host port. */
   readonly listPortTargets?: ((flow: CapturedFlow) => readonly string[]) | undefined;
 }
 
@@ -44,7 +44,7 @@ export class CaptureSessions {
 
   /** Returns the session's ID. Rejects with `busy` if too many captures are running. */
   async start(request: SessionRequest, caller: string, named: readonly NamedNamespace[] = []): Promise<string> {
-    const { kernel, clock, listTaskAddresses = () => [] } = this.host;
+    const { kernel, clock, listWorkloadAddresses = () => [] } = this.host;
     if (this.host.isDcosMode)
       throw new NetError("conflict", { tried: "start a capture", said: "the DC/OS mode does not use nftables" });
     const table = TRACE_TABLES.find((each) => !this.#usedTables.has(each));
@@ -59,7 +59,15 @@ export class CaptureSessions {
       const id = crypto.randomUUID();
       // Only this node knows the container behind a host port, whose routes and rules can stop the flow too.
       const servers = [...request.servers, ...(this.host.listPortTargets?.(request.flow) ?? [])];
-      const state = new LocalCapture({ ...request, servers, kernel, table, containers, dropLayout, listTaskAddresses });
+      const state = new LocalCapture({
+        ...request,
+        servers,
+        kernel,
+        table,
+        containers,
+        dropLayout,
+        listWorkloadAddresses,
+      });
       const cancel = clock.schedule(request.durationMs, () => this.#expire(id));
       this.#sessions.set(id, { caller, table, state, cancel });
       return id;

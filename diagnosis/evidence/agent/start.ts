@@ -3,7 +3,7 @@ import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { isReachable } from "../../../inventory/reachable.ts";
-import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
+import type { Workload } from "../../../inventory/workload.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
@@ -67,12 +67,12 @@ export class RunningEvidence implements RunningFeature {
     const { kernel, files, config, clock, isStatic } = this.context;
     this.#loaded ??= Promise.all([import("./sessions.ts"), import("./coordinator.ts")]).then(
       ([{ CaptureSessions }, { CaptureCoordinator }]) => {
-        const listTaskAddresses = (address: string) => this.#listTaskAddresses(address);
+        const listWorkloadAddresses = (address: string) => this.#listWorkloadAddresses(address);
         const sessions = new CaptureSessions({
           kernel,
           files,
           clock,
-          listTaskAddresses,
+          listWorkloadAddresses,
           listPortTargets: (flow) => this.#listPortTargets(flow),
           isDcosMode: isDcosMode(config),
         });
@@ -85,20 +85,23 @@ export class RunningEvidence implements RunningFeature {
     return this.#loaded;
   }
 
-  #listTaskAddresses(address: string): string[] {
-    for (const { body } of this.context.state.facts().tasks.values().filter(isReachable)) {
-      const addresses = body.addresses.map((each) => each.address);
-      if (body.state === "running" && addresses.includes(address)) return addresses;
-    }
-    return [];
+  #listWorkloadAddresses(address: string): string[] {
+    const holder = this.context.state.facts().inventory.at(address);
+    return holder?.state === "running" && isReachable(holder) ? holder.addresses.map((each) => each.address) : [];
   }
 
   #listPortTargets({ protocol, destination, destinationPort }: CapturedFlow): string[] {
     if (destination === undefined || destinationPort === undefined) return [];
-    return [...this.context.state.facts().tasks.values()].flatMap(({ body }) => {
-      if (body.state !== "running" || !body.agent.addresses.includes(destination)) return [];
-      return findPortTarget(body, protocol, parseIp(destination), destinationPort)?.addresses ?? [];
-    });
+    const { inventory, nodes } = this.context.state.facts();
+    const isOwn = nodes.get(this.source.self.id)?.fact.body.addresses.includes(destination) === true;
+    const isPublisher = ({ node, state, ports, tasks }: Workload): boolean =>
+      state === "running" &&
+      ports.some((port) => port.protocol === protocol && port.host === destinationPort) &&
+      ((isOwn && node === this.source.self.id) || tasks.some(({ body }) => body.agent.addresses.includes(destination)));
+    const { family } = parseIp(destination);
+    return [...inventory.values().filter(isPublisher)]
+      .flatMap(({ addresses }) => addresses.map(({ address }) => address))
+      .filter((address) => parseIp(address).family === family);
   }
 
   #findNode(node: string): CaptureNode | undefined {
