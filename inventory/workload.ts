@@ -89,6 +89,8 @@ export interface Inventory {
   since(before: Inventory): Set<string>;
   /** Returns the overlay whose range contains a canonical address. */
   overlayOf(address: string): string | undefined;
+  /** Adds the host ports that a node forwards to these addresses. `Workload.ports` covers all of its addresses. */
+  withHostPorts(declared: readonly TaskPort[], node: string, addresses: readonly string[]): readonly TaskPort[];
 }
 
 const CONTAINER_ID = /^[0-9a-f]{64}$/;

@@ -1,5 +1,5 @@
 import { chooseHolder } from "../../inventory/holder.ts";
-import type { RegisteredTask } from "../../inventory/task.ts";
+import type { RegisteredTask, TaskPort } from "../../inventory/task.ts";
 import type { Inventory, Workload, WorkloadNames } from "../../inventory/workload.ts";
 import type { Changes } from "../../lib/collections/delta.ts";
 import { sameItems } from "../../lib/collections/memo.ts";
@@ -8,7 +8,7 @@ import { TrieIndex } from "../../lib/collections/trie-index.ts";
 import { type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
 import { findContainerId, nameTask } from "./names.ts";
 import { findOverlay, listHostKeys, listOverlayPrefixes, type NodeTable, type Site } from "./site.ts";
-import { type FindHostPorts, findNode, listTaskAddresses, type Reports, translate } from "./translate.ts";
+import { addHostPorts, type FindHostPorts, findNode, listTaskAddresses, type Reports, translate } from "./translate.ts";
 
 const REPORT_TABLES = ["tasks", "endpoints", "localEndpoints", "attachments"] as const;
 type ReportTable = (typeof REPORT_TABLES)[number];
@@ -127,6 +127,11 @@ export class FactInventory implements Inventory {
 
   overlayOf(address: string): string | undefined {
     return findOverlay(this.#site, address);
+  }
+
+  withHostPorts(declared: readonly TaskPort[], node: string, addresses: readonly string[]): readonly TaskPort[] {
+    const ranges = addresses.flatMap((address) => this.#findHostPorts(node, address) ?? []);
+    return addHostPorts(declared, ranges);
   }
 
   readonly #findHostPorts: FindHostPorts = (node, address) => {

@@ -66,10 +66,10 @@ export function nameContainer(container: ContainerReport): Names {
   };
 }
 
-export function nameAttachment({ id, framework, name }: AttachmentBody): Names {
+export function nameAttachment({ id, framework, name, group = framework, service = name }: AttachmentBody): Names {
   const runtime = framework === "cni" || framework === "docker" ? framework : "mesos";
   const legacy: LegacyIdentity = { kind: "attachment", id, framework, name };
-  return { runtime, group: framework, service: name, instance: shortenId(id), runtimeId: id, legacy };
+  return { runtime, group, service, instance: shortenId(id), runtimeId: id, legacy };
 }
 
 /** The framework ID of a local source is `SOURCE.NODE.NAME`. */

@@ -98,7 +98,7 @@ function listAddresses(reports: Reports, container: ContainerReport | undefined,
 }
 
 /** Adds the host ports that the workload's node forwards to it. A declared port keeps its name. */
-function addHostPorts(ports: readonly TaskPort[], ranges: readonly HostPortRange[]): readonly TaskPort[] {
+export function addHostPorts(ports: readonly TaskPort[], ranges: readonly HostPortRange[]): readonly TaskPort[] {
   if (ranges.length === 0) return ports;
   const declared = new Map(ports.map((port) => [`${port.protocol} ${port.container}`, port]));
   const known = new Set(ports.map(({ protocol, host }) => `${protocol} ${host}`));

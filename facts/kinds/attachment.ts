@@ -4,8 +4,8 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
 /**
- * The identity of a container that has overlay addresses, but neither a task nor an endpoint. Published only while a
- * network policy exists. Key: the ID. Owner: the container's node.
+ * A container with overlay addresses that neither a task nor an endpoint lists. Key: the ID. Owner: the container's
+ * node. Older releases publish it only while a network policy exists.
  */
 export interface AttachmentFact extends FactHead {
   readonly kind: "attachment";
@@ -20,6 +20,9 @@ export interface AttachmentBody {
   /** Canonical addresses. */
   readonly addresses: readonly string[];
   readonly identity?: Identity;
+  /** Absent if they equal `framework` and `name`, and in older releases. */
+  readonly group?: string;
+  readonly service?: string;
 }
 
 export const attachments: KindDefinition<AttachmentFact> = {
@@ -32,6 +35,8 @@ export const attachments: KindDefinition<AttachmentFact> = {
     name: text(LIMIT.text),
     addresses: list(ipText, LIMIT.addresses, 1),
     identity: maybe(identityShape),
+    group: maybe(text(LIMIT.text)),
+    service: maybe(text(LIMIT.text)),
   }),
   keyOf: ({ id }) => id,
 };

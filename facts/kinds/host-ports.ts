@@ -4,8 +4,8 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
 /**
- * The host ports that a node forwards to one overlay address. Published only while a network policy exists.
- * Key: `<owner>~<address>`. Owner: the container's node.
+ * The host ports that a node forwards to one container address. Key: `<owner>~<address>`. Owner: the container's node.
+ * Older releases publish it only while a network policy exists.
  */
 export interface HostPortsFact extends FactHead {
   readonly kind: "host-ports";

@@ -3,6 +3,7 @@ import { asRecord } from "../../../lib/formats/object.ts";
 import type { Identity } from "../../identity.ts";
 import { readFramework } from "./cluster.ts";
 import { readId } from "./task-json.ts";
+import { readComposeTaskName } from "./task-ports.ts";
 import { indexExecutors, readTask } from "./task-read.ts";
 
 /** A Mesos container and the identity of its first task. */
@@ -11,6 +12,9 @@ export interface MesosContainer {
   readonly framework: string;
   readonly name: string;
   readonly identity?: Identity;
+  /** Set for a task of mesos-compose. */
+  readonly group?: string;
+  readonly service?: string;
 }
 
 /** A task is queued until its executor has registered, which the executor does over the container's network. */
@@ -38,11 +42,13 @@ export function readMesosContainers(containers: unknown, state: unknown): MesosC
       (each) => each.frameworkId === framework?.id && (each.executor ?? each.id) === readId(executor_id),
     );
     if (id === undefined || !framework?.name || task === undefined) return [];
+    const compose = readComposeTaskName({ name: task.name, ...(task.discovery && { discovery: task.discovery }) });
     return {
       id,
       framework: framework.name,
       name: task.discovery?.name || task.name || task.id,
       ...(task.identity !== undefined && { identity: task.identity }),
+      ...(compose !== undefined && { group: compose.project, service: compose.service }),
     };
   });
 }

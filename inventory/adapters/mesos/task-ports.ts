@@ -72,7 +72,8 @@ export function resolveScopes(
 }
 
 /** Returns the project and service of a task of mesos-compose, whose discovery name repeats the parts of its name. */
-export function readComposeTaskName({ name, discovery }: Task): { project: string; service: string } | undefined {
+export function readComposeTaskName(task: Pick<Task, "name" | "discovery">): { project: string; service: string } | undefined {
+  const { name, discovery } = task;
   if (!name.includes(":")) return undefined;
   const [prefix, project, service, ...rest] = name.split(":");
   if (!prefix || !project || !service || rest.length > 0) return undefined;
