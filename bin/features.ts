@@ -11,6 +11,7 @@ import { restFeature } from "../agent/rest/feature.ts";
 import { settingsFeature } from "../agent/settings/feature.ts";
 import { statusFeature } from "../agent/status/feature.ts";
 import { bindingsFeature } from "../bindings/agent/feature.ts";
+import { attachmentsFeature } from "../containers/attachments/feature.ts";
 import { cniServerFeature } from "../containers/cni-server/feature.ts";
 import { composeFeature } from "../containers/compose/agent/feature.ts";
 import { dockerFeature } from "../containers/docker/feature.ts";
@@ -86,6 +87,7 @@ export const FEATURES: readonly Feature[] = [
   drainFeature,
   guardFeature,
   wireguardFeature,
+  attachmentsFeature,
   policyFeature,
   policyEngineFeature,
   egressFeature,

@@ -22,6 +22,9 @@ export interface ContainerReport<Network extends ContainerNetwork = ContainerNet
   readonly health?: Health;
 }
 
+/** The `runtime` of a container that is known only by its address leases. No task source reports it. */
+export const UNKNOWN_RUNTIME = "cni";
+
 export interface ContainerNetwork {
   /** Absent if the network exists only on the container's node. */
   readonly overlay?: string;

@@ -52,7 +52,7 @@ export function findWorkload(inventory: Inventory, word: string): Workload {
 export function listNames(workload: WorkloadNames): string[] {
   const { service, instance, runtimeId, legacy, tasks } = workload;
   const names = [formatService(workload), service, instance, runtimeId];
-  if (legacy !== undefined) names.push(legacy.name, `${legacy.name}.${legacy.framework}`);
+  if (legacy !== undefined) names.push(legacy.id, legacy.name, `${legacy.name}.${legacy.framework}`);
   for (const { body } of tasks) names.push(body.id, body.name);
   return names;
 }

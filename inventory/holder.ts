@@ -1,6 +1,6 @@
 import { compareText } from "../lib/text/compare.ts";
 import { prefer } from "./reachable.ts";
-import type { LegacyIdentity, Workload } from "./workload.ts";
+import type { Inventory, LegacyIdentity, Workload } from "./workload.ts";
 
 const DETAIL: Readonly<Record<LegacyIdentity["kind"], number>> = { task: 2, container: 1, attachment: 0 };
 
@@ -31,6 +31,14 @@ export function chooseHolder(
   const sorted = visible.filter((each) => !isShadowed(each)).sort((a, b) => compareText(a.id, b.id));
   const latest = sorted.reduce((a, b) => (b.since > a.since ? b : a));
   return latest.pod === undefined ? latest : sorted.find(({ pod }) => pod === latest.pod);
+}
+
+/** Returns the tasks of the workload's pod that share its addresses, first task first, or else only the workload. */
+export function listPodMembers(inventory: Inventory, workload: Workload, addresses: readonly string[]): Workload[] {
+  const [address] = addresses;
+  if (workload.pod === undefined || address === undefined) return [workload];
+  const members = inventory.claimants(address).filter(({ pod, state }) => pod === workload.pod && state !== "terminal");
+  return members.length === 0 ? [workload] : members.sort((a, b) => compareText(a.id, b.id));
 }
 
 function detailOf({ legacy }: Workload): number {

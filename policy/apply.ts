@@ -5,7 +5,7 @@ import type { ProtectedTable } from "../kernel/nft/protected-table.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import { runSliced } from "../lib/scheduling/time-slice.ts";
-import type { Workload } from "./model.ts";
+import type { Subject } from "./model.ts";
 import { type CompilerInput, TableCompiler } from "./table/compiler.ts";
 import { encodeChange, encodeClearing } from "./table/encode.ts";
 import { POLICY_TABLE, type TableChange } from "./table/objects.ts";
@@ -70,7 +70,7 @@ export class PolicyTable {
     return this.#isApplied && this.#table.hasDrift();
   }
 
-  listUnenforced(): Workload[] {
+  listUnenforced(): Subject[] {
     return this.#compiler?.listUnenforced() ?? [];
   }
 

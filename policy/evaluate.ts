@@ -1,5 +1,5 @@
 import { contains, parseIp, parsePrefix } from "../lib/address.ts";
-import type { Connection, Decision, Direction, Endpoint, Peer, Policy, PortRule, Rule, Verdict } from "./model.ts";
+import type { Connection, ConnectionEnd, Decision, Direction, Peer, Policy, PortRule, Rule, Verdict } from "./model.ts";
 import { selects } from "./selector.ts";
 
 /** The default addresses of every node's DNS server. */
@@ -65,14 +65,18 @@ function isDnsQuery({ server, protocol, port }: Connection, dns: readonly string
   return port === 53 && protocol !== "sctp" && dns.includes(server.address ?? "");
 }
 
-export function ruleMatches({ peers, ports }: Rule, end: Endpoint, connection: Omit<Connection, "client">): boolean {
+export function ruleMatches(
+  { peers, ports }: Rule,
+  end: ConnectionEnd,
+  connection: Omit<Connection, "client">,
+): boolean {
   return (
     (ports === undefined || ports.some((port) => portMatches(port, connection))) &&
     (peers === undefined || peers.some((peer) => peerMatches(peer, end)))
   );
 }
 
-function peerMatches(peer: Peer, end: Endpoint): boolean {
+function peerMatches(peer: Peer, end: ConnectionEnd): boolean {
   if (peer.kind === "tasks") return end.kind === "workload" && selects(peer.selector, end.workload);
   if (peer.kind === "nodes") return end.kind === "node";
   if (end.address === undefined) return false;

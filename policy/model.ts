@@ -60,7 +60,10 @@ export type PortRule =
 
 /** The properties that selectors match. */
 export interface Identity {
-  /** The framework's name. Absent for a container that is not a task. */
+  /** The workload's service and group. `groups` has the Mesos network groups. */
+  readonly service?: string;
+  readonly serviceGroup?: string;
+  /** The workload's `legacy` names. */
   readonly framework?: string;
   readonly name?: string;
   readonly network?: string;
@@ -68,7 +71,7 @@ export interface Identity {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-export interface WorkloadPort {
+export interface SubjectPort {
   readonly protocol: PolicyProtocol;
   readonly container: number;
   /** The published port on the node. */
@@ -77,28 +80,28 @@ export interface WorkloadPort {
 }
 
 /**
- * One network attachment of a task or container. A task on two networks is two workloads. A host-mode task is not a
- * workload, because its traffic cannot be distinguished from its node's.
+ * One workload on one network, so a container on two networks is two subjects. A host-mode task is not a
+ * subject, because its traffic cannot be distinguished from its node's.
  */
-export interface Workload extends Identity {
-  /** Unique in the cluster, and stable while the attachment exists. */
+export interface Subject extends Identity {
+  /** Unique in the cluster, and stable while the workload is on the network. */
   readonly id: string;
   /** The ID of the workload's node. */
   readonly node: string;
   readonly addresses: readonly string[];
-  readonly ports: readonly WorkloadPort[];
+  readonly ports: readonly SubjectPort[];
 }
 
 /** One end of a connection. A hypothetical end in a test has no address. */
-export type Endpoint =
-  | { readonly kind: "workload"; readonly workload: Workload; readonly address?: string }
+export type ConnectionEnd =
+  | { readonly kind: "workload"; readonly workload: Subject; readonly address?: string }
   | { readonly kind: "node"; readonly node: string; readonly address?: string }
   | { readonly kind: "external"; readonly address: string };
 
 /** A connection after translation: `server` is the backend of a virtual IP or host port. */
 export interface Connection {
-  readonly client: Endpoint;
-  readonly server: Endpoint;
+  readonly client: ConnectionEnd;
+  readonly server: ConnectionEnd;
   /** `icmp` stands for every protocol without ports. */
   readonly protocol: PolicyProtocol | "icmp";
   /** 0 for `icmp`. */

@@ -1,5 +1,5 @@
 import { type Path, PolicyError, quote, readText } from "./fields.ts";
-import type { PolicyProtocol, PortRule, WorkloadPort } from "./model.ts";
+import type { PolicyProtocol, PortRule, SubjectPort } from "./model.ts";
 
 const PROTOCOLS: readonly PolicyProtocol[] = ["tcp", "udp", "sctp"];
 const MAX_PORT = 65_535;
@@ -53,7 +53,7 @@ export function formatProbedPort(port: ProbedPort): string {
 }
 
 /** Returns the port's number, or undefined if the server has no port of that name. */
-export function resolvePort(port: ProbedPort, ports: readonly WorkloadPort[]): number | undefined {
+export function resolvePort(port: ProbedPort, ports: readonly SubjectPort[]): number | undefined {
   if (!("name" in port)) return port.port;
   return ports.find(({ name, protocol }) => name === port.name && protocol === port.protocol)?.container;
 }

@@ -1,5 +1,6 @@
+import { formatService } from "../inventory/workload.ts";
 import { formatInline } from "./format.ts";
-import type { Identity, Match, Selector, Workload } from "./model.ts";
+import type { Identity, Match, Selector } from "./model.ts";
 
 const MAX_EXAMPLES = 64;
 
@@ -57,7 +58,12 @@ export function formatIdentity({ framework, name, network, groups, labels }: Ide
   return formatInline(Object.fromEntries(Object.entries(values).filter(([, value]) => value)));
 }
 
-/** Returns `NAME.FRAMEWORK`, which `policy check` and `trace` accept. */
-export function formatWorkload({ name, framework, id }: Workload): string {
-  return [name ?? id, framework ?? []].flat().join(".");
+/** Returns `SERVICE.GROUP`, which `policy check` and `trace` accept. Stored denials may have only the legacy names. */
+export function formatSubject({
+  name = "",
+  framework = "",
+  service = name,
+  serviceGroup = framework,
+}: Identity): string {
+  return formatService({ service, group: serviceGroup });
 }

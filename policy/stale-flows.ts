@@ -1,7 +1,7 @@
 import type { Conntrack } from "../kernel/conntrack/conntrack.ts";
 import { FAMILIES, type Ip, parseIp } from "../lib/address.ts";
+import type { SubjectDelta } from "./subject-index.ts";
 import { PROTOCOL_NUMBER } from "./table/keys.ts";
-import type { WorkloadDelta } from "./workload-holders.ts";
 
 /**
  * Deletes the tracked flows of addresses whose workload has ended. The next holder of such an address would otherwise
@@ -13,7 +13,7 @@ export class StaleFlows {
   constructor(private readonly conntrack: Conntrack) {}
 
   /** Returns the nodes of the workloads that ended. */
-  note({ addresses }: WorkloadDelta): string[] {
+  note({ addresses }: SubjectDelta): string[] {
     return addresses.flatMap(({ address, before, after }) => {
       // An attachment without an identity becomes a task without a change of container.
       const isSameContainer = after !== undefined && (after.id === before?.id || before?.kind === "attachment");

@@ -11,7 +11,7 @@ import {
 import { asEnforced, evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
 import { formatTest } from "./format.ts";
-import type { Connection, Direction, Endpoint, Identity, Policy, PolicyTest, TestEnd } from "./model.ts";
+import type { Connection, ConnectionEnd, Direction, Identity, Policy, PolicyTest, TestEnd } from "./model.ts";
 import { type ProbedPort, readProbedPort } from "./port.ts";
 import { formatIdentity, listExamples, selects } from "./selector.ts";
 
@@ -110,8 +110,8 @@ function* judgePair(pair: Pair): Generator<void, string | undefined> {
     for (const to of serverAddresses) {
       yield;
       const connection: Connection = {
-        client: toEndpoint(client, "client", from, port),
-        server: toEndpoint(server, "server", to, port),
+        client: toConnectionEnd(client, "client", from, port),
+        server: toConnectionEnd(server, "server", to, port),
         protocol: port.protocol,
         // A named port has no known number. Port 0 matches its name and a whole protocol, but no numbered rule.
         port: "name" in port ? 0 : port.port,
@@ -169,7 +169,7 @@ function listBoundaries(range: Prefix, prefixes: readonly Prefix[]): Ip[] {
 }
 
 /** The two ends are on different nodes, so that the exemption for a task's own node does not apply. */
-function toEndpoint(end: Example, role: string, address: string | undefined, port: ProbedPort): Endpoint {
+function toConnectionEnd(end: Example, role: string, address: string | undefined, port: ProbedPort): ConnectionEnd {
   if (end.kind === "address") return { kind: "external", address: end.address };
   const at = address === undefined ? {} : { address };
   if (end.kind === "nodes") return { kind: "node", node: role, ...at };

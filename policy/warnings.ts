@@ -4,9 +4,9 @@ import { evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
 import type { Path } from "./fields.ts";
 import { formatSelector, PEER_KEY } from "./format.ts";
-import { DIRECTIONS, type Endpoint, type Policy, type PolicyTest, type Selector, type Workload } from "./model.ts";
+import { type ConnectionEnd, DIRECTIONS, type Policy, type PolicyTest, type Selector, type Subject } from "./model.ts";
 import { formatPortRule, readProbedPort, resolvePort } from "./port.ts";
-import { formatWorkload, selects } from "./selector.ts";
+import { formatSubject, selects } from "./selector.ts";
 import { listPoliciesForTests } from "./tests.ts";
 
 const MAX_NAMES_SHOWN = 5;
@@ -21,8 +21,8 @@ export interface PolicyWarning {
 }
 
 export interface RunningTasks {
-  readonly workloads: readonly Workload[];
-  readonly hostMode: readonly Workload[];
+  readonly workloads: readonly Subject[];
+  readonly hostMode: readonly Subject[];
   /** The names of the overlays. Policies are enforced only on those. */
   readonly overlays: ReadonlySet<string>;
   /** Absent if policies do not restrict the connections to Mesos agents. */
@@ -42,7 +42,7 @@ export interface Executors {
 
 /** The running tasks, prepared for many lookups. */
 interface TaskFinder extends Omit<RunningTasks, "workloads"> {
-  select(selector: Selector): readonly Workload[];
+  select(selector: Selector): readonly Subject[];
   readonly names: ReadonlySet<string>;
 }
 
@@ -101,14 +101,14 @@ function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder
     return ({ [key]: match }: Selector) =>
       match === undefined || match.negated ? undefined : match.values.flatMap((value) => groups.get(value) ?? []);
   });
-  const select = (selector: Selector): Workload[] =>
+  const select = (selector: Selector): Subject[] =>
     (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => selects(selector, workload));
   return { ...rest, select, names: new Set(workloads.flatMap(({ name }) => name ?? [])) };
 }
 
 /** Keeps one of the workloads that no selector or port name can distinguish. */
-function withoutReplicas(workloads: readonly Workload[]): Workload[] {
-  const keyOf = ({ framework, name, network, groups, labels, ports }: Workload): string =>
+function withoutReplicas(workloads: readonly Subject[]): Subject[] {
+  const keyOf = ({ framework, name, network, groups, labels, ports }: Subject): string =>
     JSON.stringify([framework, name, network, groups, labels, ports.map(({ host: _, ...port }) => port)]);
   return [...new Map(workloads.map((workload) => [keyOf(workload), workload])).values()];
 }
@@ -153,9 +153,9 @@ function* reviewExecutors(
 ): Generator<void, string | undefined> {
   if (policy.egress === undefined || !executors?.areExpected) return undefined;
   const { port, workloads, addresses } = executors;
-  const isRefused = (deciding: readonly Policy[], workload: Workload): boolean => {
+  const isRefused = (deciding: readonly Policy[], workload: Subject): boolean => {
     const address = addresses.get(workload.node);
-    const server: Endpoint = { kind: "node", node: workload.node, ...(address !== undefined && { address }) };
+    const server: ConnectionEnd = { kind: "node", node: workload.node, ...(address !== undefined && { address }) };
     return !evaluate(deciding, { client: { kind: "workload", workload }, server, protocol: "tcp", port }).allowed;
   };
   const explain = (tasks: string): string =>
@@ -163,12 +163,12 @@ function* reviewExecutors(
   const selected = select(policy.tasks);
   if (selected.length === 0) {
     const [node = ""] = addresses.keys();
-    const future: Workload = { id: "", node, groups: [], labels: {}, addresses: [], ports: [] };
+    const future: Subject = { id: "", node, groups: [], labels: {}, addresses: [], ports: [] };
     return isRefused([...policies, { ...policy, mode: "enforce", tasks: {} }], future)
       ? explain("Mesos tasks")
       : undefined;
   }
-  const refused: Workload[] = [];
+  const refused: Subject[] = [];
   for (const workload of selected.filter(({ id, network = "" }) => workloads.has(id) && overlays.has(network))) {
     if (isRefused(policies, workload)) refused.push(workload);
     yield;
@@ -207,7 +207,7 @@ function* reviewTest(
   test: PolicyTest,
   { select }: TaskFinder,
 ): Generator<void, string | undefined> {
-  const [clients = [], servers = []] = [test.from, test.to].map((end): Endpoint[] => {
+  const [clients = [], servers = []] = [test.from, test.to].map((end): ConnectionEnd[] => {
     if (end?.kind === "address") return [{ kind: "external", address: end.address }];
     if (end?.kind === "nodes") return [];
     return select(end?.selector ?? owner.tasks)
@@ -231,10 +231,10 @@ function* reviewTest(
   return undefined;
 }
 
-function formatEnd(end: Endpoint): string {
-  return end.kind === "workload" ? formatWorkload(end.workload) : (end.address ?? "");
+function formatEnd(end: ConnectionEnd): string {
+  return end.kind === "workload" ? formatSubject(end.workload) : (end.address ?? "");
 }
 
-function listNames(workloads: readonly Workload[]): string {
-  return formatList([...new Set(workloads.map(formatWorkload))].sort(), MAX_NAMES_SHOWN);
+function listNames(workloads: readonly Subject[]): string {
+  return formatList([...new Set(workloads.map(formatSubject))].sort(), MAX_NAMES_SHOWN);
 }

@@ -1,3 +1,4 @@
+import type { Cancel } from "../../lib/clock.ts";
 import { StateSlot } from "../http/state-slot.ts";
 
 /** The containers that an engine has attached to overlays through its driver, and that have no CNI record. */
@@ -16,6 +17,12 @@ export interface EngineProxyPort {
 }
 
 export const ENGINE_CONTAINERS = new StateSlot<EngineContainers>("engine containers");
+
+/**
+ * Identifies the running containers at once, and calls `onPublished` when all of them are in a complete inventory. Until
+ * the result is called, starting containers are identified as early as possible. Absent in the DC/OS mode.
+ */
+export const AWAIT_ATTACHMENTS = new StateSlot<(onPublished: () => void) => Cancel>("await attachments");
 
 /** The input of the finding about Mesos executors. Each feature that can refuse an executor observes one field. */
 export interface MesosContainerObservations {

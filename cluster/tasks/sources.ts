@@ -14,6 +14,7 @@ import {
   type SourceSink,
   type TaskDelta,
 } from "../../inventory/adapters/source.ts";
+import { UNKNOWN_RUNTIME } from "../../inventory/container.ts";
 import { keyOfTask, type Task, taskKey } from "../../inventory/task.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import type { NetError } from "../../lib/error.ts";
@@ -201,7 +202,8 @@ export class TaskSources {
   #removeUnreportedEndpoints(): void {
     const { id, view, publisher } = this.#options.member;
     for (const fact of CONTAINER_KINDS.flatMap((kind) => view.ownedBy(id, kind)))
-      if (!this.#running.some((running) => running.hasEndpoint(fact.body.id))) publisher.remove(fact);
+      if (fact.body.runtime !== UNKNOWN_RUNTIME && !this.#running.some((running) => running.hasEndpoint(fact.body.id)))
+        publisher.remove(fact);
   }
 
   /** Overrides the Mesos masters' reports of the tasks that ran on this host before it rebooted. */

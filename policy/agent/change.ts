@@ -16,16 +16,16 @@ import { diffPolicy, unknownPolicyError } from "../change.ts";
 import { parsePolicy } from "../document.ts";
 import { PolicyError } from "../fields.ts";
 import type { Policy } from "../model.ts";
+import type { IndexedSubject } from "../subjects.ts";
 import { runTests, type TestResult, type TestTopology } from "../tests.ts";
 import { type Executors, findWarnings } from "../warnings.ts";
-import { containerKeyOf, type IndexedWorkload } from "../workload-claims.ts";
 import type { PolicyChange, PolicyStore } from "./policy-store.ts";
-import type { SharedWorkloads } from "./workloads.ts";
+import type { SharedSubjects } from "./subjects.ts";
 
 export interface ChangeContext extends Pick<Services, "log" | "clock"> {
   readonly source: ClusterSource;
   readonly store: PolicyStore;
-  readonly workloads: SharedWorkloads;
+  readonly workloads: SharedSubjects;
   readonly config: Pick<Config, "dns_addresses" | "mesos_agent" | "mesos_agent_access" | "mesos_master">;
 }
 
@@ -98,13 +98,13 @@ export async function reviewPolicies(
 function describeExecutors(
   source: ClusterSource,
   config: ChangeContext["config"],
-  all: readonly IndexedWorkload[],
+  all: readonly IndexedSubject[],
 ): Executors | undefined {
   if (config.mesos_agent_access === "open") return undefined;
   const agent = findMesosAgentPort(config);
   const { tasks } = source.facts.view.snapshot();
   // The executor of the Docker containerizer runs on the host.
-  const withExecutor = all.filter((workload) => tasks.get(containerKeyOf(workload))?.body.runtime === "mesos");
+  const withExecutor = all.filter(({ workloadId }) => tasks.get(workloadId)?.body.runtime === "mesos");
   return {
     port: agent?.port ?? DEFAULT_MESOS_AGENT_PORT,
     workloads: new Set(withExecutor.map(({ id }) => id)),

@@ -1,25 +1,28 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { ambiguousError, matchWorkloads, unknownWorkloadError } from "../../inventory/find.ts";
+import { formatService, shortenId, type Workload } from "../../inventory/workload.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTrace } from "../../l4lb/api/vip-trace.ts";
 import { collectBackends } from "../../l4lb/row.ts";
 import { isSharedBackend } from "../../l4lb/shared-backend.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { findClosestMatch } from "../../lib/text/nearest.ts";
+import type { CheckedEnd } from "../api/policy-check.ts";
 import type { PolicyProtocol } from "../model.ts";
 import type { ProbedPort } from "../port.ts";
-import { formatWorkload } from "../selector.ts";
-import type { IndexedWorkload, WorkloadIndex } from "../workloads.ts";
+import { formatSubject } from "../selector.ts";
+import type { SubjectIndex } from "../subject-index.ts";
+import { describeWorkload, findSubjects, type IndexedSubject } from "../subjects.ts";
 import type { Topology } from "./table-input.ts";
 
 /** A client or server, with the addresses that it can use. */
-export type Party = { readonly name: string; readonly addresses: readonly string[] } & (
-  | { readonly kind: "workload"; readonly workload: IndexedWorkload }
-  /** `task` is set if the user named a task in host mode. */
-  | { readonly kind: "node"; readonly node: string; readonly task?: IndexedWorkload }
-  | { readonly kind: "external" }
-);
+export type Party = Pick<CheckedEnd, "name" | "service"> & { readonly addresses: readonly string[] } & (
+    | { readonly kind: "workload"; readonly workload: IndexedSubject }
+    /** `task` is set if the user named a task in host mode. */
+    | { readonly kind: "node"; readonly node: string; readonly task?: IndexedSubject }
+    | { readonly kind: "external" }
+  );
 
 export interface Target {
   readonly party: Party;
@@ -30,28 +33,29 @@ export interface Target {
 
 export interface Directory {
   readonly state: ApiState;
-  readonly index: WorkloadIndex;
+  readonly index: SubjectIndex;
   readonly cluster: Cluster;
   readonly topology: Topology;
 }
 
-const MIN_ID_PREFIX = 12;
+type Role = "client" | "server";
 
-/** Finds the addresses, nodes, tasks or containers that a word names. Throws a NetError `not-found`. */
+const MAX_QUOTED_LENGTH = 100;
+
+/** Finds the addresses, nodes or workloads that a word names. Throws a NetError `not-found` or `invalid`. */
 export function findClients(directory: Directory, word: string): Party[] {
-  const parties = findParties(directory, word, "client");
-  if (parties.length > 0) return parties;
-  throw notFoundError(directory, word, "task, container, node or address");
+  const { parties, workloads } = findParties(directory, word, "client");
+  return parties.length > 0 ? parties : selectService(directory, word, workloads, "client");
 }
 
 /** Like {@link findClients}, but also finds the backends of a virtual IP. A task's name takes precedence. */
 export function findTargets(directory: Directory, word: string, port: ProbedPort): Target[] {
-  const parties = findParties(directory, word, "server");
+  const { parties, workloads } = findParties(directory, word, "server");
   const isTask = parties.some((party) => party.kind === "workload" || (party.kind === "node" && party.task));
   const backends = isTask && !hasOnlyVipPort(parties, port) ? [] : findBackends(directory, word, port);
   if (backends.length > 0) return backends;
-  if (parties.length > 0) return parties.map((party) => ({ party, port }));
-  throw notFoundError(directory, word, "task, container, node, address or virtual IP with that port");
+  const servers = parties.length > 0 ? parties : selectService(directory, word, workloads, "server");
+  return servers.map((party) => ({ party, port }));
 }
 
 /** A virtual IP is often named like its tasks. The port shows which of the two the user means. */
@@ -74,22 +78,55 @@ export function findPublished(
   return undefined;
 }
 
-function findParties(directory: Directory, word: string, role: "client" | "server"): Party[] {
-  const { state, index } = directory;
+/** `parties` has the meanings that precede a virtual IP's name, and `workloads` all workloads that the word names. */
+function findParties(directory: Directory, word: string, role: Role): { parties: Party[]; workloads: Workload[] } {
+  const { nodes, inventory } = directory.state.facts();
   const ip = tryParseIp(word);
-  if (ip !== undefined) return [findHolder(directory, formatIp(ip))];
-  const nodes = [...state.facts().nodes].filter(([id, { fact }]) => id === word || fact.body.name === word);
-  if (nodes.length > 0) return nodes.map(([id]) => toNodeParty(directory, id, role));
-  const isNamed = (workload: IndexedWorkload): boolean => {
-    const { taskId, name } = workload;
-    const isId = Math.min(word.length, taskId.length) >= MIN_ID_PREFIX && /^[0-9a-f]+$/.test(word);
-    return [taskId, name, formatWorkload(workload)].includes(word) || (isId && taskId.startsWith(word.slice(0, 12)));
-  };
-  const onHost = [...index.hostModeTasks().filter(isNamed)].map((task) => {
-    const party = toNodeParty(directory, task.node, role);
-    return { ...party, task, name: `${formatWorkload(task)} (host mode, counts as ${party.name})` };
-  });
-  return [...index.all().filter(isNamed).map(toWorkloadParty), ...onHost];
+  if (ip !== undefined) return { parties: [findHolder(directory, formatIp(ip))], workloads: [] };
+  const named = [...nodes].filter(([id, { fact }]) => id === word || fact.body.name === word);
+  if (named.length > 0) return { parties: named.map(([id]) => toNodeParty(directory, id, role)), workloads: [] };
+  const workloads = matchWorkloads(inventory, word);
+  const legacy = workloads.filter((workload) => hasLegacyName(workload, word));
+  return { parties: listParties(directory, legacy, role), workloads };
+}
+
+/** Such a word has always selected all of its matches, in any group, so it is never ambiguous. */
+function hasLegacyName({ legacy }: Workload, word: string): boolean {
+  if (legacy === undefined) return false;
+  const { id, name, framework } = legacy;
+  return [id, shortenId(id), name, `${name}.${framework}`].includes(word);
+}
+
+/** Throws a NetError unless the workloads to which policies can apply belong to exactly one service. */
+function selectService(directory: Directory, word: string, workloads: readonly Workload[], role: Role): Party[] {
+  const usable = workloads.filter((workload) => listParties(directory, [workload], role).length > 0);
+  const services = [...new Set(usable.map(formatService))];
+  if (services.length === 1) return listParties(directory, usable, role);
+  if (services.length > 1) throw ambiguousError(word, services);
+  const kinds = role === "client" ? "node or address" : "node, address or virtual IP with that port";
+  const quoted = JSON.stringify(word.slice(0, MAX_QUOTED_LENGTH));
+  const tried = "check the connection";
+  if (workloads.length > 0) {
+    const said = `${quoted} has no address on an overlay, so policies cannot select it`;
+    throw new NetError("not-found", { tried, said, remedy: "specify an address from `dcos-net ps`" });
+  }
+  const { remedy } = unknownWorkloadError(directory.state.facts().inventory, word);
+  const said = `${quoted} is not a known task, container, ${kinds}`;
+  throw new NetError("not-found", { tried, said, ...(remedy !== undefined && { remedy }) });
+}
+
+function listParties(directory: Directory, workloads: readonly Workload[], role: Role): Party[] {
+  const { inventory } = directory.state.facts();
+  // The tasks of a pod have the same subjects.
+  const subjects = new Map(workloads.flatMap((each) => findSubjects(inventory, each)).map((each) => [each.id, each]));
+  const onHost = workloads
+    .filter(({ usesHostNetwork, state }) => usesHostNetwork && state === "running")
+    .map((workload): Party => {
+      const [task, party] = [describeWorkload(workload), toNodeParty(directory, workload.node, role)];
+      const note = ` (host mode, counts as ${party.name})`;
+      return { ...party, task, name: formatLegacyName(task) + note, service: formatSubject(task) + note };
+    });
+  return [...subjects.values().map(toWorkloadParty), ...onHost];
 }
 
 function findHolder({ state, index, topology }: Directory, address: string): Party {
@@ -118,12 +155,17 @@ function findBackends(directory: Directory, name: string, port: ProbedPort): Tar
   );
 }
 
-function toWorkloadParty(workload: IndexedWorkload): Party {
-  return { kind: "workload", workload, name: formatWorkload(workload), addresses: workload.addresses };
+function toWorkloadParty(workload: IndexedSubject): Party {
+  const [name, service] = [formatLegacyName(workload), formatSubject(workload)];
+  return { kind: "workload", workload, name, service, addresses: workload.addresses };
+}
+
+function formatLegacyName({ name, framework }: IndexedSubject): string {
+  return `${name}.${framework}`;
 }
 
 /** A node connects to containers from its tunnel address, and containers connect to its underlay address. */
-function toNodeParty({ state, cluster }: Directory, node: string, role: "client" | "server"): Party & { kind: "node" } {
+function toNodeParty({ state, cluster }: Directory, node: string, role: Role): Party & { kind: "node" } {
   const vtep = role === "client" ? cluster.nodes.find(({ name }) => name === node)?.vtep : undefined;
   const tunnel = vtep && [vtep.ip, vtep.ip6].flatMap((prefix) => (prefix === undefined ? [] : formatIp(prefix.ip)));
   const addresses = tunnel ?? state.facts().nodes.get(node)?.fact.body.addresses ?? [];
@@ -132,14 +174,4 @@ function toNodeParty({ state, cluster }: Directory, node: string, role: "client"
 
 function formatNodeName(state: ApiState, node: string): string {
   return `node ${state.facts().nodes.get(node)?.fact.body.name ?? node}`;
-}
-
-function notFoundError({ index }: Directory, word: string, kinds: string): NetError {
-  const names = new Set(index.all().flatMap((workload) => [workload.name, formatWorkload(workload)]));
-  const closest = findClosestMatch(word.slice(0, 100), names);
-  return new NetError("not-found", {
-    tried: "check the connection",
-    said: `${JSON.stringify(word.slice(0, 100))} is not a known ${kinds}`,
-    remedy: closest === undefined ? "see `dcos-net task ls` and `dcos-net vip ls`" : `did you mean ${closest}?`,
-  });
 }

@@ -5,11 +5,11 @@ import { NetError } from "../../lib/error.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 import { explainBlock, explainPublished, explainUnshared, type NetworkBlock } from "../../overlay/explain-block.ts";
 import type { NodeEnforcement } from "../api/policies.ts";
-import type { CheckBody, CheckedPath, CheckQuery } from "../api/policy-check.ts";
+import type { CheckBody, CheckedEnd, CheckedPath, CheckQuery } from "../api/policy-check.ts";
 import { evaluate } from "../evaluate.ts";
 import { explainDecision } from "../explain.ts";
 import { PolicyError } from "../fields.ts";
-import type { Connection, Decision, Endpoint, Policy } from "../model.ts";
+import type { Connection, ConnectionEnd, Decision, Policy } from "../model.ts";
 import { formatProbedPort, type ProbedPort, readProbedPort, resolvePort } from "../port.ts";
 import { type Directory, findClients, findPublished, findTargets, type Party, type Target } from "./check-ends.ts";
 
@@ -55,7 +55,7 @@ function parsePort(text: string): ProbedPort {
 /** A container that is attached to the server's network uses that attachment, and none of its others. */
 function selectAttachments(clients: readonly Party[], server: Party): readonly Party[] {
   if (server.kind !== "workload") return clients;
-  const containerOf = (party: Party) => party.kind === "workload" && `${party.workload.node} ${party.workload.taskId}`;
+  const containerOf = (party: Party) => party.kind === "workload" && party.workload.workloadId;
   const isNeighbor = (party: Party) => party.kind === "workload" && party.workload.network === server.workload.network;
   const neighbors = new Set(clients.filter(isNeighbor).map(containerOf));
   return clients.filter((party) => isNeighbor(party) || !neighbors.has(containerOf(party)));
@@ -77,17 +77,14 @@ function checkPair(context: CheckContext, client: Party, target: Target): Checke
     const connection = {
       client: isMasqueraded(context, client, server)
         ? ({ kind: "external", address: from } as const)
-        : toEndpoint(client, from),
-      server: toEndpoint(server, to),
+        : toConnectionEnd(client, from),
+      server: toConnectionEnd(server, to),
       protocol: port.protocol,
       port: published?.port ?? number,
     };
     const route = { client, from, dialed, target, isPublished: published !== undefined };
     const network = isToOpenMesosAgent(context, connection) ? undefined : findNetworkBlock(context, route);
-    const ends = {
-      client: { kind: client.kind, name: client.name, address: from },
-      server: { kind: server.kind, name: server.name, address: to },
-    };
+    const ends = { client: toCheckedEnd(client, from), server: toCheckedEnd(server, to) };
     return { ...ends, ...judge(context, connection, network) };
   });
 }
@@ -159,12 +156,16 @@ function isMasqueraded({ cluster }: CheckContext, client: Party, server: Party):
   return node !== server.workload.node && !cluster.overlays.some(({ name }) => name === network);
 }
 
-function toEndpoint(party: Party, address: string): Endpoint {
+function toCheckedEnd({ kind, name, service }: Party, address: string): CheckedEnd {
+  return { kind, name, ...(service !== undefined && { service }), address };
+}
+
+function toConnectionEnd(party: Party, address: string): ConnectionEnd {
   if (party.kind === "workload") return { kind: "workload", workload: party.workload, address };
   return party.kind === "node" ? { kind: "node", node: party.node, address } : { kind: "external", address };
 }
 
-function listWarnings(context: CheckContext, end: Endpoint, { outcome }: Decision): string[] {
+function listWarnings(context: CheckContext, end: ConnectionEnd, { outcome }: Decision): string[] {
   const isOnOverlay =
     end.address !== undefined && findOverlayContaining(context.cluster.overlays, parseIp(end.address)) !== undefined;
   if (end.kind === "external" && isOnOverlay) return [`no known task or container has the address ${end.address}`];

@@ -4,14 +4,14 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
-import type { Policy, Workload } from "../model.ts";
+import type { Policy, Subject } from "../model.ts";
 import { adoptOpenConnections, type PublishedPorts, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
 import { StaleFlows } from "../stale-flows.ts";
+import type { SubjectDelta } from "../subject-index.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { PICKED_UP } from "../table/sets.ts";
 import type { Site } from "../table/site.ts";
-import type { WorkloadDelta } from "../workload-holders.ts";
 import type { FlushWatch } from "./flush/watch.ts";
 
 /** Each deletion reads all tracked connections, and in a large cluster tasks end constantly. */
@@ -26,7 +26,7 @@ const SECOND_ADOPTION_MS = 3000;
 export class ConnectionTracker {
   readonly #context: FeatureContext;
   readonly #self: string;
-  readonly #listWorkloads: () => Iterable<Workload>;
+  readonly #listWorkloads: () => Iterable<Subject>;
   readonly #staleFlows: StaleFlows;
   readonly #flushes: FlushWatch | undefined;
   readonly #deletions: Controller;
@@ -41,7 +41,7 @@ export class ConnectionTracker {
   constructor(
     context: FeatureContext,
     self: string,
-    listWorkloads: () => Iterable<Workload>,
+    listWorkloads: () => Iterable<Subject>,
     flushes: FlushWatch | undefined,
   ) {
     const { kernel, clock, random, retries } = context;
@@ -86,7 +86,7 @@ export class ConnectionTracker {
   }
 
   /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
-  noteChange(delta: WorkloadDelta): void {
+  noteChange(delta: SubjectDelta): void {
     const nodes = this.#staleFlows.note(delta);
     if (nodes.includes(this.#self)) this.#deletions.requestUrgently();
     else if (nodes.length > 0) this.#deletions.request();

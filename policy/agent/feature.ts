@@ -8,6 +8,7 @@ import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { NetError } from "../../lib/error.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
 import { POLICY_STATE, type PolicyState } from "../api/policies.ts";
+import type { Policy } from "../model.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { AUDIT_METRICS } from "./audit/metrics.ts";
 import { auditRoutes } from "./audit/routes.ts";
@@ -36,12 +37,13 @@ export const policyFeature: Feature<RunningFeature & { readonly flushes: FlushWa
     const { get, find, demand, isStatic, config } = context;
     const { source } = get(clusterFeature);
     const canEnforce = !isStatic && !isDcosMode(config);
-    const hasPolicies = (): boolean => (find(policyEngineFeature)?.current().policies.length ?? 0) > 0;
+    const policies = (): readonly Policy[] => find(policyEngineFeature)?.current().policies ?? [];
     const watch = canEnforce ? await import("./flush/watch.ts") : undefined;
-    const flushes = watch && new watch.FlushWatch(context, source, hasPolicies);
+    const flushes = watch && new watch.FlushWatch(context, source, () => policies().length > 0);
     const policy: PolicyState = {
       observe: () => find(policyEngineFeature)?.observe(),
       observeAudit: () => find(policyEngineFeature)?.audit.observe(),
+      policies,
       load: () => (isStatic ? Promise.reject(staticClusterError()) : demand(policyEngineFeature)),
     };
     // The lifecycle reports and retries a failed start.

@@ -7,8 +7,8 @@ import type { Policy } from "../model.ts";
 export const ANNOUNCEMENT_WAIT_MS = 3000;
 
 /**
- * Delays a node's first policy table until the other nodes have announced their host ports, which they do only while a
- * policy exists. Egress rules would otherwise take those ports for ports of the nodes, and reset allowed connections.
+ * Delays a node's first policy table until the other nodes have announced their host ports, which older releases do
+ * only while a policy exists. Egress rules would otherwise take them for the nodes' ports, and reset connections.
  */
 export class FirstTableGate {
   readonly #self: string;

@@ -18,7 +18,8 @@ import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
 import { BRIDGE_NETFILTER_SYSCTL } from "../../overlay/guard/agent/ports.ts";
 import { PolicyTable } from "../apply.ts";
-import type { Policy, PolicySet, Workload } from "../model.ts";
+import type { Policy, PolicySet, Subject } from "../model.ts";
+import { formatSubject } from "../selector.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
@@ -26,8 +27,8 @@ import { FirstTableGate } from "./first-table.ts";
 import type { FlushWatch } from "./flush/watch.ts";
 import { listGuardRequests, policyPidPath } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
+import type { SharedSubjects, SubjectLease } from "./subjects.ts";
 import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
-import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
 
 /** Batches a burst of task changes. The first change after a quiet period is applied immediately. */
 const MIN_GAP_MS = 20;
@@ -44,7 +45,7 @@ const OPERATION = "enforce the network policies";
 export interface ReconcilerOptions {
   readonly context: FeatureContext;
   readonly policies: PolicySource;
-  readonly workloads: SharedWorkloads;
+  readonly workloads: SharedSubjects;
   readonly flushes: FlushWatch | undefined;
   readonly report: (enforcement: Enforcement) => void;
   /** Called while the first table waits for other nodes, after this node has announced its host ports. */
@@ -58,7 +59,7 @@ export class PolicyReconciler {
   readonly #options: ReconcilerOptions;
   readonly #source: ClusterSource;
   readonly #table: PolicyTable;
-  readonly #lease: WorkloadLease;
+  readonly #lease: SubjectLease;
   readonly #connections: ConnectionTracker;
   readonly #firstTable: FirstTableGate;
   readonly #controller: Controller;
@@ -81,7 +82,7 @@ export class PolicyReconciler {
   #settings: string | undefined;
   #topology: Topology | undefined;
   /** Undefined after a change of the workloads. */
-  #workloads: readonly Workload[] | undefined;
+  #workloads: readonly Subject[] | undefined;
   #proxiedPorts: readonly ProxiedPort[] = [];
   #enforcement: Enforcement = { revision: "" };
 
@@ -281,9 +282,9 @@ export class PolicyReconciler {
   }
 }
 
-function describeUnenforced(workloads: readonly Workload[]): Enforcement["problem"] {
+function describeUnenforced(workloads: readonly Subject[]): Enforcement["problem"] {
   if (workloads.length === 0) return undefined;
-  const names = formatList(workloads.map(({ name, id }) => name ?? id).sort(), MAX_LISTED_TASKS);
+  const names = formatList([...new Set(workloads.map(formatSubject))].sort(), MAX_LISTED_TASKS);
   return {
     cause: `policies are enforced only on overlays, and these selected tasks are on another network: ${names}`,
     remedy: "move the tasks to an overlay, or add `network` to the selectors of the policies",

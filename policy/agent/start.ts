@@ -31,15 +31,15 @@ import { PolicyStore } from "./policy-store.ts";
 import { PolicyReconciler } from "./reconciler.ts";
 import type { PolicyObservation } from "./rules/policy.ts";
 import type { PolicySource } from "./source.ts";
+import { SharedSubjects } from "./subjects.ts";
 import { describeTopology } from "./table-input.ts";
-import { SharedWorkloads } from "./workloads.ts";
 
 /** A node is reported once it has been behind for this long. A change or an agent restart takes less time. */
 const BEHIND_GRACE_MS = 20_000;
 
 /** Supplies the stored policies to the reconciler, publishes its state, and serves the commands. */
 export class RunningPolicies implements RunningFeature, PolicySource, PolicyOperations {
-  readonly workloads: SharedWorkloads;
+  readonly workloads: SharedSubjects;
   readonly audit: PolicyAudit;
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
@@ -63,7 +63,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     this.#source = source;
     this.#flushes = flushes;
     this.#store = new PolicyStore(source.definition, () => clock.now());
-    this.workloads = new SharedWorkloads(context, source);
+    this.workloads = new SharedSubjects(context, source);
     this.audit = new PolicyAudit(context, source, this);
     this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };
     const update = () => void context.retries.attempt("load the network policies", () => this.#update());
@@ -176,12 +176,10 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   }
 
   stateChanged(): void {
-    this.workloads.refreshOverlays();
     this.#reconciler?.followState();
   }
 
   async stop(): Promise<void> {
-    this.workloads.stop();
     await this.audit.stop();
     await this.#reconciler?.stop();
   }

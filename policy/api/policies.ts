@@ -6,6 +6,7 @@ import type { PolicyObservation } from "../agent/rules/policy.ts";
 import type { Denial } from "../denials/denial.ts";
 import { POLICY_LIMIT } from "../fields.ts";
 import type { PolicyDocument } from "../format.ts";
+import type { Policy } from "../model.ts";
 import type { TestResult } from "../tests.ts";
 import type { PolicyWarning } from "../warnings.ts";
 import type { AuditObservation, AuditOperations } from "./policy-audit.ts";
@@ -86,6 +87,8 @@ export interface PolicyState {
   observe(): PolicyObservation | undefined;
   /** Returns undefined while the cluster has no policy. */
   observeAudit(): AuditObservation | undefined;
+  /** Returns the stored policies, sorted by name. */
+  policies(): readonly Policy[];
   /** Loads the implementation, which a cluster without policies does not need. */
   load(): Promise<PolicyOperations>;
 }

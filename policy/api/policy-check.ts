@@ -8,8 +8,10 @@ export interface CheckQuery {
 
 export interface CheckedEnd {
   readonly kind: "workload" | "node" | "external";
-  /** For display. */
+  /** A workload's `NAME.FRAMEWORK`, a node's name or an address. */
   readonly name: string;
+  /** A workload's `SERVICE.GROUP`, for display. */
+  readonly service?: string;
   readonly address: string;
 }
 

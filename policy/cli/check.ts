@@ -27,7 +27,9 @@ function formatCheck({ result, paths, omitted }: CheckBody): string[] {
   return [
     ...groups,
     ...(result === "mixed" ? [`${allowed} of ${paths.length} paths are allowed`] : []),
-    ...(omitted > 0 ? [`${omitted} more instances were not checked; specify an address or a task ID`] : []),
+    ...(omitted > 0
+      ? [`${omitted} more instances were not checked; specify an instance or an address from \`dcos-net ps\``]
+      : []),
   ];
 }
 
@@ -35,8 +37,8 @@ function formatPath({ allowed, client, server, port }: CheckedPath): string {
   return `${allowed ? "allowed" : "REFUSED"}  ${formatEnd(client)} -> ${formatEnd(server)} ${port}`;
 }
 
-export function formatEnd({ name, address }: CheckedEnd): string {
-  return name === address ? address : `${name} (${address})`;
+export function formatEnd({ name, service = name, address }: CheckedEnd): string {
+  return name === address ? address : `${service} (${address})`;
 }
 
 function explainPath({ egress, ingress, network, warnings }: CheckedPath): string[] {

@@ -42,8 +42,8 @@ export function addPolicy(program: Command, app: App): Command {
     .action(async (paths: string[], options: TestOptions) => (await loadRead()).testPolicies(app, options, paths));
   withApi(policy.command("check"))
     .description("show whether a connection is allowed, and the deciding rule; exits 1 if it is refused")
-    .argument("<from>", "task (NAME, NAME.FRAMEWORK or ID), container, node or address")
-    .argument("<to>", "task, container, node, address or virtual IP")
+    .argument("<from>", "workload (SERVICE, SERVICE.GROUP, container name or ID), node or address")
+    .argument("<to>", "workload, node, address or virtual IP")
     .argument("<port>", "such as 80, udp/53, tcp/NAME or icmp")
     .action(async (from: string, to: string, port: string, options: ApiOptions) =>
       (await import("./check.ts")).checkConnection(app, options, { from, to, port }),

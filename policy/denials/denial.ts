@@ -1,5 +1,5 @@
 import { evaluate } from "../evaluate.ts";
-import type { Connection, Decision, Direction, Endpoint, Identity, Policy } from "../model.ts";
+import type { Connection, ConnectionEnd, Decision, Direction, Identity, Policy } from "../model.ts";
 
 /** One end of a denied connection. The replicas of a service are one party. */
 export type Party =
@@ -120,15 +120,15 @@ function toConnection({
 }: DenialTraffic): Connection {
   const name = declared?.name;
   const ports = hasPorts(protocol) && name !== undefined ? [{ protocol, container: port, name }] : [];
-  const toEndpoint = (party: Party, id: string, address: string): Endpoint => {
+  const toConnectionEnd = (party: Party, id: string, address: string): ConnectionEnd => {
     if (party.kind === "node") return { kind: "node", node: party.node, address };
     if (!("labels" in party)) return { kind: "external", address };
     // The kernel records no exempt traffic, so the workload's node is irrelevant.
     return { kind: "workload", address, workload: { ...party, id, node: "", addresses: [address], ports } };
   };
   return {
-    client: toEndpoint(client, "client", clientAddress),
-    server: toEndpoint(server, "server", serverAddress),
+    client: toConnectionEnd(client, "client", clientAddress),
+    server: toConnectionEnd(server, "server", serverAddress),
     protocol: hasPorts(protocol) ? protocol : "icmp",
     port,
   };

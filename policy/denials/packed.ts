@@ -53,6 +53,8 @@ const natural = integer(0, Number.MAX_SAFE_INTEGER);
 
 const workloadParty = object<WorkloadParty>({
   kind: oneOf("task", "container", "attachment"),
+  service: maybe(name),
+  serviceGroup: maybe(name),
   framework: name,
   name,
   network: maybe(name),

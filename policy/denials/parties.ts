@@ -1,6 +1,7 @@
 import { memoWeak } from "../../lib/collections/memo.ts";
 import type { Direction } from "../model.ts";
-import type { IndexedWorkload, WorkloadDelta, WorkloadIndex } from "../workloads.ts";
+import type { SubjectDelta, SubjectIndex } from "../subject-index.ts";
+import type { IndexedSubject } from "../subjects.ts";
 import type { Denial, DenialTraffic, Party } from "./denial.ts";
 
 /** The key of a kernel counter. */
@@ -15,7 +16,7 @@ export interface CountedTraffic {
 }
 
 export interface PartyOptions {
-  readonly index: Pick<WorkloadIndex, "at" | "onNode">;
+  readonly index: Pick<SubjectIndex, "at" | "onNode">;
   /** Returns the node that has an underlay, tunnel or gateway address. */
   readonly nodeAt: (address: string) => { readonly node: string; readonly name: string } | undefined;
   readonly isOverlayAddress: (address: string) => boolean;
@@ -27,7 +28,7 @@ const HISTORY_MS = 600_000;
 const MAX_HISTORY = 20_000;
 
 const toParty = memoWeak(
-  ({ kind, framework, name, network, groups, labels }: IndexedWorkload): Party => ({
+  ({ kind, framework, name, network, groups, labels }: IndexedSubject): Party => ({
     kind,
     framework,
     name,
@@ -41,14 +42,14 @@ const toParty = memoWeak(
 export class PartyResolver {
   readonly #options: PartyOptions;
   /** The previous holder of each address, oldest first. */
-  readonly #history = new Map<string, { readonly workload: IndexedWorkload; readonly until: number }>();
+  readonly #history = new Map<string, { readonly workload: IndexedSubject; readonly until: number }>();
 
   constructor(options: PartyOptions) {
     this.#options = options;
   }
 
   /** `now` is Unix time in milliseconds. */
-  remember({ addresses }: WorkloadDelta, now: number): void {
+  remember({ addresses }: SubjectDelta, now: number): void {
     for (const { address, before, after } of addresses) {
       if (before === undefined || before.id === after?.id) continue;
       // A container that briefly has a fallback identity at its start or end is better known by its task.
@@ -90,7 +91,7 @@ export class PartyResolver {
     };
   }
 
-  #holderAt(address: string, at: number): IndexedWorkload | undefined {
+  #holderAt(address: string, at: number): IndexedSubject | undefined {
     const current = this.#options.index.at(address);
     const previous = this.#history.get(address);
     if (previous === undefined || at - previous.until > HISTORY_MS) return current;
@@ -107,7 +108,7 @@ export class PartyResolver {
     return undefined;
   }
 
-  #describe(address: string, workload: IndexedWorkload | undefined): Party {
+  #describe(address: string, workload: IndexedSubject | undefined): Party {
     if (workload !== undefined) return toParty(workload);
     const node = this.#options.nodeAt(address);
     if (node !== undefined) return { kind: "node", ...node };

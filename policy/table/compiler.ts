@@ -2,7 +2,7 @@ import { FAMILIES, type Family } from "../../lib/address.ts";
 import { IndexedKeys } from "../../lib/collections/indexed-keys.ts";
 import { memoByItems, memoWeak } from "../../lib/collections/memo.ts";
 import { compareText } from "../../lib/text/compare.ts";
-import { DIRECTIONS, type Direction, type Policy, type Workload } from "../model.ts";
+import { DIRECTIONS, type Direction, type Policy, type Subject } from "../model.ts";
 import { couldSelectOn, selects } from "../selector.ts";
 import { buildBaseChains } from "./base-chains.ts";
 import { buildBroadChains, isBroad } from "./broad-chains.ts";
@@ -22,7 +22,7 @@ const MAX_SHARED_LISTS = 8192;
 /** Unchanged policies, workloads and nodes must be the same objects as in the previous input. */
 export interface CompilerInput {
   readonly policies: readonly Policy[];
-  readonly workloads: readonly Workload[];
+  readonly workloads: readonly Subject[];
   /** By node ID. */
   readonly nodes: ReadonlyMap<string, NodeAddresses>;
   readonly proxiedPorts?: readonly ProxiedPort[];
@@ -45,7 +45,7 @@ interface CompiledWorkload {
 export class TableCompiler {
   readonly #contents = new TableContents();
   readonly #entries: Readonly<Record<Family, WorkloadEntries>>;
-  readonly #workloads = new Map<Workload, CompiledWorkload>();
+  readonly #workloads = new Map<Subject, CompiledWorkload>();
   #input: CompilerInput = { policies: [], workloads: [], nodes: new Map() };
   /** The current policies by the terms of their selectors. */
   readonly #policies = new IndexedKeys<Policy>();
@@ -95,8 +95,8 @@ export class TableCompiler {
   }
 
   /** Lists the local workloads that an enforced policy selects, but that are not on an overlay. */
-  listUnenforced(): Workload[] {
-    const unenforced: Workload[] = [];
+  listUnenforced(): Subject[] {
+    const unenforced: Subject[] = [];
     for (const { member, policies } of this.#workloads.values()) {
       if (!member.isLocal || member.network !== undefined) continue;
       if (policies.some(({ mode }) => mode === "enforce")) unenforced.push(member.workload);
@@ -148,7 +148,7 @@ export class TableCompiler {
     return changed;
   }
 
-  *#removeWorkloads(current: ReadonlySet<Workload>, hasMoved: (member: Member) => boolean): Generator<void, void> {
+  *#removeWorkloads(current: ReadonlySet<Subject>, hasMoved: (member: Member) => boolean): Generator<void, void> {
     for (const [workload, { member, entries }] of this.#workloads) {
       if (current.has(workload) && !hasMoved(member)) continue;
       this.#workloads.delete(workload);
@@ -203,7 +203,7 @@ export class TableCompiler {
     return { policies, hasSameRemoteChains };
   }
 
-  #listSelected(policy: Policy, isLocalOnly: boolean): CompiledWorkload[] {
+  #listSelected(policy: Policy, isLocalOnly: boolean): CompiledSubject[] {
     const { tasks } = policy;
     const needsHostPort = isBroad(policy);
     const selected: CompiledWorkload[] = [];

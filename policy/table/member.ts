@@ -1,13 +1,13 @@
 import { type Family, firstAddress, type Ip, lastAddress, parseIp } from "../../lib/address.ts";
 import { memoWeak } from "../../lib/collections/memo.ts";
-import type { PolicyProtocol, Workload } from "../model.ts";
+import type { PolicyProtocol, Subject } from "../model.ts";
 import { addressKey, serviceKey } from "./keys.ts";
 import type { NodeAddresses, Site, SiteNetwork } from "./site.ts";
 import { HOST_PORT_TERM, listIdentityTerms } from "./terms.ts";
 
 /** A workload with the keys that it contributes to sets. */
 export interface Member {
-  readonly workload: Workload;
+  readonly workload: Subject;
   readonly isLocal: boolean;
   /** The terms under which selectors and sets find the workload. */
   readonly terms: readonly string[];
@@ -29,7 +29,7 @@ export interface HostPort {
   readonly address: string | undefined;
 }
 
-export function resolveMember(site: Site, workload: Workload, node: NodeAddresses | undefined): Member {
+export function resolveMember(site: Site, workload: Subject, node: NodeAddresses | undefined): Member {
   const ips = workload.addresses.map(parseIp);
   const isLocal = workload.node === site.node;
   const keysOf = (family: Family) => ips.filter((ip) => ip.family === family).map(addressKey);
@@ -68,7 +68,7 @@ function findNetwork(site: Site, keys: Member["keys"]): SiteNetwork | undefined 
     ?.network;
 }
 
-function listHostPorts({ ports, addresses }: Workload, ips: readonly Ip[], nodeIps: readonly Ip[]): HostPort[] {
+function listHostPorts({ ports, addresses }: Subject, ips: readonly Ip[], nodeIps: readonly Ip[]): HostPort[] {
   return ports.flatMap(({ protocol, host, container }) =>
     host === undefined
       ? []

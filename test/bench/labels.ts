@@ -2,10 +2,9 @@ import { heapStats } from "bun:jsc";
 import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { FactView } from "../../facts/view.ts";
 import { extractIdentity } from "../../inventory/identity.ts";
-import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { WorkloadIndex } from "../../policy/workloads.ts";
-import { sampleTask, taskFact } from "../support/cluster/facts.ts";
+import { SubjectIndex } from "../../policy/subject-index.ts";
+import { overlaysFact, sampleTask, taskFact } from "../support/cluster/facts.ts";
 import { type Benchmark, summarize } from "./measurement.ts";
 
 const TASKS = 20_000;
@@ -39,7 +38,7 @@ export const LABELS: Benchmark = {
 };
 
 function buildView(labelSets: number): FactView {
-  const view = new FactView();
+  const view = new FactView("node-0");
   for (let n = 0; n < TASKS; n++) {
     const service = n % (labelSets || 1000);
     const labels = { app: `service-${service}`, team: `team-${service % 40}`, stage: "production", role: "web" };
@@ -50,13 +49,12 @@ function buildView(labelSets: number): FactView {
     const task = sampleTask({ id: `task.${n}`, name: `service-${n % 1000}`, addresses, ...(identity && { identity }) });
     view.stage([{ type: "put", fact: decodeFact(encodeFact(taskFact(`node-${n % NODES}`, task))) }]);
   }
-  view.apply([]);
+  view.apply([{ type: "put", fact: overlaysFact("node-0") }]);
   return view;
 }
 
-async function buildIndex(view: FactView): Promise<WorkloadIndex> {
-  const overlays = [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }];
-  const index = new WorkloadIndex({ self: "node-0", view, clock: systemClock, overlays });
+async function buildIndex(view: FactView): Promise<SubjectIndex> {
+  const index = new SubjectIndex({ view, clock: systemClock });
   await index.loaded;
   index.stop();
   return index;

@@ -3,14 +3,14 @@ import { ADDRESS_BINDING, buildBindingEntry } from "../../firewall/address-bindi
 import { buildAddCommands } from "../../firewall/commands.ts";
 import { systemCall, trySystemCall } from "../../kernel/system/ffi.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
-import { hostPrefix, ipBytes, parseIp, parsePrefix } from "../../lib/address.ts";
+import { formatPrefix, hostPrefix, ipBytes, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { buildTunnelFilter, TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
 import { parsePolicy } from "../../policy/document.ts";
-import type { Policy, Workload } from "../../policy/model.ts";
+import type { Policy, Subject } from "../../policy/model.ts";
+import { SubjectIndex } from "../../policy/subject-index.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
-import { WorkloadIndex } from "../../policy/workloads.ts";
-import { sampleTask, taskFact } from "../support/cluster/facts.ts";
+import { overlaysFact, sampleTask, taskFact } from "../support/cluster/facts.ts";
 import type { NamespaceLab } from "../support/kernel/namespace-lab.ts";
 import { setBridgedFirewall } from "../support/l4lb/vip-network.ts";
 import { getCluster } from "../support/overlay/closed-network.ts";
@@ -141,22 +141,24 @@ function bindAddresses(network: NamespaceLab): void {
 
 /** Two real nodes that run 100 tasks each, in a dual-stack cluster whose other nodes exist only as facts. */
 class LargeCluster {
-  readonly index: WorkloadIndex;
+  readonly index: SubjectIndex;
   policies = Array.from({ length: SERVICES }, (_, service) => buildPolicy(service));
-  readonly #view = new FactView();
-  #workloads: readonly Workload[] | undefined;
+  readonly #view: FactView;
+  #workloads: readonly Subject[] | undefined;
   #version = 0;
 
   constructor(readonly network: NamespaceLab) {
+    this.#view = new FactView(getNodeId(network, 1));
     const tasks = Array.from({ length: TASKS }, (_, number) => this.#buildFact(number, number % SERVICES));
     const real = listContainers(network).map(({ addresses }, at) =>
       this.#buildFact(at === 2 ? TASKS_PER_NODE : at, Math.min(at, 1), addresses),
     );
     for (const facts of [tasks, real]) this.#view.apply(facts.map((fact) => ({ type: "put", fact })));
-    const overlays = getCluster(network).overlays.flatMap(({ name, v4, v6 }) =>
-      [v4, v6].flatMap((range) => (range ? { name, prefix: range.subnet } : [])),
+    const ranges = getCluster(network).overlays.map(
+      ({ name, v4, v6 }) => [name, [v4, v6].flatMap((range) => (range ? formatPrefix(range.subnet) : []))] as const,
     );
-    this.index = new WorkloadIndex({ self: getNodeId(network, 1), view: this.#view, clock: systemClock, overlays });
+    this.#view.apply([{ type: "put", fact: overlaysFact(getNodeId(network, 1), Object.fromEntries(ranges)) }]);
+    this.index = new SubjectIndex({ view: this.#view, clock: systemClock });
   }
 
   setService(task: number, service: number): void {

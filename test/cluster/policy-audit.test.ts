@@ -121,11 +121,11 @@ describeLab("a policy audit on two hosts", function () {
       expect((await lab.tryCommand(1, "policy", "denied", option, value)).stderr).to.contain(message);
   });
 
-  it("removes the records and the fallback identities with the last policy", async () => {
+  it("removes the records with the last policy, and keeps the attachments", async () => {
     const { policies } = JSON.parse(await lab.command(1, "policy", "ls", "--json"));
     await lab.command(1, "policy", "rm", ...policies.map((each: { document: { name: string } }) => each.document.name));
     await retry(async () => {
-      expect(await lab.command(2, "facts", "--kind", "attachment")).not.to.contain("plain");
+      expect(await lab.command(2, "facts", "--kind", "attachment")).to.contain("plain");
       expect(existsSync(lab.path(2, "state/policy-denials.json"))).to.equal(false);
     });
   });

@@ -6,7 +6,7 @@ import { TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { policyPidPath } from "../../policy/agent/guards.ts";
 import type { EnforcementBody } from "../../policy/api/policies.ts";
-import type { Workload } from "../../policy/model.ts";
+import type { Subject } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { hasProtectedTables } from "../support/kernel/release.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -43,11 +43,11 @@ describeLab("network policy with real agents", function () {
   const nft = (node: number, command: string) => lab.host(node).enter(() => Bun.spawnSync(["nft", command]));
 
   /** Writes the task files, and waits until both agents have all of their contents. */
-  async function declare(workloads: readonly Workload[]): Promise<void> {
+  async function declare(workloads: readonly Subject[]): Promise<void> {
     for (const [framework, tasks] of Map.groupBy(workloads, (workload) => workload.framework ?? "")) {
       for (const node of NODES) {
         const local = tasks.filter(({ id }) => container(id).node === node);
-        const toTask = ({ id, name, labels, ports }: Workload) => {
+        const toTask = ({ id, name, labels, ports }: Subject) => {
           return { id: name, name, labels, ports, addresses: container(id).addresses };
         };
         lab.setTasks(node, framework, local.map(toTask));

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { evaluate } from "../../policy/evaluate.ts";
-import { DIRECTIONS, type Endpoint, type Policy, type Workload } from "../../policy/model.ts";
+import { type ConnectionEnd, DIRECTIONS, type Policy, type Subject } from "../../policy/model.ts";
 import { PROTOCOL_NUMBER } from "../../policy/table/keys.ts";
 import type { NamespaceLab } from "../support/kernel/namespace-lab.ts";
 import { byLevel } from "../support/level.ts";
@@ -33,7 +33,7 @@ const BLOCKS = [
 ];
 
 interface End extends Container {
-  endpoint(address: string): Endpoint;
+  endpoint(address: string): ConnectionEnd;
 }
 
 interface Path {
@@ -95,7 +95,7 @@ describe("policy in the kernel and in the evaluator", () => {
 
   it("agree on random policies after each random change", async () => {
     const generator = new PolicyGenerator(seededRandom(SEED), ["open", "other"], BLOCKS);
-    const workloads: Workload[] = tasks.map(({ workload }) => ({ ...workload, ...generator.identity() }));
+    const workloads: Subject[] = tasks.map(({ workload }) => ({ ...workload, ...generator.identity() }));
     const policies: Policy[] = ["a", "b", "c", "d"].map((name) => generator.policy(name));
     const ends = tasks.map(
       (task, at): End => ({
@@ -108,7 +108,7 @@ describe("policy in the kernel and in the evaluator", () => {
     for (let round = 0; round < ROUNDS; round++) {
       for (const at of [generator.pick([0, 1]), generator.pick([2, 3])]) policies[at] = generator.policy(`p${at}`);
       const changed = generator.pick([...workloads.keys()]);
-      workloads[changed] = { ...(workloads[changed] as Workload), ...generator.identity() };
+      workloads[changed] = { ...(workloads[changed] as Subject), ...generator.identity() };
       await applyPolicies(network, [...policies], [...workloads]);
 
       const judged = paths.flatMap((path) => judge(policies, path));

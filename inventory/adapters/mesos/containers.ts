@@ -42,7 +42,7 @@ export function readMesosContainers(containers: unknown, state: unknown): MesosC
       (each) => each.frameworkId === framework?.id && (each.executor ?? each.id) === readId(executor_id),
     );
     if (id === undefined || !framework?.name || task === undefined) return [];
-    const compose = readComposeTaskName({ name: task.name, ...(task.discovery && { discovery: task.discovery }) });
+    const compose = readComposeTaskName(task);
     return {
       id,
       framework: framework.name,

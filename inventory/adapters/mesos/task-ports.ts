@@ -71,9 +71,13 @@ export function resolveScopes(
   });
 }
 
+interface TaskNames {
+  readonly name: string;
+  readonly discovery?: { readonly name?: string | undefined } | undefined;
+}
+
 /** Returns the project and service of a task of mesos-compose, whose discovery name repeats the parts of its name. */
-export function readComposeTaskName(task: Pick<Task, "name" | "discovery">): { project: string; service: string } | undefined {
-  const { name, discovery } = task;
+export function readComposeTaskName({ name, discovery }: TaskNames): { project: string; service: string } | undefined {
   if (!name.includes(":")) return undefined;
   const [prefix, project, service, ...rest] = name.split(":");
   if (!prefix || !project || !service || rest.length > 0) return undefined;

@@ -19,13 +19,13 @@ import { toDocument } from "../../format.ts";
 import { suggestPolicies } from "../../suggest/suggest.ts";
 import { toTopology } from "../change.ts";
 import type { PolicySource } from "../source.ts";
-import type { SharedWorkloads } from "../workloads.ts";
+import type { SharedSubjects } from "../subjects.ts";
 import { answerDenials, type Gathered, gatherDenials, LIST_DENIALS } from "./gather.ts";
 import { DenialRecorder } from "./recorder.ts";
 import { denialLogPath } from "./saved-log.ts";
 
 interface Policies extends PolicySource {
-  readonly workloads: SharedWorkloads;
+  readonly workloads: SharedSubjects;
   enforcement(): EnforcementBody;
 }
 

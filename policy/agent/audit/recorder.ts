@@ -10,10 +10,10 @@ import type { AuditObservation } from "../../api/policy-audit.ts";
 import { DenialLog } from "../../denials/log.ts";
 import { PartyResolver } from "../../denials/parties.ts";
 import type { Policy } from "../../model.ts";
-import { formatWorkload } from "../../selector.ts";
+import { formatSubject } from "../../selector.ts";
 import { POLICY_TABLE } from "../../table/objects.ts";
 import { createLocator } from "../locator.ts";
-import type { WorkloadLease } from "../workloads.ts";
+import type { SubjectLease } from "../subjects.ts";
 import { DenialCollector } from "./collector.ts";
 import { ExecutorDenials } from "./executor-denials.ts";
 import { denialLogPath, readDenialLog, type SavedLog, writeDenialLog } from "./saved-log.ts";
@@ -28,7 +28,7 @@ const RECENT_VERSIONS = 4;
 export class DenialRecorder {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
-  readonly #lease: WorkloadLease;
+  readonly #lease: SubjectLease;
   readonly #executors: ExecutorDenials;
   readonly #cancels: Cancel[];
   readonly #loading: Promise<{ readonly log: DenialLog; readonly collector: DenialCollector }>;
@@ -38,7 +38,7 @@ export class DenialRecorder {
   #saving: Promise<void> = Promise.resolve();
   readonly #lastProblem = new ProblemRegistry();
 
-  constructor(context: FeatureContext, source: ClusterSource, lease: WorkloadLease) {
+  constructor(context: FeatureContext, source: ClusterSource, lease: SubjectLease) {
     const { clock } = context;
     this.#context = context;
     this.#source = source;
@@ -81,7 +81,7 @@ export class DenialRecorder {
 
   observe(): AuditObservation | undefined {
     const local = this.#lease.index.onNode(this.#source.self.id);
-    const truncated = [...new Set(local.filter(({ omittedLabels }) => omittedLabels > 0).map(formatWorkload))].sort();
+    const truncated = [...new Set(local.filter(({ omittedLabels }) => omittedLabels > 0).map(formatSubject))].sort();
     const deniedExecutors = this.#executors.list(this.#recent[0] ?? [], this.#context.clock.now());
     return this.#collector && { ...this.#collector.observe(), truncated, deniedExecutors };
   }

@@ -118,3 +118,21 @@ export function trackReads(reads: Set<string>): (fact: Fact) => Fact {
       },
     });
 }
+
+/** Returns an assignment that defines these overlay ranges for the inventory of `node`. */
+export function overlaysFact(
+  node: string,
+  ranges: Readonly<Record<string, readonly string[]>> = { dcos: ["9.0.0.0/8", "fd01::/16"], closed: ["10.255.0.0/16"] },
+): AssignmentFact {
+  const fact = assignmentFact("leader", node, 1);
+  const overlays = Object.entries(ranges).map(([name, [v4, v6]]) => ({
+    name,
+    ...(v4 !== undefined && { range: { subnet: v4, prefix: 24 } }),
+    ...(v6 !== undefined && { range6: { subnet: v6, prefix: 80 } }),
+    isolated: false,
+    enabled: true,
+    mesosBridge: true,
+    dockerBridge: true,
+  }));
+  return { ...fact, body: { ...fact.body, overlays } };
+}

@@ -2,7 +2,7 @@ import { systemClock } from "../../../lib/clock.ts";
 import { describeTopology, detectIpvs, type Topology } from "../../../policy/agent/table-input.ts";
 import { type AppliedChange, PolicyTable } from "../../../policy/apply.ts";
 import { parsePolicy } from "../../../policy/document.ts";
-import type { Policy, Workload } from "../../../policy/model.ts";
+import type { Policy, Subject } from "../../../policy/model.ts";
 import { DENIAL_SETS, defineDenialSets } from "../../../policy/table/denial-sets.ts";
 import { NamespaceLab } from "../kernel/namespace-lab.ts";
 import { setBridgedFirewall } from "../l4lb/vip-network.ts";
@@ -17,7 +17,7 @@ const NODES = [1, 2];
 
 /** A container and its identity. */
 export interface TestTask extends Container {
-  readonly workload: Workload;
+  readonly workload: Subject;
 }
 
 const policyState = new LabState((lab) => {
@@ -50,7 +50,7 @@ export function createTask(
   node: number,
   network: string,
   index: number,
-  identity: Partial<Workload>,
+  identity: Partial<Subject>,
 ): TestTask {
   const container = ensureTenant(lab, node, network, index);
   const { addresses } = container;
@@ -91,7 +91,7 @@ export function changeTopology(
 export async function applyPolicies(
   lab: NamespaceLab,
   policies: readonly Policy[],
-  workloads: readonly Workload[],
+  workloads: readonly Subject[],
   numbers = NODES,
 ): Promise<AppliedChange[]> {
   const changes: AppliedChange[] = [];

@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 import { parsePolicy } from "../../../policy/document.ts";
-import type { Policy, PolicyProtocol, Workload, WorkloadPort } from "../../../policy/model.ts";
+import type { Policy, PolicyProtocol, Subject, SubjectPort } from "../../../policy/model.ts";
 
 const DIRECTORY = new URL("../../golden/policy-cases/", import.meta.url).pathname;
 
 export interface CaseProbe {
-  readonly client: Workload;
-  readonly server: Workload;
+  readonly client: Subject;
+  readonly server: Subject;
   readonly protocol: PolicyProtocol;
   readonly port: number;
   readonly allowed: boolean;
@@ -17,7 +17,7 @@ export interface CaseStep {
   readonly documents: readonly unknown[];
   readonly policies: readonly Policy[];
   /** Nine workloads on the nodes `n1` and `n2`. */
-  readonly workloads: readonly Workload[];
+  readonly workloads: readonly Subject[];
   readonly probes: readonly CaseProbe[];
 }
 
@@ -41,10 +41,10 @@ interface RawStep {
 
 /** Loads the truth tables of the Kubernetes end-to-end tests. */
 export function loadPolicyCases(): PolicyCase[] {
-  const shared: { ports: WorkloadPort[]; endpoints: RawEndpoint[] } = JSON.parse(
+  const shared: { ports: SubjectPort[]; endpoints: RawEndpoint[] } = JSON.parse(
     readFileSync(`${DIRECTORY}endpoints.json`, "utf8"),
   );
-  const toWorkload = ({ address, ...identity }: RawEndpoint): Workload => ({
+  const toWorkload = ({ address, ...identity }: RawEndpoint): Subject => ({
     ...identity,
     id: `${identity.framework}/${identity.name}`,
     node: `n${Number(address.split(".")[2]) + 1}`,
@@ -65,7 +65,7 @@ export function loadPolicyCases(): PolicyCase[] {
     .map(({ name, steps }) => ({ name, steps: steps.map(toStep) }));
 }
 
-function toProbes(workloads: readonly Workload[], probe: string, matrix: readonly string[]): CaseProbe[] {
+function toProbes(workloads: readonly Subject[], probe: string, matrix: readonly string[]): CaseProbe[] {
   const [protocol, port] = probe.split("/") as [PolicyProtocol, string];
   return workloads.flatMap((client, row) =>
     workloads.flatMap((server, column) => {

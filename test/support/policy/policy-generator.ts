@@ -1,5 +1,5 @@
 import { parsePolicy } from "../../../policy/document.ts";
-import type { Identity, Policy, WorkloadPort } from "../../../policy/model.ts";
+import type { Identity, Policy, SubjectPort } from "../../../policy/model.ts";
 
 /** The ports that generated policies refer to. */
 export const GENERATED_PORTS = [80, 81, 90] as const;
@@ -34,7 +34,7 @@ export class PolicyGenerator {
     return values[Math.floor(this.random() * values.length)] as T;
   }
 
-  identity(): Omit<Identity, "network"> & { readonly ports: WorkloadPort[] } {
+  identity(): Omit<Identity, "network"> & { readonly ports: SubjectPort[] } {
     const named = (protocol: "tcp" | "udp", name: string) =>
       this.random() < 0.6 ? [{ protocol, name, container: this.pick(GENERATED_PORTS) }] : [];
     return {

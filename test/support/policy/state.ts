@@ -13,6 +13,7 @@ export const SAMPLE_POLICY_STATE: PolicyState = {
     fullSets: 0,
     truncated: [],
   }),
+  policies: () => [],
   load: async () => ({
     audit: {
       listDenials: async () => ({ ...COVERAGE, total: 0, denials: [] }),

@@ -2,18 +2,18 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { parsePolicy } from "../../../policy/document.ts";
 import { evaluate } from "../../../policy/evaluate.ts";
-import type { Connection, Endpoint, Policy, Workload } from "../../../policy/model.ts";
+import type { Connection, ConnectionEnd, Policy, Subject } from "../../../policy/model.ts";
 import { loadPolicyCases } from "../../support/policy/policy-cases.ts";
 import { SEED } from "../../support/seed.ts";
 
-function task(name: string, fields: Partial<Workload> = {}, address = "9.0.1.2"): Endpoint {
+function task(name: string, fields: Partial<Subject> = {}, address = "9.0.1.2"): ConnectionEnd {
   const workload = { id: name, name, node: "n1", groups: [], labels: {}, addresses: [address], ports: [], ...fields };
   return { kind: "workload", workload, address };
 }
 
-const toEndpoint = (workload: Workload): Endpoint => task("", workload, workload.addresses[0]);
-const external = (address: string): Endpoint => ({ kind: "external", address });
-const node = (id: string): Endpoint => ({ kind: "node", node: id, address: "192.168.7.1" });
+const toConnectionEnd = (workload: Subject): ConnectionEnd => task("", workload, workload.addresses[0]);
+const external = (address: string): ConnectionEnd => ({ kind: "external", address });
+const node = (id: string): ConnectionEnd => ({ kind: "node", node: id, address: "192.168.7.1" });
 const DB = task("db", { ports: [{ protocol: "tcp", name: "sql", container: 5432, host: 31_000 }] });
 const WEB = task("web", { framework: "shop", groups: ["front", "eu"], labels: { role: "web" } });
 
@@ -21,7 +21,7 @@ function dbPolicy(fields: object, name = "db"): Policy {
   return parsePolicy({ name, tasks: { name: "db" }, ...fields });
 }
 
-function allows(rule: object, client: Endpoint, protocol: Connection["protocol"] = "tcp", port = 80): boolean {
+function allows(rule: object, client: ConnectionEnd, protocol: Connection["protocol"] = "tcp", port = 80): boolean {
   return evaluate([dbPolicy({ ingress: [rule] })], { client, server: DB, protocol, port }).allowed;
 }
 
@@ -33,8 +33,11 @@ describe("the policy evaluator", () => {
       for (const { policies, probes } of steps) {
         const actual = probes.map(
           (probe) =>
-            evaluate(policies, { ...probe, client: toEndpoint(probe.client), server: toEndpoint(probe.server) })
-              .allowed,
+            evaluate(policies, {
+              ...probe,
+              client: toConnectionEnd(probe.client),
+              server: toConnectionEnd(probe.server),
+            }).allowed,
         );
         expect(actual).to.have.length.at.least(72);
         expect(actual).to.deep.equal(probes.map(({ allowed }) => allowed));
@@ -83,7 +86,7 @@ describe("the policy evaluator", () => {
 
   it("exempts the own node only for ingress, and DNS only for egress to the DNS addresses", () => {
     const policies = [dbPolicy({ ingress: [], egress: [] })];
-    const passes = (client: Endpoint, server: Endpoint, port: number): boolean =>
+    const passes = (client: ConnectionEnd, server: ConnectionEnd, port: number): boolean =>
       evaluate(policies, { client, server, protocol: "udp", port }).allowed;
     expect([passes(node("n1"), DB, 80), passes(node("n2"), DB, 80), passes(DB, DB, 80)]).to.deep.equal([
       true,
@@ -123,7 +126,7 @@ describe("the policy evaluator", () => {
     );
     const probe = fc.constantFrom(...(steps[0]?.probes ?? []));
     const property = fc.property(subset, subset, probe, (enforced, others, { client, server, protocol, port }) => {
-      const connection = { client: toEndpoint(client), server: toEndpoint(server), protocol, port };
+      const connection = { client: toConnectionEnd(client), server: toConnectionEnd(server), protocol, port };
       const audited = others.map((policy): Policy => ({ ...policy, mode: "audit" }));
       expect(evaluate([...audited, ...enforced], connection).allowed).to.equal(evaluate(enforced, connection).allowed);
     });

@@ -2,11 +2,11 @@ import { expect } from "chai";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";
 import { parsePolicy } from "../../../policy/document.ts";
 import { formatPath } from "../../../policy/fields.ts";
-import type { Workload } from "../../../policy/model.ts";
+import type { Subject } from "../../../policy/model.ts";
 import { type Executors, findWarnings } from "../../../policy/warnings.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
-function task(name: string, host: number, fields: Partial<Workload> = {}): Workload {
+function task(name: string, host: number, fields: Partial<Subject> = {}): Subject {
   const place = { id: name, node: "n1", network: "dcos", addresses: [`9.0.1.${host}`] };
   return { ...place, name, framework: "shop", groups: [], labels: {}, ports: [], ...fields };
 }

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { parsePolicy } from "../../../../policy/document.ts";
-import type { Workload } from "../../../../policy/model.ts";
+import type { Subject } from "../../../../policy/model.ts";
 import { type CompilerInput, TableCompiler } from "../../../../policy/table/compiler.ts";
 import { formatRules, type TableChange } from "../../../../policy/table/objects.ts";
 import type { NodeAddresses, Site } from "../../../../policy/table/site.ts";
@@ -27,7 +27,7 @@ const SITES: readonly Site[] = [
 const nodeAt = (address: string): NodeAddresses => ({ own: [parseIp(address)], gateways: [] });
 const NODES = new Map([1, 2].map((number) => [`n${number}`, nodeAt(`10.0.0.${number}`)]));
 
-function workload(number: number, node: string, identity: Partial<Workload>): Workload {
+function workload(number: number, node: string, identity: Partial<Subject>): Subject {
   const addresses = [`9.0.0.${number}`, `fd01::${number}`];
   return { id: `w${number}`, node, network: "dcos", addresses, groups: [], labels: {}, ports: [], ...identity };
 }

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { LocalFacts } from "../../../../../cluster/view/local-facts.ts";
 import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
 import type { NftTimedElement } from "../../../../../kernel/nft/elements.ts";
-import { ipBytes, parseIp, parsePrefix } from "../../../../../lib/address.ts";
+import { ipBytes, parseIp } from "../../../../../lib/address.ts";
 import { toHex } from "../../../../../lib/formats/bytes.ts";
 import { createJsonLog } from "../../../../../lib/log.ts";
 import { DenialCollector } from "../../../../../policy/agent/audit/collector.ts";
@@ -10,9 +10,9 @@ import { formatDeniedPort, formatParty } from "../../../../../policy/denials/den
 import { DenialLog, RETENTION_MS } from "../../../../../policy/denials/log.ts";
 import { PartyResolver } from "../../../../../policy/denials/parties.ts";
 import { parsePolicy } from "../../../../../policy/document.ts";
+import { SubjectIndex } from "../../../../../policy/subject-index.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../../../../policy/table/denial-sets.ts";
-import { WorkloadIndex } from "../../../../../policy/workloads.ts";
-import { sampleTask } from "../../../../support/cluster/facts.ts";
+import { overlaysFact, sampleTask } from "../../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../../support/fake-clock.ts";
 
 const [WEB, DB, NODE] = ["9.0.1.2", "9.0.1.3", "10.0.0.1"];
@@ -25,8 +25,8 @@ function task(name: string, address: string, rest: Partial<Task> = {}): Task {
 function start() {
   const clock = fakeClock();
   const facts = new LocalFacts({ id: "a", clock, log: createJsonLog("test", "warn", () => new Date(), expect.fail) });
-  const overlays = [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }];
-  const index = new WorkloadIndex({ self: "a", view: facts.view, clock, overlays });
+  facts.view.apply([{ type: "put", fact: overlaysFact("a") }]);
+  const index = new SubjectIndex({ view: facts.view, clock });
   const parties = new PartyResolver({
     index,
     nodeAt: (address) => (address === NODE ? { node: "a", name: "one" } : undefined),

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
+import { HostPortPublisher } from "../../../../containers/attachments/host-ports.ts";
 import { LIMIT } from "../../../../facts/limit.ts";
 import {
   buildHostPortEntries,
@@ -11,17 +12,17 @@ import { FirewallRecords } from "../../../../firewall/records.ts";
 import type { NodeState } from "../../../../gossip/state.ts";
 import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
-import { HostPortPublisher } from "../../../../policy/agent/host-ports.ts";
-import { WorkloadIndex } from "../../../../policy/workloads.ts";
+import { SubjectIndex } from "../../../../policy/subject-index.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
-import { sampleTask } from "../../../support/cluster/facts.ts";
+import { overlaysFact, sampleTask } from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
 const ADDRESS = "9.0.1.6";
 const ADDRESS6 = "fd01:b::6";
+const LEASED = new Set([ADDRESS, ADDRESS6]);
 const OWNER = "dcos web eth0";
-const WEB = { protocol: "tcp", host: 8090, container: 80 } as const;
+const WEB = { protocol: "tcp", host: 8090, container: 80, vips: [] } as const;
 
 function tcp(hostPort: number, containerPort: number, hostIp?: string): PortMapping {
   return { protocol: "tcp", hostPort, containerPort, ...(hostIp !== undefined && { hostIp: parseIp(hostIp) }) };
@@ -37,21 +38,20 @@ function start(previousState?: NodeState) {
     (line) => void warnings.push(line),
   );
   const facts = new LocalFacts({ id: "a", clock, log, previousState });
-  const overlays = ["9.0.0.0/8", "fd01:b::/64"].map((range) => ({ name: "dcos", prefix: parsePrefix(range) }));
-  const index = new WorkloadIndex({ self: "b", view: facts.view, clock, overlays });
+  facts.view.apply([{ type: "put", fact: overlaysFact("a") }]);
+  const index = new SubjectIndex({ view: facts.view, clock });
   const records = new FirewallRecords(openFake(), new FakeDisk().files());
   const publisher = new HostPortPublisher({
     facts,
     records,
     listNodeAddresses: () => ["192.0.2.1"],
-    isOverlayAddress: (address) => index.overlayOf(address) !== undefined,
     log,
   });
   const forward = (mappings: readonly PortMapping[], prefixes = [`${ADDRESS}/25`, `${ADDRESS6}/80`]): void => {
     const owner = { network: "dcos", containerId: "web", ifname: "eth0" };
     const request = { owner, addresses: prefixes.map(parsePrefix), mappings, ...DEFAULT_NAT_OPTIONS };
     for (const entry of buildHostPortEntries(request)) records.write(entry.table, OWNER, entry);
-    publisher.update();
+    publisher.update(LEASED);
   };
   const addContainer = (): void => {
     const networks = [{ overlay: "dcos", network: "dcos", addresses: [ADDRESS, ADDRESS6], aliases: [] }];
@@ -59,7 +59,7 @@ function start(previousState?: NodeState) {
   };
   const countFacts = () => facts.view.snapshot().hostPorts.size;
   const ports = () => index.at(ADDRESS)?.ports;
-  return { facts, records, publisher, warnings, forward, addContainer, countFacts, ports };
+  return { facts, index, records, publisher, warnings, forward, addContainer, countFacts, ports };
 }
 
 describe("the host ports of workloads", () => {
@@ -69,9 +69,9 @@ describe("the host ports of workloads", () => {
     forward([tcp(8090, 80)]);
     expect([ports(), countFacts()]).to.deep.equal([[WEB], 2]);
     forward([tcp(8090, 80), { ...tcp(8090, 53), protocol: "udp" }]);
-    expect(ports()).to.deep.equal([WEB, { protocol: "udp", host: 8090, container: 53 }]);
+    expect(ports()).to.deep.equal([WEB, { protocol: "udp", host: 8090, container: 53, vips: [] }]);
     for (const table of Object.values(HOST_PORTS)) records.remove(table, OWNER);
-    publisher.update();
+    publisher.update(LEASED);
     expect([ports(), countFacts()]).to.deep.equal([[], 0]);
   });
 
@@ -80,6 +80,18 @@ describe("the host ports of workloads", () => {
     forward([tcp(8090, 80)]);
     facts.publisher.publish("attachment", { id: "web", framework: "cni", name: "web", addresses: [ADDRESS] });
     expect(ports()).to.deep.equal([WEB]);
+  });
+
+  it("belong only to the network on which they are published", () => {
+    const { facts, forward, ports, index } = start();
+    facts.publisher.publish("attachment", {
+      id: "web",
+      framework: "cni",
+      name: "web",
+      addresses: ["10.255.0.6", ADDRESS],
+    });
+    forward([tcp(8090, 80)]);
+    expect([ports(), index.at("10.255.0.6")?.ports]).to.deep.equal([[WEB], []]);
   });
 
   it("complete a task's declared ports without changing the task", () => {
@@ -92,7 +104,7 @@ describe("the host ports of workloads", () => {
     expect([...facts.view.snapshot().tasks.values()][0]?.body.ports).to.deep.equal([http, admin]);
   });
 
-  it("omit ports that other nodes cannot reach, and containers outside the overlays", () => {
+  it("omit ports that other nodes cannot reach, and addresses without a container", () => {
     const { addContainer, forward, ports, countFacts } = start();
     forward([tcp(8090, 80)], ["10.88.0.2/16"]);
     expect(countFacts()).to.equal(0);
@@ -105,10 +117,12 @@ describe("the host ports of workloads", () => {
     const { addContainer, forward, ports, warnings, publisher } = start();
     addContainer();
     forward(Array.from({ length: 2000 }, (_, n) => tcp(30_000 + n, 20_000 + n)));
-    expect(ports()).to.have.length(2000).and.deep.include({ protocol: "tcp", host: 31_999, container: 21_999 });
+    expect(ports())
+      .to.have.length(2000)
+      .and.deep.include({ ...WEB, host: 31_999, container: 21_999 });
     expect(warnings).to.deep.equal([]);
     forward(Array.from({ length: LIMIT.hostPortRanges + 1 }, (_, n) => tcp(30_000 + 2 * n, 20_000)));
-    publisher.update();
+    publisher.update(LEASED);
     expect(ports()).to.have.length(LIMIT.hostPortRanges);
     expect(warnings.map((line) => line.includes("too many host port ranges"))).to.deep.equal([true, true]);
   });
@@ -120,16 +134,12 @@ describe("the host ports of workloads", () => {
       expect(() => facts.publisher.publish("host-ports", { address: ADDRESS, ranges })).to.throw("ranges");
   });
 
-  it("stay during a restart, and end with their container or the last policy", () => {
+  it("stay during a restart, and end with their container", () => {
     const first = start();
     first.forward([tcp(8090, 80)]);
-    first.publisher.stop(false);
     const second = start(first.facts.state());
     expect(second.countFacts()).to.equal(2);
     second.forward([tcp(8090, 80)], [`${ADDRESS}/25`]);
     expect(second.countFacts()).to.equal(1);
-    second.publisher.stop(true);
-    second.publisher.update();
-    expect(second.countFacts()).to.equal(0);
   });
 });

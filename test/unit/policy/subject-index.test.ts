@@ -3,41 +3,42 @@ import fc from "fast-check";
 import { type EndpointFact, type Fact, factName } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
 import type { Task } from "../../../inventory/task.ts";
-import { parsePrefix } from "../../../lib/address.ts";
-import { type IndexedWorkload, type WorkloadDelta, WorkloadIndex } from "../../../policy/workloads.ts";
+import { type SubjectDelta, SubjectIndex } from "../../../policy/subject-index.ts";
+import type { IndexedSubject } from "../../../policy/subjects.ts";
 import { endpointFact } from "../../support/cluster/endpoints.ts";
-import { nodeFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
+import { nodeFact, overlaysFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { SEED } from "../../support/seed.ts";
 
-const OVERLAYS = [
-  { name: "dcos", prefix: parsePrefix("9.0.0.0/8") },
-  { name: "dcos", prefix: parsePrefix("fd01::/16") },
-  { name: "closed", prefix: parsePrefix("10.255.0.0/16") },
-];
 const put = (fact: Fact): FactChange => ({ type: "put", fact });
 const remove = (fact: Fact): FactChange => ({ type: "remove", owner: fact.owner, name: factName(fact) });
 
 function task(owner: string, id: string, addresses: readonly string[], at = 1000, rest: Partial<Task> = {}) {
-  return taskFact(owner, sampleTask({ id, addresses: addresses.map((address) => ({ address })), ...rest }), 1, at);
+  return taskFact(
+    owner,
+    sampleTask({ id, name: id, addresses: addresses.map((address) => ({ address })), ...rest }),
+    1,
+    at,
+  );
 }
 
-function follow(view = new FactView()) {
+function follow(view = new FactView("a")) {
+  view.apply([put(overlaysFact("a"))]);
   const clock = fakeClock();
-  const index = new WorkloadIndex({ self: "a", view, clock, overlays: OVERLAYS });
-  const deltas: WorkloadDelta[] = [];
+  const index = new SubjectIndex({ view, clock });
+  const deltas: SubjectDelta[] = [];
   index.subscribe((delta) => deltas.push(delta));
   return { view, clock, index, deltas };
 }
 
-describe("workload index", () => {
-  it("makes one workload per network, with the task's labels, groups and container ports", () => {
+describe("subject index", () => {
+  it("makes one subject per network, with the task's labels, groups and container ports", () => {
     const { view, index } = follow();
     const identity = { labels: { role: "db" }, groups: ["prod"] };
     view.apply([put(task("b", "db", ["9.0.1.6", "fd01::6", "10.255.0.6"], 1000, { identity }))]);
     expect(index.at("fd01::6")).to.deep.include({
       framework: "marathon",
-      name: "app",
+      name: "db",
       node: "b",
       network: "dcos",
       addresses: ["9.0.1.6", "fd01::6"],
@@ -53,11 +54,11 @@ describe("workload index", () => {
     const later = task("c", "new", ["9.0.1.6"], 2000);
     view.apply([put(later)]);
     view.apply([put(task("b", "old", ["9.0.1.6", "fd01::6"], 1000))]);
-    expect(index.at("9.0.1.6")?.taskId).to.equal("new");
+    expect(index.at("9.0.1.6")?.name).to.equal("new");
     expect(index.at("fd01::6")?.addresses).to.deep.equal(["fd01::6"]);
     view.apply([remove(later)]);
     const moved = deltas.at(-1)?.addresses.find(({ address }) => address === "9.0.1.6");
-    expect([moved?.before?.taskId, moved?.after?.taskId]).to.deep.equal(["new", "old"]);
+    expect([moved?.before?.name, moved?.after?.name]).to.deep.equal(["new", "old"]);
   });
 
   it("keeps the workloads of an unreachable node until the node is forgotten", () => {
@@ -89,7 +90,7 @@ describe("workload index", () => {
     const { view, index } = follow();
     const container = endpointFact("b", "cni.1", { overlay: "dcos", addresses: ["9.0.1.6"] });
     view.apply([put(task("b", "db", ["9.0.1.6"], 1)), put(container)]);
-    expect([...index.all()].map(({ taskId }) => taskId)).to.deep.equal(["db"]);
+    expect([...index.all()].map(({ name }) => name)).to.deep.equal(["db"]);
   });
 
   it("identifies a Podman container by its name, not by an alias", () => {
@@ -128,8 +129,8 @@ describe("workload index", () => {
       put(task("b", "host", ["10.0.0.1"], 1000, { mode: "host" })),
       put(task("b", "ended", ["9.0.1.6"], 1000, { state: "terminal" })),
     ]);
-    expect([...index.all()].map(({ taskId }) => taskId)).to.deep.equal(["own"]);
-    expect([...index.hostModeTasks()].map(({ taskId }) => taskId)).to.deep.equal(["host"]);
+    expect([...index.all()].map(({ name }) => name)).to.deep.equal(["own"]);
+    expect([...index.hostModeTasks()].map(({ name }) => name)).to.deep.equal(["host"]);
   });
 
   it("finds the node of a task that only a Mesos master reports", () => {
@@ -164,7 +165,7 @@ describe("workload index", () => {
   });
 
   it("loads a large view in batches, and is complete only after the last batch", async () => {
-    const view = new FactView();
+    const view = new FactView("a");
     view.apply(Array.from({ length: 1200 }, (_, n) => put(task("b", `t${n}`, [`9.0.${n >> 8}.${n & 255}`]))));
     const { index, clock } = follow(view);
     index.markViewComplete();
@@ -197,12 +198,12 @@ describe("workload index", () => {
       fact.map(remove),
       fc.record({ type: fc.constant("owner" as const), owner, liveness }),
     );
-    const byAddress = (index: WorkloadIndex) =>
+    const byAddress = (index: SubjectIndex) =>
       new Map([...index.all()].flatMap((each) => each.addresses.map((address) => [address, each] as const)));
     const property = fc.property(fc.array(fc.array(change, { maxLength: 3 }), { maxLength: 15 }), (batches) => {
       const { view, index, deltas } = follow();
       for (const batch of batches) view.apply(batch);
-      const replayed = new Map<string, IndexedWorkload>();
+      const replayed = new Map<string, IndexedSubject>();
       for (const { address, before, after } of deltas.flatMap((delta) => delta.addresses)) {
         expect(before).to.equal(replayed.get(address));
         if (after === undefined) replayed.delete(address);

@@ -13,7 +13,6 @@ export interface HostPortOptions {
   readonly records: FirewallRecords;
   /** Returns the node's underlay addresses. */
   readonly listNodeAddresses: () => readonly string[];
-  readonly isOverlayAddress: (address: string) => boolean;
   readonly log: Log;
 }
 
@@ -23,33 +22,25 @@ interface CachedRecord {
 }
 
 /**
- * Publishes the host ports of this node's overlay containers, so that a client's node can find the workload behind a
+ * Publishes the host ports of this node's containers, so that a client's node can find the workload behind a
  * port. The firewall records cover every runtime, whereas Docker does not report the ports that a plugin publishes.
  */
 export class HostPortPublisher {
   readonly #options: HostPortOptions;
   #cache = new Map<string, CachedRecord>();
   #truncated = new Set<string>();
-  #isStopped = false;
 
   constructor(options: HostPortOptions) {
     this.#options = options;
   }
 
-  /** Does not throw. After a failure, the previous facts stay until the next call. */
-  update(): void {
-    if (this.#isStopped) return;
+  /** `leased` has the containers' addresses. Does not throw: after a failure, the facts stay until the next call. */
+  update(leased: ReadonlySet<string>): void {
     try {
-      this.#publish(this.#describe(this.#readRecords()));
+      this.#publish(this.#describe(this.#readRecords(), leased));
     } catch (error) {
       this.#options.log.warn("host ports not published", { problem: messageOf(error) });
     }
-  }
-
-  /** Without `withdraws`, the facts stay published, so that the ports keep working during a restart. */
-  stop(withdraws: boolean): void {
-    this.#isStopped = true;
-    if (withdraws) this.#publish([]);
   }
 
   #readRecords(): ForwardedPort[] {
@@ -74,13 +65,17 @@ export class HostPortPublisher {
     return { stamp, ports: record.elements.flatMap((element) => readForwardedPort(element) ?? []) };
   }
 
-  #describe(ports: readonly ForwardedPort[]): HostPortsBody[] {
-    const { listNodeAddresses, isOverlayAddress, log } = this.#options;
+  #describe(ports: readonly ForwardedPort[], leased: ReadonlySet<string>): HostPortsBody[] {
+    const { facts, listNodeAddresses, log } = this.#options;
+    const { inventory } = facts.view.snapshot();
+    // The canary has a host port too, but is no workload.
+    const isContainer = (address: string): boolean =>
+      leased.has(address) || inventory.claimants(address).some(({ node }) => node === facts.id);
     const own = listNodeAddresses();
     // If a port is bound to another address, such as loopback, other nodes reach the host itself at that port.
     const reachable = ports.filter(({ hostIp }) => hostIp === undefined || own.includes(hostIp));
     const bodies = [...Map.groupBy(reachable, ({ address }) => address)]
-      .filter(([address]) => isOverlayAddress(address))
+      .filter(([address]) => isContainer(address))
       .map(([address, forwarded]) => ({ address, ranges: toRanges(forwarded) }));
     const limit = LIMIT.hostPortRanges;
     const truncated = new Set(bodies.flatMap(({ address, ranges }) => (ranges.length > limit ? address : [])));

@@ -1,14 +1,14 @@
 import { expect } from "chai";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
+import type { LocalContainer } from "../../../../containers/attachments/local-containers.ts";
+import { AttachmentPublisher, GRACE_MS, RUNTIME_GRACE_MS } from "../../../../containers/attachments/publisher.ts";
 import type { NodeState } from "../../../../gossip/state.ts";
 import { reportContainer } from "../../../../inventory/adapters/docker/report.ts";
 import type { MesosContainer } from "../../../../inventory/adapters/mesos/containers.ts";
 import { keyOfTask } from "../../../../inventory/task.ts";
-import { parsePrefix } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
-import { Attachments, GRACE_MS, type LocalContainer, RUNTIME_GRACE_MS } from "../../../../policy/agent/attachments.ts";
-import { WorkloadIndex } from "../../../../policy/workloads.ts";
-import { sampleTask } from "../../../support/cluster/facts.ts";
+import { SubjectIndex } from "../../../../policy/subject-index.ts";
+import { overlaysFact, sampleTask } from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
 const log = createJsonLog("test", "warn", () => new Date(), expect.fail);
@@ -17,27 +17,31 @@ const PLAIN: LocalContainer = { id: "job-7", runtime: "cni", addresses: [ADDRESS
 const MESOS: LocalContainer = { ...PLAIN, id: "7fa15b5f-6066-4fcd-9600-8fdd2a434f71" };
 
 interface Setup {
+  readonly hasPolicy?: boolean;
+  readonly isViewComplete?: () => boolean;
   readonly containers?: LocalContainer[];
   readonly previousState?: NodeState;
   readonly listMesosContainers?: () => Promise<MesosContainer[]>;
 }
 
-async function start({ containers = [], previousState, listMesosContainers }: Setup = {}) {
+async function start(setup: Setup = {}) {
+  const { containers = [], previousState, listMesosContainers, isViewComplete = () => true, hasPolicy = true } = setup;
   const clock = fakeClock();
   const facts = new LocalFacts({ id: "a", clock, log, previousState });
-  const overlays = [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }];
-  const index = new WorkloadIndex({ self: "a", view: facts.view, clock, overlays });
-  const attachments = new Attachments({
+  facts.view.apply([{ type: "put", fact: overlaysFact("a") }]);
+  const index = new SubjectIndex({ view: facts.view, clock });
+  const attachments = new AttachmentPublisher({
     facts,
-    index,
+    isViewComplete,
     listContainers: () => containers,
     listMesosContainers,
     hasDockerSource: true,
     clock,
     random: () => 0.5,
     log,
-    onPass: () => {},
+    publishHostPorts: () => {},
   });
+  if (hasPolicy) attachments.require(() => index.markViewComplete());
   await clock.advance(1);
   const attach = (container: LocalContainer, waitMs: number): Promise<void> => {
     containers.push(container);
@@ -166,7 +170,7 @@ describe("identities of containers that no task source reports", () => {
   it("keeps identities across a restart, except for containers that ended in between", async () => {
     const ended = { ...PLAIN, id: "ended", addresses: ["9.0.1.7"] };
     const first = await start({ containers: [PLAIN, ended] });
-    first.attachments.stop(false);
+    first.attachments.stop();
     const restored = new LocalFacts({
       id: "a",
       clock: first.clock,
@@ -179,9 +183,69 @@ describe("identities of containers that no task source reports", () => {
     expect([...index.all()].map(({ name }) => name)).to.deep.equal(["job-7"]);
   });
 
-  it("withdraws all identities when the last policy is deleted", async () => {
-    const { facts, attachments } = await start({ containers: [PLAIN] });
-    attachments.stop(true);
-    expect(facts.state().logs[0]?.entries.filter(({ value }) => value !== undefined)).to.deep.equal([]);
+  it("completes the index only after the view, and lists containers anyway if there is no policy", async () => {
+    let isComplete = false;
+    const { index, clock } = await start({ containers: [PLAIN], isViewComplete: () => isComplete });
+    await clock.advance(2 * RUNTIME_GRACE_MS);
+    expect([index.isComplete, index.at(ADDRESS)]).to.deep.equal([false, undefined]);
+    isComplete = true;
+    await clock.advance(200);
+    expect([index.isComplete, index.at(ADDRESS)?.name]).to.deep.equal([true, "job-7"]);
+    const open = await start({ containers: [PLAIN], isViewComplete: () => false, hasPolicy: false });
+    await open.clock.advance(2 * RUNTIME_GRACE_MS);
+    expect(open.index.at(ADDRESS)?.name).to.equal("job-7");
+  });
+
+  it("queries Mesos for a starting container only once a policy exists", async () => {
+    let queries = 0;
+    const listMesosContainers = async () => [{ id: MESOS.id, framework: "marathon", name: `db${++queries}` }];
+    const { index, clock, attach, attachments } = await start({ listMesosContainers, hasPolicy: false });
+    await attach(MESOS, 5000);
+    expect(queries).to.equal(0);
+    const names: unknown[] = [];
+    attachments.require(() => names.push(index.at(ADDRESS)?.name));
+    await clock.advance(RUNTIME_GRACE_MS);
+    expect(names).to.deep.equal(["db1"]);
+  });
+
+  it("gives every address of a container to its task, and nothing of the task outlives it", async () => {
+    const { index, clock, facts, attach } = await start();
+    const task = sampleTask({ identity: { labels: { role: "db" } } });
+    facts.publisher.publish("task", task);
+    const addresses = ["10.255.0.6", ADDRESS, "fd01::6"];
+    await attach({ ...PLAIN, addresses }, 200);
+    const { inventory, attachments } = facts.view.snapshot();
+    expect([...inventory.values()].map((each) => each.addresses.length)).to.deep.equal([3]);
+    for (const address of addresses)
+      expect(index.at(address)).to.deep.include({ kind: "task", labels: { role: "db" } });
+    // Older releases do not join the two facts.
+    expect([...attachments.values()][0]?.body).to.deep.include({ name: "app", identity: task.identity });
+    facts.publisher.withdraw("task", keyOfTask(task));
+    await clock.advance(2 * GRACE_MS);
+    for (const address of addresses) expect(index.at(address)).to.deep.include({ name: "job-7", labels: {} });
+  });
+
+  it("keeps two tasks that describe one namespace apart", async () => {
+    const { index, facts, attach } = await start();
+    facts.publisher.publish("task", sampleTask());
+    facts.publisher.publish("task", sampleTask({ id: "b", name: "other", addresses: [{ address: "9.0.1.7" }] }));
+    const addresses = [ADDRESS, "9.0.1.7", "9.0.1.8"];
+    await attach({ ...PLAIN, addresses }, 200);
+    expect(addresses.map((address) => index.at(address)?.name)).to.deep.equal(["app", "other", "app"]);
+  });
+
+  it("lists a container on a single-host network until another report describes it", async () => {
+    const local = [{ network: "web", address: "10.88.0.2" }];
+    const { index, clock, facts } = await start({ containers: [{ ...PLAIN, addresses: [], local }] });
+    const list = () => [...facts.view.snapshot().inventory.values()];
+    expect(list()[0]).to.deep.include({
+      runtime: "cni",
+      instance: "job-7",
+      addresses: [{ ...local[0], scope: "node" }],
+    });
+    expect([facts.view.snapshot().attachments.size, ...index.all()]).to.deep.equal([0]);
+    facts.publisher.publish("task", sampleTask({ mode: "bridge", addresses: local }));
+    await clock.advance(200);
+    expect(list().map(({ service }) => service)).to.deep.equal(["app"]);
   });
 });

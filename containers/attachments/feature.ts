@@ -1,0 +1,21 @@
+import { clusterFeature } from "../../agent/cluster/feature.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { AWAIT_ATTACHMENTS } from "../../agent/contracts/containers.ts";
+import type { Feature } from "../../agent/feature.ts";
+
+/** Adds the containers that no runtime reports, and every container's published ports, to the inventory. */
+export const attachmentsFeature: Feature = {
+  name: "attachments",
+  since: "0.5.0",
+  needs: [clusterFeature],
+  isEnabled: (config) => !isDcosMode(config),
+  async start(context) {
+    const { startAttachments } = await import("./start.ts");
+    const publisher = startAttachments(context, context.get(clusterFeature).source);
+    return {
+      state: AWAIT_ATTACHMENTS.provide(() => (onPublished) => publisher.require(onPublished)),
+      stateChanged: () => publisher.requestIfWaiting(),
+      stop: () => publisher.stop(),
+    };
+  },
+};

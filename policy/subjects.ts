@@ -1,0 +1,100 @@
+import { listPodMembers } from "../inventory/holder.ts";
+import type { TaskPort } from "../inventory/task.ts";
+import type { Inventory, LegacyIdentity, Workload, WorkloadAddress } from "../inventory/workload.ts";
+import type { Subject, SubjectPort } from "./model.ts";
+
+/** A subject that stands for a running workload. */
+export interface IndexedSubject extends Subject {
+  readonly workloadId: string;
+  readonly kind: LegacyIdentity["kind"];
+  readonly framework: string;
+  readonly name: string;
+  readonly service: string;
+  readonly serviceGroup: string;
+  /** The number of labels and groups that exceeded the limits and cannot be selected. */
+  readonly omittedLabels: number;
+}
+
+const NONE: readonly never[] = [];
+
+/** Returns one subject for each network on which the workload holds an address. A pod's first task holds them all. */
+export function listSubjects(
+  inventory: Inventory,
+  workload: Workload,
+  holderAt = (address: string): string | undefined => inventory.at(address)?.id,
+): IndexedSubject[] {
+  const held = workload.addresses
+    .filter(({ address }) => holderAt(address) === workload.id)
+    .flatMap((entry) => locate(workload, entry) ?? []);
+  return [...Map.groupBy(held, ({ network }) => network)].map(([network, entries]) => {
+    const addresses = entries.map(({ address }) => address);
+    const members = listPodMembers(inventory, workload, addresses);
+    const ports = inventory.withHostPorts(listDeclaredPorts(members), workload.node, addresses);
+    return {
+      ...describeWorkload(workload),
+      ...(members.length > 1 && mergePod(members)),
+      id: `${workload.id}@${network ?? ""}`,
+      addresses,
+      ports: selectContainerPorts(ports),
+      ...(network !== undefined && { network }),
+    };
+  });
+}
+
+/** Like {@link listSubjects}, but every task of a pod has the pod's subjects. */
+export function findSubjects(inventory: Inventory, workload: Workload): IndexedSubject[] {
+  const addresses = workload.addresses.map(({ address }) => address);
+  return listSubjects(inventory, listPodMembers(inventory, workload, addresses)[0] ?? workload);
+}
+
+/** Returns a subject without a network or addresses, which stands for a task in host mode. */
+export function describeWorkload(workload: Workload): IndexedSubject {
+  const { id, node, service, group, legacy, labels, networkGroups, omittedLabels } = workload;
+  return {
+    id,
+    workloadId: id,
+    kind: legacy?.kind ?? "container",
+    framework: legacy?.framework ?? group,
+    name: legacy?.name ?? service,
+    service,
+    serviceGroup: group,
+    node,
+    groups: networkGroups,
+    labels,
+    omittedLabels,
+    addresses: NONE,
+    ports: selectContainerPorts(listDeclaredPorts([workload])),
+  };
+}
+
+/**
+ * Outside the overlays, only a task is a subject. A policy reports the subjects that it cannot restrict as a failure,
+ * which every container on a default bridge would otherwise cause.
+ */
+function locate({ tasks }: Workload, entry: WorkloadAddress): Omit<WorkloadAddress, "scope"> | undefined {
+  if (entry.scope === "overlay") return entry;
+  const listed = tasks[0]?.body.addresses.find(({ address }) => address === entry.address);
+  if (listed === undefined) return entry.scope === "routed" ? entry : undefined;
+  return listed.path === "conflict" ? undefined : { address: listed.address, network: listed.network };
+}
+
+/** Gives a pod the labels and groups of all its tasks. In a conflict, the first task's label is used. */
+function mergePod(members: readonly Workload[]): Pick<IndexedSubject, "labels" | "groups" | "omittedLabels"> {
+  return {
+    labels: Object.fromEntries(members.toReversed().flatMap(({ labels }) => Object.entries(labels))),
+    groups: [...new Set(members.flatMap(({ networkGroups }) => networkGroups))].sort(),
+    omittedLabels: Math.max(...members.map(({ omittedLabels }) => omittedLabels)),
+  };
+}
+
+function listDeclaredPorts(members: readonly Workload[]): readonly TaskPort[] {
+  const lists = members.map(({ tasks }) => tasks[0]?.body.ports ?? NONE);
+  if (lists.length === 1) return lists[0] ?? NONE;
+  return [...new Map(lists.flat().map((port) => [JSON.stringify(port), port])).values()];
+}
+
+/** Shares the task's list if possible, to save memory. */
+function selectContainerPorts(ports: readonly TaskPort[]): readonly SubjectPort[] {
+  const hasContainerPort = (port: TaskPort): port is TaskPort & SubjectPort => port.container !== undefined;
+  return ports.every(hasContainerPort) ? ports : ports.filter(hasContainerPort);
+}
