@@ -1,6 +1,17 @@
 import type { ContainerLink, ContainerNetwork, ContainerReport } from "../inventory/container.ts";
 import { identityShape } from "../inventory/identity.ts";
-import { ipText, list, matching, maybe, object, oneOf, type Parser, text, textSet } from "../lib/formats/shape.ts";
+import {
+  flag,
+  ipText,
+  list,
+  matching,
+  maybe,
+  object,
+  oneOf,
+  type Parser,
+  text,
+  textSet,
+} from "../lib/formats/shape.ts";
 import { LIMIT } from "./limit.ts";
 
 const name = text(LIMIT.text);
@@ -10,6 +21,7 @@ export const NETWORK_FIELDS = {
   addresses: list(ipText, LIMIT.addresses, 1),
   aliases: textSet(name, LIMIT.aliases),
   links: maybe(list(object<ContainerLink>({ alias: name, target: name }), LIMIT.aliases)),
+  isUnnamed: maybe(flag),
 };
 
 /** Validates the body of an endpoint or a local endpoint. */

@@ -36,6 +36,8 @@ export interface ContainerNetwork {
   readonly aliases: readonly string[];
   /** Names that resolve only for this container. Absent if there are none. */
   readonly links?: readonly ContainerLink[];
+  /** Set if the runtime has disabled DNS on this network, so that no name resolves to these addresses. */
+  readonly isUnnamed?: boolean;
 }
 
 export interface ClusterNetwork extends ContainerNetwork {
