@@ -1,0 +1,19 @@
+import type { Workload } from "../inventory/workload.ts";
+import { dcosLabel } from "../lib/dcos/label.ts";
+import { isSendableName } from "./name.ts";
+import { generateRecords } from "./naming.ts";
+
+/**
+ * Lists a workload's address names: its short names, qualified by their network, and then its task names. The first
+ * name on each network is `CONTAINER.NODE.NETWORK`, which replicas do not share.
+ */
+export function listWorkloadNames({ container, nodeName, tasks }: Workload): string[] {
+  const shortNames = (container?.networks ?? []).flatMap(({ network, aliases, isUnnamed }) => {
+    if (container === undefined || isUnnamed) return [];
+    const names = [`${container.name}.${dcosLabel(nodeName)}`, container.name, ...aliases];
+    return names.map((name) => `${name}.${network}`.toLowerCase());
+  });
+  const records = tasks.flatMap(({ body }) => generateRecords({ kind: "task", task: body }));
+  const taskNames = records.flatMap(({ name, data }) => ("address" in data ? name : []));
+  return [...new Set([...shortNames, ...taskNames])].filter(isSendableName);
+}
