@@ -1,8 +1,10 @@
 import { wasFirewallUsed } from "../firewall/lock.ts";
+import { LOCK_DIRECTORY } from "../firewall/lock-directory.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { type Family, type Ip, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import { asAbsolutePath, asObject, type ConfigObject, child, optional } from "../lib/formats/go-json.ts";
+import { recordDirectory } from "../lib/host/container-records.ts";
 import { lockAttachment } from "./attachment-lock.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { ensureBridge, ensureGateways } from "./bridge-device.ts";
@@ -169,8 +171,13 @@ function readConfig(call: Call): BridgeConfig {
 }
 
 /** Only the configuration lists that the agent writes for overlays have these settings. */
-function readNameSettings(call: Call): ConfigObject | undefined {
-  return optional(child(call.config, "dcosNet"), "names", asObject);
+/** A `dcos` network that the agent has not configured is a single-host network, whose containers are recorded too. */
+function readNameSettings({ config, args }: Call): ConfigObject | undefined {
+  const own = child(config, "dcosNet");
+  const given = optional(own, "names", asObject);
+  if (given !== undefined || config.fields["type"] !== "dcos" || own.fields["managed"] === true) return given;
+  const fields = { directory: recordDirectory(LOCK_DIRECTORY), local: true };
+  return /K8S_POD_NAME=|NERDCTL_/.test(args) ? { at: "dcosNet.names", fields } : undefined;
 }
 
 function readPortMappings(call: Call): FirewallRequest["ports"] {

@@ -6,7 +6,8 @@ import { parseObject } from "./config.ts";
 import type { Call } from "./protocol.ts";
 
 /** A container's names on one network. */
-export interface ContainerIdentity extends Pick<ContainerRecord, "id" | "name" | "runtime" | "network" | "aliases"> {
+export interface ContainerIdentity
+  extends Pick<ContainerRecord, "id" | "name" | "runtime" | "group" | "network" | "aliases"> {
   /** The container's resolv.conf, if the runtime ignores the result's DNS settings and the user chose no server. */
   readonly resolvConf?: string | undefined;
 }
@@ -62,6 +63,7 @@ function identifyNerdctlContainer(call: Call, files: Files, hostname: string): C
     id,
     name,
     runtime: "nerdctl",
+    ...(namespace !== undefined && namespace !== "default" && { group: namespace }),
     network: call.network,
     aliases: listAliases(name, [id, hostname]),
     resolvConf,

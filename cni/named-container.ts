@@ -1,24 +1,37 @@
 import { formatIp, hostPrefix, type Ip } from "../lib/address.ts";
 import { ignoreErrno, messageOf } from "../lib/error.ts";
-import { asAbsolutePath, asIp, type ConfigObject, readList, required } from "../lib/formats/go-json.ts";
+import {
+  asAbsolutePath,
+  asFlag,
+  asIp,
+  type ConfigObject,
+  optional,
+  readList,
+  required,
+} from "../lib/formats/go-json.ts";
 import {
   type ContainerRecord,
   MAX_RECORD_BYTES,
+  type RecordExtension,
   recordFileName,
   releasedDirectory,
   releasedPath,
   SHORT_NAME_DOMAIN,
+  selectExtension,
 } from "../lib/host/container-records.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { parseObject } from "./config.ts";
 import { type ContainerIdentity, identifyContainer } from "./container-identity.ts";
-import { attachmentNumber } from "./container-link.ts";
+import { attachmentNumber, type NetworkAttachment } from "./container-link.ts";
 import { setNameserver } from "./container-resolv-conf.ts";
 import { MAX_NAMESERVERS, selectReachableServers } from "./nameservers.ts";
 import type { Call } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
-/** Returns undefined unless the caller is Podman or nerdctl. `settings` is the configuration's `dcosNet.names`. */
+/**
+ * Returns undefined unless the caller is Podman or nerdctl. `settings` is the configuration's `dcosNet.names`, with the
+ * record `directory`, the `nameservers`, and the flags `local` for a single-host network and `unnamed` for no DNS.
+ */
 export function findNamedContainer(call: Call, files: Files, settings: ConfigObject): NamedContainer | undefined {
   const identity = identifyContainer(call, files);
   return identity && new NamedContainer(call, files, settings, identity);
@@ -26,7 +39,10 @@ export function findNamedContainer(call: Call, files: Files, settings: ConfigObj
 
 /** Withdraws the attachment's names, if it has any. */
 export function releaseNames(call: Call, files: Files, settings: ConfigObject): void {
-  const { directory, active, released } = locateRecord(call, settings);
+  const directory = required(settings, "directory", asAbsolutePath);
+  // No later ADD needs such a record, and a host without an agent would never prune it.
+  files.remove(locateRecord(call, directory, "record").active);
+  const { active, released } = locateRecord(call, directory, "json");
   if (files.stat(active) === undefined) return;
   files.makeDirectory(releasedDirectory(directory));
   // The agent releases the record if the link disappears first.
@@ -38,6 +54,7 @@ export class NamedContainer {
   readonly #call: Call;
   readonly #files: Files;
   readonly #identity: ContainerIdentity;
+  readonly #scope: Pick<ContainerRecord, "overlay" | "isUnnamed">;
   readonly #paths: ReturnType<typeof locateRecord>;
   readonly #nameservers: readonly Ip[];
 
@@ -45,12 +62,18 @@ export class NamedContainer {
     this.#call = call;
     this.#files = files;
     this.#identity = identity;
-    this.#paths = locateRecord(call, settings);
+    this.#scope = {
+      ...(!optional(settings, "local", asFlag) && { overlay: call.network }),
+      ...(optional(settings, "unnamed", asFlag) && { isUnnamed: true }),
+    };
+    this.#paths = locateRecord(call, required(settings, "directory", asAbsolutePath), selectExtension(this.#scope));
     this.#nameservers = readList(settings, "nameservers", asIp);
   }
 
   /** Returns the addresses that the attachment had before the container stopped. */
   previousAddresses(): readonly Ip[] {
+    // A single-host network allocates in the same order as the reference plugins.
+    if (this.#scope.overlay === undefined) return [];
     const { active, released } = this.#paths;
     try {
       const bytes = this.#files.read(released, MAX_RECORD_BYTES) ?? this.#files.read(active, MAX_RECORD_BYTES);
@@ -63,7 +86,7 @@ export class NamedContainer {
   }
 
   /**
-   * Adds the DNS settings to an allocation. The server identifies the client by its overlay address, so the queries
+   * Adds the DNS settings to an allocation. The server identifies the client by its address, so the queries
    * need their own route in case the default route belongs to another network.
    */
   withDns(allocation: Result): Result {
@@ -80,9 +103,11 @@ export class NamedContainer {
     const { resolvConf, ...names } = this.#identity;
     const { directory, active, released } = this.#paths;
     const server = this.#chooseNameserver(result);
-    if (resolvConf !== undefined) setNameserver(this.#files, resolvConf, server && formatIp(server));
+    // A single-host network must not undo the change that the container's overlay has made.
+    if (resolvConf !== undefined && this.#scope.overlay !== undefined)
+      setNameserver(this.#files, resolvConf, server && formatIp(server));
     const addresses = result.ips.map(({ address }) => formatIp(address.ip));
-    const record: ContainerRecord = { ...names, overlay: this.#call.network, addresses, link };
+    const record: ContainerRecord = { ...names, ...this.#scope, addresses, link };
     this.#files.makeDirectory(directory);
     this.#files.remove(released);
     this.#files.replace(active, `${JSON.stringify(record)}\n`, 0o644);
@@ -99,9 +124,8 @@ export class NamedContainer {
   }
 }
 
-function locateRecord(call: Call, settings: ConfigObject) {
-  const directory = required(settings, "directory", asAbsolutePath);
-  const key = `${call.containerId.slice(0, 64)}-${attachmentNumber({ ...call, ifname: "" }).toString(16)}`;
-  const name = recordFileName(key, attachmentNumber(call).toString(16));
+export function locateRecord(attachment: NetworkAttachment, directory: string, extension: RecordExtension) {
+  const key = `${attachment.containerId.slice(0, 64)}-${attachmentNumber({ ...attachment, ifname: "" }).toString(16)}`;
+  const name = recordFileName(key, attachmentNumber(attachment).toString(16), extension);
   return { directory, active: `${directory}/${name}`, released: releasedPath(directory, name) };
 }

@@ -7,7 +7,11 @@ import { listStaticAddresses } from "../networks/flat.ts";
 /** This node's subnets in all overlays, for the task sources. */
 export class OwnSubnets implements LocalOverlays {
   readonly #listeners = new Subscribers();
-  #subnets: readonly { readonly subnet: Prefix; readonly overlay: LocalOverlay }[] = [];
+  #subnets: readonly { readonly subnet: Prefix; readonly overlay: LocalOverlay }[] | undefined;
+
+  get isLoading(): boolean {
+    return this.#subnets === undefined;
+  }
 
   /** Reads the subnets of node `self` from the cluster. */
   update({ nodes, overlays }: Cluster, self: string): void {
@@ -27,7 +31,7 @@ export class OwnSubnets implements LocalOverlays {
 
   find(address: string): LocalOverlay | undefined {
     const ip = parseIp(address);
-    return this.#subnets.find(({ subnet }) => contains(subnet, ip))?.overlay;
+    return this.#subnets?.find(({ subnet }) => contains(subnet, ip))?.overlay;
   }
 
   subscribe(listener: () => void): () => void {

@@ -2,9 +2,11 @@ import type { Host } from "../../cni/protocol.ts";
 import { serve } from "../../cni/serve.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { isObject } from "../../lib/formats/object.ts";
+import { recordDirectory } from "../../lib/host/container-records.ts";
 import { executeCall, pluginFor } from "../plugins.ts";
-import type { PluginConfig, PluginHost } from "./host.ts";
-import { buildCniConfig, type PodmanNetwork } from "./network.ts";
+import { listPresentNameServers, type PluginConfig, type PluginHost } from "./host.ts";
+import { buildCniConfig, overlayNameOption, type PodmanNetwork } from "./network.ts";
 
 /** The input of netavark's `setup` and `teardown` calls. */
 export interface Attachment {
@@ -34,7 +36,7 @@ interface PortMapping {
 export interface Attached {
   readonly mac: string;
   readonly ips: readonly { readonly address: string; readonly gateway?: string }[];
-  /** Has a server if the network is an overlay with short names. */
+  /** Has a server unless DNS is disabled, or the network is an overlay without short names. */
   readonly dns?: { readonly nameservers?: readonly string[]; readonly search?: readonly string[] };
 }
 
@@ -62,8 +64,11 @@ function callPlugin(
   netns: string,
 ): string {
   const { container_id: container, network, network_options: options } = attachment;
+  const cni = buildCniConfig(network, app.files, config.cni_dir);
+  const dcosNet = isObject(cni["dcosNet"]) ? cni["dcosNet"] : {};
   const input = {
-    ...buildCniConfig(network, app.files, config.cni_dir),
+    ...cni,
+    dcosNet: { ...dcosNet, names: buildNameSettings(app, config, network, dcosNet["names"]) },
     runtimeConfig: {
       portMappings: (attachment.port_mappings ?? []).flatMap(expandPortMapping),
       ips: options.static_ips ?? [],
@@ -79,8 +84,8 @@ function callPlugin(
       CNI_NETNS: netns,
       CNI_IFNAME: options.interface_name,
       CNI_PATH: "/opt/cni/bin",
-      // The plugin publishes the container's names if the arguments look like those of Podman 4.
-      ...(network.dns_enabled !== false && { CNI_ARGS: `IgnoreUnknown=1;K8S_POD_NAME=${attachment.container_name}` }),
+      // The plugin records the container if the arguments look like those of Podman 4.
+      CNI_ARGS: `IgnoreUnknown=1;K8S_POD_NAME=${attachment.container_name}`,
     },
     readStdin: () => new TextEncoder().encode(JSON.stringify(input)),
     writeStdout: (text) => {
@@ -96,6 +101,14 @@ function callPlugin(
   const { msg, details } = JSON.parse(output) as { readonly msg: string; readonly details?: string };
   const tried = verb === "ADD" ? "connect the container to" : "disconnect the container from";
   throw new NetError("kernel", { tried: `${tried} ${network.name}`, said: details ? `${msg} (${details})` : msg });
+}
+
+/** Returns the plugin's `dcosNet.names`. `given` is the value in the overlay's configuration. */
+function buildNameSettings(app: PluginHost, config: PluginConfig, network: PodmanNetwork, given: unknown): unknown {
+  const directory = recordDirectory(config.run_dir);
+  const local = overlayNameOption(network) === undefined;
+  if (network.dns_enabled === false) return { directory, local, unnamed: true };
+  return local ? { directory, local, nameservers: listPresentNameServers(app, config) } : given;
 }
 
 function expandPortMapping({ container_port, host_port, host_ip, protocol, range }: PortMapping) {

@@ -2,10 +2,12 @@ import { type Config, inspectConfig } from "../../agent/config/config.ts";
 import { readConfigSources } from "../../agent/config/config-sources.ts";
 import { buildSchema, type CORE_SETTINGS } from "../../agent/config/schema.ts";
 import type { App } from "../../agent/feature.ts";
+import { listUsableNameServers } from "../../cluster/networks/name-servers.ts";
 import { DNS_SETTINGS } from "../../dns/agent/settings.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { linuxFiles, writeAll } from "../../kernel/system/file.ts";
+import { formatIp } from "../../lib/address.ts";
 import { OVERLAY_SETTINGS } from "../../overlay/agent/settings.ts";
 
 export type PluginHost = Pick<App, "out" | "files" | "kernel">;
@@ -29,4 +31,10 @@ export type PluginConfig = Pick<Config, keyof (typeof CORE_SETTINGS & typeof DNS
 export function readPluginConfig(env: App["env"]): PluginConfig {
   const schema = buildSchema([{ settings: DNS_SETTINGS }, { settings: OVERLAY_SETTINGS }]);
   return inspectConfig(schema, readConfigSources(undefined, env)).config;
+}
+
+/** Lists the DNS server addresses that are currently assigned to this node. A host without an agent has none. */
+export function listPresentNameServers({ kernel }: PluginHost, config: PluginConfig): string[] {
+  const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
+  return listUsableNameServers(config).filter((address) => present.has(address));
 }

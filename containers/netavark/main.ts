@@ -1,14 +1,20 @@
-import { listUsableNameServers } from "../../cluster/networks/name-servers.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { parseObject } from "../../cni/config.ts";
 import { readAll, writeAll } from "../../kernel/system/file.ts";
-import { formatIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
+import { adoptContainers } from "./adopt.ts";
 import { type Attachment, attach, detach } from "./attach.ts";
 import { createNetwork } from "./create.ts";
-import { openPluginHost, type PluginConfig, type PluginHost, readPluginConfig } from "./host.ts";
+import {
+  listPresentNameServers,
+  openPluginHost,
+  type PluginConfig,
+  type PluginHost,
+  readPluginConfig,
+} from "./host.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
-import { isClosedOverlay, type PodmanNetwork } from "./network.ts";
+import { isClosedOverlay, overlayNameOption, type PodmanNetwork } from "./network.ts";
 
 /** The maximum input size in bytes. The input describes only one network and one container. */
 const STDIN_LIMIT = 1 << 20;
@@ -26,22 +32,29 @@ const VERBS: Readonly<Record<string, Verb>> = {
     const attached = attach(app, config, attachment, netns);
     const { network } = attachment;
     const server =
-      network.dns_enabled === false ? undefined : (attached.dns?.nameservers?.[0] ?? findNameServer(app, config));
+      network.dns_enabled === false
+        ? undefined
+        : (attached.dns?.nameservers?.[0] ?? listPresentNameServers(app, config)[0]);
     // All Podman networks share one domain, which would mix the names of closed networks.
     const hasSharedNames = server !== undefined && !isClosedOverlay(network, app.files, config.cni_dir);
     if (hasSharedNames) {
       try {
-        new ContainerNames(app.files, config).add(attachment, attached);
+        const names = new ContainerNames(app.files, config);
+        names.add(attachment, attached);
+        if (overlayNameOption(network) === undefined) adoptContainers(app, config, network, names);
       } catch (error) {
         // Podman does not call teardown after a failed setup.
         detach(app, config, attachment, netns);
         throw error;
       }
     }
+    // Without short names, only the shared domain resolves the names of other containers.
+    const hasShortNames = config.short_names === "on" && !isDcosMode(config);
+    const search = (hasShortNames ? attached.dns?.search : undefined) ?? (hasSharedNames ? [SEARCH_DOMAIN] : []);
     const { mac, ips } = attached;
     const subnets = ips.map(({ address, gateway }) => ({ ipnet: address, ...(gateway ? { gateway } : {}) }));
     return {
-      dns_search_domains: [...(attached.dns?.search ?? []), ...(hasSharedNames ? [SEARCH_DOMAIN] : [])],
+      dns_search_domains: search,
       dns_server_ips: server === undefined ? [] : [server],
       interfaces: { [attachment.network_options.interface_name]: { mac_address: mac, subnets } },
     };
@@ -82,10 +95,4 @@ function readInput<T extends object>(what: string): T {
   const network = "network" in value ? value["network"] : value;
   if (typeof network === "object" && network !== null && "name" in network) return value as T;
   throw new NetError("invalid", { tried: `read ${what}`, said: "the input has no network name" });
-}
-
-/** Returns the first DNS server address that is currently assigned to this node. */
-function findNameServer({ kernel }: PluginHost, config: PluginConfig): string | undefined {
-  const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
-  return listUsableNameServers(config).find((address) => present.has(address));
 }

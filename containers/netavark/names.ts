@@ -1,10 +1,11 @@
 import { bootId } from "../../agent/host/process.ts";
 import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../inventory/adapters/file/podman-files.ts";
-import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
-import { readArray } from "../../lib/formats/lenient-json.ts";
+import { contains, formatIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { readArray, readString } from "../../lib/formats/lenient-json.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import type { Attached, Attachment } from "./attach.ts";
 import type { PluginConfig } from "./host.ts";
+import type { PodmanNetwork } from "./network.ts";
 
 export const SEARCH_DOMAIN = `${PODMAN_FRAMEWORK}.containerip.dcos.thisdcos.directory`;
 /** Matches the short container ID that Podman adds as an alias. */
@@ -33,12 +34,19 @@ export class ContainerNames {
   /** Removes the container's addresses on one network from its task file. */
   remove({ container_id: id, container_name: name, network_options, network }: Attachment): void {
     if (this.#directory === "") return;
-    const subnets = (network.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
-    const isOnNetwork = (text: string): boolean => subnets.some((subnet) => isWithin(subnet, text));
-    const remaining = this.#readAddresses(id).filter((address) => !isOnNetwork(address));
+    const remaining = this.#readAddresses(id).filter((address) => !isOnNetwork(network, address));
     const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
     if (remaining.length === 0) this.#files.remove(this.#path(id));
     else this.#write(id, [...new Set([name, ...aliases])], remaining);
+  }
+
+  /** Returns a container's registered names, with its own name first, and its addresses on one network. */
+  find(id: string, network: PodmanNetwork): { readonly names: string[]; readonly addresses: string[] } {
+    if (this.#directory === "") return { names: [], addresses: [] };
+    return {
+      names: this.#readTasks(id).flatMap((task) => readString(task, "name") ?? []),
+      addresses: this.#readAddresses(id).filter((address) => isOnNetwork(network, address)),
+    };
   }
 
   #path(id: string): string {
@@ -51,10 +59,14 @@ export class ContainerNames {
     this.#files.replace(this.#path(id), `${JSON.stringify({ framework: PODMAN_FRAMEWORK, tasks }, null, 2)}\n`, 0o644);
   }
 
-  #readAddresses(id: string): string[] {
+  #readTasks(id: string): readonly unknown[] {
     const bytes = this.#files.read(this.#path(id));
     const file: unknown = bytes === undefined ? undefined : JSON.parse(new TextDecoder().decode(bytes));
-    const [task] = readArray(file, "tasks");
+    return readArray(file, "tasks");
+  }
+
+  #readAddresses(id: string): string[] {
+    const [task] = this.#readTasks(id);
     return readArray(task, "addresses").filter((address): address is string => typeof address === "string");
   }
 
@@ -65,7 +77,7 @@ export class ContainerNames {
   }
 }
 
-function isWithin(subnet: Prefix, text: string): boolean {
+function isOnNetwork({ subnets }: PodmanNetwork, text: string): boolean {
   const ip = tryParseIp(text);
-  return ip !== undefined && contains(subnet, ip);
+  return ip !== undefined && (subnets ?? []).some(({ subnet }) => contains(parsePrefix(subnet), ip));
 }

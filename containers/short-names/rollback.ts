@@ -1,10 +1,10 @@
 import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
-import { recordDirectory } from "../../lib/host/container-records.ts";
+import { isRecordFileName, recordDirectory } from "../../lib/host/container-records.ts";
 
 export function listRollbackEffects({ config, files }: RollbackContext): RollbackEffect[] {
   const hasContainers =
     files.list(config.docker_dir).some((name) => name.startsWith("endpoint-")) ||
-    files.list(recordDirectory(config.run_dir)).some((name) => name.endsWith(".json"));
+    files.list(recordDirectory(config.run_dir)).some(isRecordFileName);
   if (config.short_names === "off" || config.dns === "off" || !hasContainers) return [];
   return [
     {

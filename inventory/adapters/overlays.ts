@@ -7,6 +7,8 @@ export interface LocalOverlay {
 
 /** Identifies the addresses that other nodes route to this node. */
 export interface LocalOverlays {
+  /** True until the node's subnets are known. Until then, `find` returns undefined for every address. */
+  readonly isLoading?: boolean;
   /** Returns the overlay of a canonical address, or undefined if the address is in none of this node's subnets. */
   find(address: string): LocalOverlay | undefined;
   /** Calls `listener` whenever the results of `find` may have changed. Returns an unsubscribe function. */

@@ -1,6 +1,6 @@
 /**
- * The CNI plugin writes a record for each Podman or nerdctl container on each overlay, and the agent publishes the
- * records as endpoints. Files let ADD and DEL work without a running agent.
+ * The CNI plugin writes a record for each Podman or nerdctl container on each network, and the agent publishes the
+ * records. Files let ADD and DEL work without a running agent.
  */
 export interface ContainerRecord {
   /** The container's short ID. */
@@ -8,15 +8,27 @@ export interface ContainerRecord {
   readonly name: string;
   /** Absent in the records of older releases. */
   readonly runtime?: string;
-  readonly overlay: string;
+  /** The containerd namespace, unless it is `default`. */
+  readonly group?: string;
+  /** Absent on a single-host network. */
+  readonly overlay?: string;
   /** The container runtime's name for the network. */
   readonly network: string;
   /** Canonical addresses. */
   readonly addresses: readonly string[];
   readonly aliases: readonly string[];
+  /** Set if the runtime has disabled DNS on the network. */
+  readonly isUnnamed?: boolean;
   /** The host end of the veth pair. The record is stale once this link is gone. */
   readonly link: string;
 }
+
+/**
+ * Release a8c58f30 publishes the names in every `.json` record to the whole cluster. The records for which that would be
+ * wrong have another extension, so that this release ignores them after a rollback.
+ */
+const RECORD_EXTENSIONS = ["json", "record"] as const;
+export type RecordExtension = (typeof RECORD_EXTENSIONS)[number];
 
 export const MAX_RECORD_BYTES = 256 * 1024;
 
@@ -27,9 +39,20 @@ export function recordDirectory(runDir: string): string {
   return `${runDir}/containers`;
 }
 
+export function selectExtension({
+  overlay,
+  isUnnamed,
+}: Pick<ContainerRecord, "overlay" | "isUnnamed">): RecordExtension {
+  return overlay === undefined || isUnnamed ? "record" : "json";
+}
+
 /** `key` identifies the container and the network. `variant` distinguishes its interfaces on that network. */
-export function recordFileName(key: string, variant: string): string {
-  return `${key}@${variant}.json`;
+export function recordFileName(key: string, variant: string, extension: RecordExtension): string {
+  return `${key}@${variant}.${extension}`;
+}
+
+export function isRecordFileName(name: string): boolean {
+  return !name.startsWith(".") && RECORD_EXTENSIONS.some((extension) => name.endsWith(`.${extension}`));
 }
 
 /** Omits the variant, because Podman can assign the interface names in another order after a restart. */

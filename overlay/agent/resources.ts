@@ -5,7 +5,7 @@ import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Operation } from "../../kernel/kernel.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
-import { recordDirectory } from "../../lib/host/container-records.ts";
+import { isRecordFileName, recordDirectory } from "../../lib/host/container-records.ts";
 import { ISOLATION_TABLE } from "../isolation.ts";
 import { findOverlayLeftovers } from "../leftovers.ts";
 import { releaseTunnel } from "../release.ts";
@@ -57,7 +57,7 @@ function isBarrier(operation: Operation, all: readonly Operation[]): boolean {
 /** The records of Podman and nerdctl containers are stale once no container is attached. */
 function listRecordResources(files: Host["files"], directory: string, hasContainers: boolean): ManagedResource[] {
   if (files.stat(directory) === undefined) return [];
-  const isInUse = hasContainers && files.list(directory).some((name) => name.endsWith(".json"));
+  const isInUse = hasContainers && files.list(directory).some(isRecordFileName);
   const remove = () => rmSync(directory, { recursive: true, force: true });
   return [{ since: "eb7dac5", what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
 }

@@ -149,10 +149,27 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
         (status) => status === 0,
       );
     const resolving = await podman("exec", "web", "cat", "/etc/resolv.conf");
-    expect(resolving.trim().split("\n")).to.deep.equal([
-      `search ${SHORT_NAME_DOMAIN} ${DOMAIN}`,
-      "nameserver 198.51.100.1",
-    ]);
+    expect(resolving.trim().split("\n")).to.deep.equal([`search ${SHORT_NAME_DOMAIN}`, "nameserver 198.51.100.1"]);
+  });
+
+  it("resolves short names only within a single-host network, even an internal one", async () => {
+    const placing = ["--cgroup-parent", `/${machine.cgroup}`, "--network-alias", "db"];
+    for (const network of ["shop", "blog"]) {
+      await podman("network", "create", "--driver", "dcos", "--internal", network);
+      const name = `${network}-db`;
+      await podman("run", "--detach", "--name", name, "--network", network, ...placing, IMAGE, ...nameServer(name));
+    }
+    const lookUp = (name: string) =>
+      podman("exec", "shop-db", "sh", "-c", `busybox nslookup -type=a ${name}.${SHORT_NAME_DOMAIN} || true`);
+    const own = await podman("inspect", "--format", "{{.NetworkSettings.Networks.shop.IPAddress}}", "shop-db");
+    const found = await eventually(
+      HANG_MS,
+      () => lookUp("db"),
+      (text) => text.includes(own.trim()),
+    );
+    expect(found.match(/^Address: 10\./gm)).to.have.length(1);
+    expect(await lookUp("blog-db")).to.contain("NXDOMAIN");
+    await podman("rm", "--force", "--time", "0", "shop-db", "blog-db");
   });
 
   it("removes the DNS names of removed containers", async () => {

@@ -1,7 +1,8 @@
 import { hasErrno, messageOf, NetError } from "../../../lib/error.ts";
-import { ipText, list, matching, maybe, object, text } from "../../../lib/formats/shape.ts";
+import { flag, ipText, list, matching, maybe, object, text } from "../../../lib/formats/shape.ts";
 import {
   type ContainerRecord,
+  isRecordFileName,
   MAX_RECORD_BYTES,
   releasedDirectory,
   releasedPath,
@@ -22,7 +23,6 @@ export const POLL_INTERVAL_MS = 5000;
 const ENDPOINT_PREFIX = "cni.";
 const MAX_RECORDS = 16_384;
 export const MAX_RELEASED_RECORDS = 1024;
-const RECORD_NAME = /^[^.].*\.json$/;
 /** Has an entry for each link in the reader's network namespace. */
 const LINK_DIRECTORY = "/proc/sys/net/ipv4/conf";
 
@@ -32,10 +32,12 @@ const parseRecord = object<ContainerRecord>({
   id: anyText,
   name: anyText,
   runtime: maybe(text(LIMIT.word)),
-  overlay: anyText,
+  group: maybe(anyText),
+  overlay: maybe(anyText),
   network: anyText,
   addresses: list(ipText, LIMIT.addresses, 1),
   aliases: list(anyText, MAX_RECORD_BYTES),
+  isUnnamed: maybe(flag),
   link: matching(/^\w+$/, "a link name", 15),
 });
 
@@ -110,7 +112,7 @@ export class CniSource implements Source {
       this.#watchDirectory();
     } finally {
       // Without a watch, the retries still find the records.
-      const names = new Set(files.list(directory).filter((name) => RECORD_NAME.test(name)));
+      const names = new Set(files.list(directory).filter(isRecordFileName));
       for (const name of this.#entries.keys()) if (!names.has(name)) this.#forget(name);
       const live = [...names].slice(0, MAX_RECORDS).flatMap((name) => this.#readLiveRecord(name) ?? []);
       this.#report(mergeRecords(live));
@@ -215,11 +217,11 @@ export class CniSource implements Source {
 /** Combines the records of each container. Sorts the networks, because the directory's order is arbitrary. */
 function mergeRecords(records: readonly ContainerRecord[]): Map<string, ContainerReport> {
   const endpoints = new Map<string, ContainerReport>();
-  const sorted = records.toSorted((a, b) => compareText(a.overlay, b.overlay));
-  for (const { id: containerId, name, runtime, overlay, network, addresses, aliases } of sorted) {
+  const sorted = records.toSorted((a, b) => compareText(a.overlay ?? a.network, b.overlay ?? b.network));
+  for (const { id: containerId, name, runtime, group, link: _link, ...network } of sorted) {
     const id = `${ENDPOINT_PREFIX}${containerId}`;
-    const networks = [...(endpoints.get(id)?.networks ?? []), { overlay, network, addresses, aliases }];
-    endpoints.set(id, { id, name, networks, ...(runtime !== undefined && { runtime }) });
+    const networks = [...(endpoints.get(id)?.networks ?? []), network];
+    endpoints.set(id, { id, name, networks, ...(runtime && { runtime }), ...(group && { group }) });
   }
   return endpoints;
 }

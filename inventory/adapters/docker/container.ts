@@ -1,5 +1,5 @@
 import { formatIp, tryParseIp } from "../../../lib/address.ts";
-import type { TaskAddress } from "../../task.ts";
+import type { Health, TaskAddress } from "../../task.ts";
 import type { PortMap } from "./ports.ts";
 
 /** The fields used from `GET /containers/{id}/json` (Docker Engine API 1.24 and later). */
@@ -44,6 +44,8 @@ interface NetworkInspection {
   readonly Aliases?: readonly string[] | null;
   /** Entries of the form `name`, `name:alias` or `/name:/container/alias`. */
   readonly Links?: readonly string[] | null;
+  /** Set if the network uses the `dcos` driver. */
+  readonly hasDcosDriver?: true;
 }
 
 export function containerName({ Name }: ContainerInspection): string {
@@ -52,6 +54,13 @@ export function containerName({ Name }: ContainerInspection): string {
 
 export function isRunning({ State: { Status } }: ContainerInspection): boolean {
   return Status === "running" || Status === "paused";
+}
+
+/** A container is unhealthy while it is paused or until its health check passes. */
+export function containerHealth({ State: { Status, Health: check } }: ContainerInspection): Health {
+  if (Status === "paused") return "unhealthy";
+  if (check === undefined || check.Status === "none" || check.Status === "") return "unknown";
+  return check.Status === "healthy" ? "healthy" : "unhealthy";
 }
 
 /** The Mesos sources report the containers that Mesos started. */

@@ -37,6 +37,8 @@ export interface DockerEngine {
   listen(listener: EngineListener): Promise<() => void>;
 }
 
+const DCOS_DRIVER = "dcos";
+const BUILT_IN_NETWORKS: ReadonlySet<string> = new Set(["bridge", "host", "none"]);
 /** Maximum event size. */
 const MAX_EVENT_BYTES = 1024 * 1024;
 
@@ -51,6 +53,8 @@ export function createDockerEngine(socketPath: string, timeoutMs: number): Docke
 class SocketEngine implements DockerEngine {
   readonly #socketPath: string;
   readonly #timeoutMs: number;
+  /** Driver names by network ID. A network never changes its driver. */
+  #drivers: ReadonlyMap<string, string> = new Map();
   #client: Promise<Docker> | undefined;
 
   constructor(socketPath: string, timeoutMs: number) {
@@ -68,7 +72,7 @@ class SocketEngine implements DockerEngine {
   async inspect(id: string): Promise<ContainerInspection | undefined> {
     const container = await this.#inspectOne(id);
     const [, networkOwnerId] = /^container:(.+)$/.exec(container?.HostConfig.NetworkMode ?? "") ?? [];
-    if (container === undefined || networkOwnerId === undefined) return container;
+    if (container === undefined || networkOwnerId === undefined) return container && this.#markNetworks(container);
     const networkOwner = await this.#inspectOne(networkOwnerId);
     if (networkOwner === undefined) return container;
     const { NetworkSettings, HostConfig } = networkOwner;
@@ -97,6 +101,27 @@ class SocketEngine implements DockerEngine {
       open = false;
       abort.abort();
     };
+  }
+
+  /** The inspection of a container does not include the drivers of its networks. */
+  async #markNetworks(container: ContainerInspection): Promise<ContainerInspection> {
+    const Networks = { ...container.NetworkSettings.Networks };
+    for (const [name, network] of Object.entries(Networks)) {
+      if (!network?.NetworkID || !network.EndpointID || BUILT_IN_NETWORKS.has(name)) continue;
+      const driver = await this.#findDriver(network.NetworkID);
+      if (driver === DCOS_DRIVER) Networks[name] = { ...network, hasDcosDriver: true };
+    }
+    return { ...container, NetworkSettings: { ...container.NetworkSettings, Networks } };
+  }
+
+  /** Returns undefined if the network has been removed. */
+  async #findDriver(id: string): Promise<string | undefined> {
+    if (this.#drivers.has(id)) return this.#drivers.get(id);
+    const networks = await this.#request("list networks", (docker, abortSignal) =>
+      docker.listNetworks({ abortSignal }),
+    );
+    this.#drivers = new Map(networks.map(({ Id, Driver }) => [Id, Driver]));
+    return this.#drivers.get(id);
   }
 
   async #inspectOne(id: string): Promise<ContainerInspection | undefined> {

@@ -1,9 +1,10 @@
-import type { ClusterNetwork, ContainerLink, ContainerReport } from "../../container.ts";
+import type { ContainerLink, ContainerNetwork, ContainerReport } from "../../container.ts";
 import { extractIdentity } from "../../identity.ts";
 import type { LocalOverlays } from "../overlays.ts";
 import {
   type ContainerInspection,
   containerAddresses,
+  containerHealth,
   containerName,
   isMesosContainer,
   isRunning,
@@ -13,38 +14,57 @@ import {
 const SHORT_ID_LENGTH = 12;
 
 /**
- * Returns the names that Docker resolves for a container on each of its overlays. Returns undefined unless the
- * container is running and has its own address on an overlay. Health checks have no effect.
+ * Returns the names that Docker resolves for a container on each overlay and single-host `dcos` network. Returns
+ * undefined unless the container is running and has its own address on one of them.
  */
 export function reportContainer(
   container: ContainerInspection,
-  overlays: Pick<LocalOverlays, "find">,
+  overlays: Pick<LocalOverlays, "find" | "isLoading">,
   followsMesos = false,
 ): ContainerReport | undefined {
   if (!isRunning(container) || isMesosContainer(container) || container.sharesNetwork) return undefined;
+  const isMesosTask = followsMesos && runsMesosTask(container);
+  // The inventory joins the container of a Mesos task to that task only by an overlay address.
+  const reportsLocalNetworks = !isMesosTask && overlays.isLoading !== true;
+  const networks = listNetworks(container, overlays, reportsLocalNetworks);
+  if (networks.length === 0) return undefined;
+  const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
+  const health = containerHealth(container);
+  return {
+    id: container.Id.slice(0, SHORT_ID_LENGTH),
+    name: containerName(container),
+    networks,
+    ...(isMesosTask && { runtime: "mesos" }),
+    ...(identity !== undefined && { identity }),
+    ...(health !== "unknown" && { health }),
+  };
+}
+
+function listNetworks(
+  container: ContainerInspection,
+  overlays: Pick<LocalOverlays, "find">,
+  reportsLocalNetworks: boolean,
+): ContainerNetwork[] {
   const id = container.Id.slice(0, SHORT_ID_LENGTH);
   const name = containerName(container);
-  const networks = new Map<string, ClusterNetwork>();
+  const networks = new Map<string, ContainerNetwork>();
   for (const { address, network } of containerAddresses(container)) {
     const overlay = overlays.find(address)?.name;
-    if (overlay === undefined) continue;
-    const { Aliases, Links } = container.NetworkSettings.Networks?.[network] ?? {};
+    const { Aliases, Links, hasDcosDriver } = container.NetworkSettings.Networks?.[network] ?? {};
+    if (overlay === undefined && !(hasDcosDriver && reportsLocalNetworks)) continue;
     const aliases = new Set([...(Aliases ?? []), id, container.Config.Hostname ?? ""]);
     const links = (Links ?? []).map(parseLink).filter(({ alias, target }) => alias !== "" && target !== "");
     // The two address families of one Docker network can belong to different overlays.
-    const key = `${overlay} ${network}`;
+    const key = `${overlay ?? ""} ${network}`;
     networks.set(key, {
-      overlay,
+      ...(overlay !== undefined && { overlay }),
       network,
       addresses: [...(networks.get(key)?.addresses ?? []), address],
       aliases: [...aliases].filter((alias) => alias !== "" && alias !== name).sort(),
       ...(links.length > 0 && { links }),
     });
   }
-  if (networks.size === 0) return undefined;
-  const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
-  const runtime = followsMesos && runsMesosTask(container) && { runtime: "mesos" };
-  return { id, name, networks: [...networks.values()], ...runtime, ...(identity !== undefined && { identity }) };
+  return [...networks.values()];
 }
 
 /** Follows ParseLink in Docker's `opts` package. */

@@ -51,7 +51,7 @@ interface KnownContainer {
 }
 
 /**
- * Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they use an overlay.
+ * Reports local Docker containers as tasks if they have dcos-net labels, and as containers if they use its networks.
  * Subscribes before listing so that no event is lost. Keeps the last known tasks while Docker is down, because
  * containers can outlive the daemon.
  */

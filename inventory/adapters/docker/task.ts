@@ -1,7 +1,7 @@
 import { extractIdentity } from "../../identity.ts";
 import { extractL7Labels } from "../../l7-labels.ts";
 import { applyPortLabels, isVipLabel } from "../../port-labels.ts";
-import type { Health, NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../../task.ts";
+import type { NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../../task.ts";
 import { taskShape } from "../../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../agent.ts";
 import type { LocalOverlays } from "../overlays.ts";
@@ -9,6 +9,7 @@ import {
   type ContainerInspection,
   canonicalizeIp,
   containerAddresses,
+  containerHealth,
   containerName,
   isMesosContainer,
   isRunning,
@@ -106,13 +107,6 @@ function defaultL7Labels(
 function containerState(container: ContainerInspection, stopping: boolean): TaskState | undefined {
   if (isRunning(container)) return stopping ? "killing" : "running";
   return container.State.Status === "restarting" ? "preparing" : undefined;
-}
-
-/** A container is unhealthy while it is paused or until its health check passes. */
-function containerHealth({ State: { Status, Health: check } }: ContainerInspection): Health {
-  if (Status === "paused") return "unhealthy";
-  if (check === undefined || check.Status === "none" || check.Status === "") return "unknown";
-  return check.Status === "healthy" ? "healthy" : "unhealthy";
 }
 
 function containerNetworkMode({ HostConfig, NetworkSettings }: ContainerInspection): NetworkMode {

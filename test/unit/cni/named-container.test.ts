@@ -76,6 +76,21 @@ describe("the names of a CNI container", () => {
     write(RESOLV_CONF, HOST_SERVERS);
   }
 
+  it("are recorded on a single-host network, in a file that release a8c58f30 ignores and that DEL removes", () => {
+    const ipam = { type: "host-local", subnet: "10.91.0.0/24", dataDir: "/leases" };
+    const stdin = { cniVersion: "1.0.0", name: "back", type: "dcos", bridge: "p-back", isGateway: true, ipam };
+    const { append: _, ...others } = files;
+    const run = (verb: string) =>
+      callPlugin(PLUGIN, { kernel, stdin, files: others, env: { CNI_COMMAND: verb, ...NERDCTL } });
+    writeBundle(null);
+    expect(run("ADD").exitCode).to.equal(0);
+    const [name = ""] = files.list(RECORDS);
+    expect(name).to.match(/\.record$/);
+    const record = JSON.parse(read(`${RECORDS}/${name}`));
+    expect(record).to.include({ name: "web", group: "my-space", network: "back" }).and.not.have.property("overlay");
+    expect([read(RESOLV_CONF), run("DEL").exitCode, files.list(RECORDS)]).to.deep.equal([HOST_SERVERS, 0, []]);
+  });
+
   it("come from Podman's arguments, and last until DEL", () => {
     const result = succeed("ADD", PODMAN, { runtimeConfig: { aliases: { store: ["www", "web"] } } });
     const names = { id: "0123456789ab", name: "web", network: "store", aliases: ["0123456789ab", "www"] };

@@ -62,6 +62,19 @@ describe("the CNI source", () => {
     expect([await scan(), source.isIdle]).to.deep.equal([{ web: ["shop"] }, false]);
   });
 
+  it("reports a single-host network, a network without names and a namespace", async () => {
+    const network = { network: "back", addresses: ["10.91.0.2"], aliases: [], isUnnamed: true };
+    files.makeDirectory(`${LINKS}/veth1`);
+    files.replace(
+      `${DIRECTORY}/a@0.record`,
+      JSON.stringify({ id: "a", name: "db", group: "shop", link: "veth1", ...network }),
+    );
+    await scan();
+    expect([...sink.endpoints.values()]).to.deep.equal([
+      { id: "cni.a", name: "db", group: "shop", networks: [network] },
+    ]);
+  });
+
   it("never reports a record without a link, and releases the record later", async () => {
     add("old", "shop");
     add("web", "shop");

@@ -31,11 +31,26 @@ describe("the endpoint of a Docker container", () => {
     expect(reportContainer(CONTAINER, OVERLAYS)).to.deep.equal({
       id: ID,
       name: "shop-db-1",
+      health: "unhealthy",
       networks: [
         { overlay: "dcos", network: "dcos", addresses: ["9.0.1.2", "fd01::2"], aliases: [ID, "pg"] },
         { overlay: "closed", network: "shop_back", addresses: ["10.1.0.2"], aliases: [ID, "db", "pg"], links },
       ],
     });
+  });
+
+  it("includes a single-host network of the dcos driver once the overlays are known", () => {
+    const Networks = {
+      own: { IPAddress: "172.18.0.2", hasDcosDriver: true },
+      other: { IPAddress: "172.19.0.2" },
+    } as const;
+    const container = { ...CONTAINER, State: { Status: "running" }, NetworkSettings: { Networks } };
+    expect(reportContainer(container, OVERLAYS)).to.deep.equal({
+      id: ID,
+      name: "shop-db-1",
+      networks: [{ network: "own", addresses: ["172.18.0.2"], aliases: [ID, "pg"] }],
+    });
+    expect(reportContainer(container, { find: () => undefined, isLoading: true })).to.equal(undefined);
   });
 
   const cases: Readonly<Record<string, Partial<ContainerInspection>>> = {
