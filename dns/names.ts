@@ -71,7 +71,7 @@ export class Names {
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
     });
     for (const origin of staleOrigins) this.zones.put(origin, []);
-    this.#taskRecords.begin(snapshot.tasks.values());
+    this.#taskRecords.begin(snapshot.tasks);
     this.#updateClusterRecords([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
@@ -104,7 +104,10 @@ export class Names {
     for (const key of this.#tasks?.keys() ?? []) {
       // The task may have changed or ended since the first step.
       const fact = this.#tasks?.get(key);
-      const all = fact !== undefined && isReachable(fact) ? buildContainerPtrRecords(fact.body) : [];
+      const all =
+        fact !== undefined && isReachable(fact)
+          ? buildContainerPtrRecords(fact.body, this.#taskRecords.hasReplicas(fact))
+          : [];
       const records = all.filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${TASK_ORIGIN}${key}`, records);
       yield;
@@ -115,7 +118,7 @@ export class Names {
   /** Applies a delta. `snapshot` is the view after the delta. */
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
     this.#tasks = snapshot.tasks;
-    this.#taskRecords.change(tasks);
+    this.#taskRecords.change(tasks, snapshot.tasks);
     const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
     if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);
   }
@@ -147,7 +150,8 @@ export class Names {
   *sources(snapshot: Snapshot): Generator<RecordSource> {
     yield { subject: { kind: "fixed" }, fact: undefined };
     yield* this.#clusterSources(snapshot);
-    for (const fact of snapshot.tasks.values()) yield { subject: { kind: "task", task: fact.body }, fact };
+    for (const fact of snapshot.tasks.values())
+      yield { subject: { kind: "task", task: fact.body, hasReplicas: this.#taskRecords.hasReplicas(fact) }, fact };
     for (const vip of this.#vips.values()) yield { subject: { kind: "vip", vip }, fact: undefined };
     for (const subjects of this.#mesos.values()) for (const subject of subjects) yield { subject, fact: undefined };
     for (const alias of this.#options.custom) yield { subject: { kind: "custom", alias }, fact: undefined };

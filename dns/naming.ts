@@ -54,7 +54,7 @@ export type Subject =
   | { readonly kind: "fixed" }
   | { readonly kind: "cluster"; readonly cluster: Cluster }
   | { readonly kind: "node"; readonly node: NamedNode }
-  | { readonly kind: "task"; readonly task: Task }
+  | { readonly kind: "task"; readonly task: Task; readonly hasReplicas?: boolean }
   | { readonly kind: "vip"; readonly vip: NamedVip }
   | { readonly kind: "mesos"; readonly record: DnsRecord; readonly domain: Name }
   | { readonly kind: "custom"; readonly alias: CustomAlias };
@@ -116,7 +116,9 @@ export const NAMING_RULES: readonly NamingRule[] = [
     buildNodeRecords(node).flatMap(({ name, data }) => ("address" in data ? [buildPtrRecord(data.address, name)] : [])),
   ),
   ...(["agentip", "containerip", "autoip"] as const).flatMap(buildTaskRules),
-  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task }) => buildContainerPtrRecords(task)),
+  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task, hasReplicas }) =>
+    buildContainerPtrRecords(task, hasReplicas),
+  ),
   defineRule("vip", "vip", `<name>.<framework>.${VIP_ZONE}`, ({ vip }) =>
     buildAddressRecords(vipName(vip), vip.addresses),
   ),
@@ -223,6 +225,11 @@ export function listSharedNames(task: Task): Name[] {
   return Object.keys(KINDS).map((kind) => `${shared}.${framework}.${kind}.${DCOS}`);
 }
 
+/** Returns `<task>.<framework>`, with which the shared names of a task begin. */
+export function formatSharedPrefix(task: Task): string {
+  return `${dcosLabel(discoveryName(task))}.${dcosLabel(task.framework.name)}`;
+}
+
 /** Returns true if a name of a task belongs to that instance alone. */
 export function isInstanceName(task: Task, name: Name): boolean {
   return name.split(".", 2).includes(labelsOf(task).instance);
@@ -259,11 +266,14 @@ function serviceLabel(label: string): string {
   return `_${label.slice(0, LABEL_BYTES - 1)}`;
 }
 
-/** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
-export function buildContainerPtrRecords(task: Task): DnsRecord[] {
+/**
+ * Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. If other
+ * tasks share the task's name, only its instance name leads back to it.
+ */
+export function buildContainerPtrRecords(task: Task, hasReplicas = false): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
-  const { shared, framework } = labelsOf(task);
-  const name = `${shared}.${framework}.containerip.${DCOS}`;
+  const { shared, instance, framework } = labelsOf(task);
+  const name = `${hasReplicas ? instance : shared}.${framework}.containerip.${DCOS}`;
   return task.addresses.flatMap(({ address, path }) => (path === "conflict" ? [] : buildPtrRecord(address, name)));
 }
 

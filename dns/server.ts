@@ -7,7 +7,7 @@ import { startTimer } from "../lib/scheduling/controller.ts";
 import { pollUntil } from "../lib/scheduling/poll.ts";
 import type { Services } from "../lib/services.ts";
 import { findAlias } from "./answer.ts";
-import type { ClientNames } from "./client-names.ts";
+import type { ClientNames, ClientWait } from "./client-names.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, isLinkLocal } from "./endpoint.ts";
@@ -55,6 +55,9 @@ const MAX_CLIENT_HOLD_MS = 1000;
 /** The struct sockaddr of a UDP client, or the address of a TCP client. */
 type QuerySource = Uint8Array | string;
 
+/** A query is `held` while the records load or its client is unknown, and then `awaited` for a starting container. */
+type Stage = "new" | "held" | "awaited";
+
 export interface DnsServerOptions extends Pick<Services, "log" | "clock"> {
   readonly listen: readonly Endpoint[];
   readonly zones: ServedZones;
@@ -94,6 +97,7 @@ export class DnsServer {
   #publishing = false;
   #heldQueries = 0;
   #clientNames: ClientNames | undefined;
+  #clientWait: ClientWait | undefined;
   readonly #cookies: ServerCookies;
   readonly #rateLimit: RateLimit;
   /** While `ending`, the server completes pending queries but accepts no new ones. */
@@ -127,8 +131,9 @@ export class DnsServer {
   }
 
   /** Adds names that depend on the client. They take precedence over upstream servers, but not over the zones. */
-  setClientNames(clientNames: ClientNames | undefined): void {
+  setClientNames(clientNames: ClientNames | undefined, clientWait?: ClientWait): void {
     this.#clientNames = clientNames;
+    this.#clientWait = clientWait;
   }
 
   /** Returns the endpoints bound so far. */
@@ -305,7 +310,7 @@ export class DnsServer {
     message: Uint8Array,
     transport: Transport,
     from?: QuerySource,
-    canHold = this.#heldQueries < MAX_HELD_QUERIES,
+    stage: Stage = "new",
     client?: ClientKey,
   ): Promise<Uint8Array | undefined> | Uint8Array | undefined {
     try {
@@ -317,15 +322,24 @@ export class DnsServer {
       const { query } = outcome;
       const isProvisional = outcome.outcome === "reply" && outcome.isProvisional === true;
       const isUnknown = outcome.outcome === "foreign" || isProvisional || isDenial(outcome.message);
+      const isDenied = outcome.outcome === "reply" && isUnknown && !isProvisional;
+      const waited = isDenied && stage !== "awaited" ? this.#awaitRecord(query, from) : undefined;
+      if (waited !== undefined) return waited.then(() => this.#answer(message, transport, from, "awaited"));
+      const canHold = stage === "new" && this.#heldQueries < MAX_HELD_QUERIES;
       const own = isUnknown ? this.#answerClient(query, from) : undefined;
       if (typeof own === "object")
         return this.#applyRateLimit(encode(query, own, transport, this.#authority), query, source);
       if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, from);
       if (!isUnknown) this.#publishOnDemand(query.name);
       if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
-      const forwarded = this.#forward(query, transport, client ?? from ?? "").then((reply) =>
-        this.#applyRateLimit(reply, query, source),
-      );
+      const forwarded = this.#forward(query, transport, client ?? from ?? "").then(async (reply) => {
+        // A network can be named like a top-level domain, so the upstream servers are queried before any wait.
+        const late = isDenial(reply)
+          ? await this.#awaitRecord(query, from)?.then(() => this.#answerClient(query, from))
+          : undefined;
+        const final = typeof late === "object" ? encode(query, late, transport, this.#authority) : reply;
+        return this.#applyRateLimit(final, query, source);
+      });
       return forwarded.catch((error: unknown) => this.#handleFailure(error));
     } catch (error) {
       return this.#handleFailure(error);
@@ -334,6 +348,13 @@ export class DnsServer {
 
   #answerClient(query: Query, from: QuerySource | undefined): ReturnType<ClientNames> {
     return from === undefined ? undefined : this.#clientNames?.(query, () => formatSource(from));
+  }
+
+  #awaitRecord(query: Query, from: QuerySource | undefined): Promise<void> | undefined {
+    if (from === undefined || this.#heldQueries >= MAX_HELD_QUERIES) return undefined;
+    const waited = this.#clientWait?.(query, () => formatSource(from));
+    if (waited !== undefined) this.#heldQueries++;
+    return waited?.finally(() => this.#heldQueries--);
   }
 
   /** Answers a query once the records have loaded and its client is known, or when the wait ends. */
@@ -353,7 +374,7 @@ export class DnsServer {
     };
     await pollUntil(clock, MAX_HOLD_MS, isReady, HOLD_POLL_MS);
     this.#heldQueries--;
-    return this.#answer(message, transport, from, false);
+    return this.#answer(message, transport, from, "held");
   }
 
   #handleFailure(error: unknown): undefined {

@@ -1,5 +1,6 @@
-import { RCODE, TYPE } from "./codes.ts";
+import { CLASS, FLAG, RCODE, TYPE } from "./codes.ts";
 import type { Query } from "./message.ts";
+import { encodeName, type Name } from "./name.ts";
 import { addressData, type RecordData } from "./record.ts";
 import type { Reply } from "./reply.ts";
 import type { ShortNameAddresses } from "./short-names.ts";
@@ -19,4 +20,11 @@ export function buildAddressReply(query: Query, { ipv4, ipv6 }: ShortNameAddress
 export function buildReply({ name }: Query, records: readonly RecordData[]): Reply {
   const answers = records.map((data) => ({ name, ttl: TTL_SECONDS, data }));
   return { rcode: RCODE.NOERROR, authoritative: true, answers, authority: [], additional: [] };
+}
+
+/** Encodes a query of type A. Returns undefined if the name is invalid. */
+export function encodeAddressQuery(name: Name): Uint8Array | undefined {
+  const header = [0, 0, FLAG.RD >> 8, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+  const encoded = encodeName(name);
+  return encoded && Uint8Array.from([...header, ...encoded, 0, TYPE.A, 0, CLASS.IN]);
 }

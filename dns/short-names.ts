@@ -1,14 +1,27 @@
-import type { EndpointFact } from "../facts/fact.ts";
-import type { ClusterNetwork, ContainerReport } from "../inventory/container.ts";
+import { type ClusterNetwork, type ContainerReport, isOnOverlay } from "../inventory/container.ts";
 import { type Flagged, isReachable, prefer } from "../inventory/reachable.ts";
-import type { Changes } from "../lib/collections/delta.ts";
-import { Subscribers } from "../lib/scheduling/subscribers.ts";
+import type { Workload } from "../inventory/workload.ts";
+import { dcosLabel } from "../lib/dcos/label.ts";
+import { isSendableName } from "./name.ts";
+
+/**
+ * The part of a workload that has short names. The DNS process saves it, and earlier releases saved an endpoint fact in
+ * its place, so the keys are those of that fact.
+ */
+export interface NamedContainer extends Flagged {
+  /** The ID of the container's node. */
+  readonly owner: string;
+  /** Absent in the tables of earlier releases. */
+  readonly nodeName?: string;
+  /** A single-host network has a stand-in for the overlay name; see {@link isSingleHost}. */
+  readonly body: Pick<ContainerReport<ClusterNetwork>, "id" | "name" | "networks">;
+}
 
 /** The container that sent a query. */
 export interface DnsClient {
-  /** Overlay names in order of precedence. The first network that has a name answers for that name. */
+  /** Overlay names, or their stand-ins, in order of precedence. The first network that has a name answers for that name. */
   readonly networks: readonly string[];
-  /** The container's own overlay addresses in canonical text. They select its links. */
+  /** The container's own addresses in canonical text. They select its links. */
   readonly addresses: readonly string[];
 }
 
@@ -21,25 +34,15 @@ export interface ShortNameAddresses {
 }
 
 /** A container on one network. */
-export interface Attachment extends Flagged {
-  /** ID of the container's node. */
-  readonly node: string;
-  readonly endpoint: ContainerReport<ClusterNetwork>;
+export interface NetworkMember extends Flagged {
+  /** The ID of the container's workload. */
+  readonly key: string;
+  readonly container: NamedContainer;
   readonly network: ClusterNetwork;
 }
 
 /** A network as one container sees it. */
 export type Scope = Pick<ClusterNetwork, "overlay" | "network" | "links">;
-
-/** The part of a snapshot or delta that holds the endpoints. */
-export interface EndpointTables<T = { values(): Iterable<EndpointFact> }> {
-  readonly endpoints: T;
-}
-
-export interface EndpointView {
-  snapshot(): EndpointTables;
-  subscribe(reader: (delta: EndpointTables<Changes<EndpointFact>>) => void): () => void;
-}
 
 export interface ShortNamesOptions {
   /** This node's ID. */
@@ -53,7 +56,7 @@ interface ClientState {
   readonly scopes: readonly Scope[];
 }
 
-const NONE: readonly Attachment[] = [];
+const NONE: readonly NetworkMember[] = [];
 
 /** Resolves container names, aliases and links within the networks of the querying container, as Docker does. */
 export class ShortNames {
@@ -61,28 +64,26 @@ export class ShortNames {
   readonly #byName = new NetworkIndex();
   readonly #byAddress = new NetworkIndex();
   /** The containers of this node by address. */
-  readonly #clients = new Map<string, ContainerReport<ClusterNetwork>>();
-  readonly #listeners = new Subscribers();
-  /** Every query needs its client's state, which changes only with this node's endpoints. */
+  readonly #clients = new Map<string, { readonly key: string; readonly client: DnsClient }>();
+  readonly #containers = new Map<string, NamedContainer>();
+  /** Every query needs its client's state, which changes only with this node's containers. */
   #states = new WeakMap<DnsClient, ClientState>();
 
-  constructor(options: ShortNamesOptions, tables?: EndpointTables) {
+  constructor(options: ShortNamesOptions, containers: Iterable<readonly [string, NamedContainer]> = []) {
     this.#options = options;
-    if (tables !== undefined) this.#load(tables);
+    for (const [key, container] of containers) this.set(key, container);
   }
 
-  /** Loads the view's endpoints and applies its future changes. Returns an unsubscribe function. */
-  follow(view: EndpointView): () => void {
-    this.#load(view.snapshot());
-    return view.subscribe((delta) => this.#apply(delta));
+  /** Adds or replaces the container of a workload, or removes it if `container` is undefined. */
+  set(key: string, container: NamedContainer | undefined): void {
+    const before = this.#containers.get(key);
+    if (before !== undefined) this.#index(key, before, "delete");
+    if (container === undefined) return void this.#containers.delete(key);
+    this.#containers.set(key, container);
+    this.#index(key, container, "add");
   }
 
-  /** Calls `listener` after each change, during the view's update. Returns an unsubscribe function. */
-  onChange(listener: () => void): () => void {
-    return this.#listeners.add(listener);
-  }
-
-  /** Returns false until the container's own endpoint is known, which provides its links and its networks' names. */
+  /** Returns false until the container's own report is known, which provides its links and its networks' names. */
   knows(client: DnsClient): boolean {
     return this.#describe(client).isKnown;
   }
@@ -93,13 +94,22 @@ export class ShortNames {
 
   /** Returns the local container that has a canonical address. Its networks take precedence in order of their names. */
   clientAt(address: string): DnsClient | undefined {
-    const networks = this.#clients.get(address)?.networks;
-    if (networks === undefined) return undefined;
-    const overlays = new Set(networks.map(({ overlay }) => overlay));
-    return { networks: [...overlays].sort(), addresses: networks.flatMap(({ addresses }) => addresses) };
+    return this.#clients.get(address)?.client;
   }
 
-  /** Resolves `NAME` or `NAME.NETWORK`, in any case. Returns undefined if none of the client's networks has the name. */
+  /** Returns true if a container has the canonical address, even if the client cannot resolve its names. */
+  isInUse(overlay: string, address: string): boolean {
+    return this.#byAddress.get(overlay, address).length > 0;
+  }
+
+  /** Returns the client's networks for which the name could be `NAME`, or end in `.NETWORK`. */
+  listCandidateNetworks(client: DnsClient, name: string): string[] {
+    const matches = ({ overlay, network }: Scope): boolean =>
+      !name.includes(".") || [overlay, network].some((suffix) => name.endsWith(`.${suffix.toLowerCase()}`));
+    return this.#scopesOf(client).flatMap((scope) => (matches(scope) ? scope.overlay : []));
+  }
+
+  /** Resolves `NAME`, `NAME.NETWORK` or `CONTAINER.NODE.NETWORK`, in any case. Returns undefined if it is unknown. */
   lookup(client: DnsClient, name: string): ShortNameAddresses | undefined {
     const found = this.find(this.#scopesOf(client), name);
     if (found.length === 0) return undefined;
@@ -107,12 +117,12 @@ export class ShortNames {
     return {
       ipv4: addresses.filter((address) => !address.includes(":")),
       ipv6: addresses.filter((address) => address.includes(":")),
-      isLocal: found.some(({ node }) => node === this.#options.self),
+      isLocal: found.some(this.#isLocal),
     };
   }
 
   /** Returns the containers that a name resolves to for a local container on these networks. */
-  find(scopes: readonly Scope[], name: string): readonly Attachment[] {
+  find(scopes: readonly Scope[], name: string): readonly NetworkMember[] {
     const wanted = normalize(name);
     const found = this.#findExact(scopes, wanted);
     if (found.length > 0) return found;
@@ -125,21 +135,51 @@ export class ShortNames {
       if (named.length === 0) continue;
       const qualified = this.#findExact(named, wanted.slice(0, dot));
       if (qualified.length > 0) return qualified;
+      const instances = this.#findOnNode(named, wanted.slice(0, dot));
+      if (instances.length > 0) return instances;
     }
     return NONE;
   }
 
-  /** Returns `CONTAINER.NETWORK` for a canonical address on one of the client's networks. */
+  /** Returns a name that resolves only to the holder of a canonical address on one of the client's networks. */
   reverse(client: DnsClient, address: string): string | undefined {
-    for (const scope of this.#scopesOf(client)) {
+    const scopes = this.#scopesOf(client);
+    for (const scope of scopes) {
       const holder = prefer(this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address)), isReachable).at(-1);
-      if (holder !== undefined) return `${holder.endpoint.name}.${scope.network}`;
+      if (holder !== undefined) return this.#nameUniquely(scopes, scope, holder);
     }
     return undefined;
   }
 
+  /** A program may pass the name to its peers, so it must not depend on the precedence of local or reachable replicas. */
+  #nameUniquely(scopes: readonly Scope[], scope: Scope, { container }: NetworkMember): string | undefined {
+    const { id, name } = container.body;
+    const isHolder = ({ container: { owner, body } }: NetworkMember) => owner === container.owner && body.id === id;
+    const isUnique = this.#visibleIn(scope, this.#byName.get(scope.overlay, normalize(name))).every(isHolder);
+    // Two nodes can have the same name, as can two runtimes' containers on one node. The short ID is an alias.
+    const prefixes = [...(isUnique ? [name] : []), `${name}.${labelNode(container)}`, id.slice(id.indexOf(".") + 1)];
+    const names = prefixes.map((prefix) => `${prefix}.${scope.network}`).filter(isSendableName);
+    const leadsBack = (each: string): boolean => {
+      const found = this.find(scopes, each);
+      return found.length > 0 && found.every(isHolder);
+    };
+    return names.find(leadsBack) ?? names[0];
+  }
+
+  /** Resolves `CONTAINER.NODE`. Ignores aliases, because another container on that node can have the name as one. */
+  #findOnNode(scopes: readonly Scope[], prefix: string): readonly NetworkMember[] {
+    const dot = prefix.lastIndexOf(".");
+    if (dot < 1) return NONE;
+    const [name, node] = [prefix.slice(0, dot), prefix.slice(dot + 1)];
+    const members = scopes.flatMap((scope) => this.#visibleIn(scope, this.#byName.get(scope.overlay, name)));
+    const named = members.filter(
+      ({ container }) => normalize(container.body.name) === name && labelNode(container) === node,
+    );
+    return prefer(named, isReachable).filter((each) => !this.#isSuperseded(each));
+  }
+
   /** Links take precedence over names. A link also hides the same name on its network while its target is absent. */
-  #findExact(scopes: readonly Scope[], name: string): readonly Attachment[] {
+  #findExact(scopes: readonly Scope[], name: string): readonly NetworkMember[] {
     const linkIn = ({ links }: Scope) => links?.find(({ alias }) => normalize(alias) === name);
     for (const scope of scopes) {
       const link = linkIn(scope);
@@ -153,26 +193,26 @@ export class ShortNames {
     return NONE;
   }
 
-  #replicas(scope: Scope, name: string): readonly Attachment[] {
+  #replicas(scope: Scope, name: string): readonly NetworkMember[] {
     const named = this.#visibleIn(scope, this.#byName.get(scope.overlay, name));
     const all = named.every(isReachable)
       ? named
       : prefer(named, isReachable).filter((each) => !this.#isSuperseded(each));
     if (all.length < 2 || this.#options.isClosed(scope.overlay)) return all;
-    const local = all.filter(({ node }) => node === this.#options.self);
+    const local = all.filter(this.#isLocal);
     return local.length > 0 ? local : all;
   }
 
   /** A static address can move to another container while the agent of its previous holder is absent. */
-  #isSuperseded(attachment: Attachment): boolean {
-    const { overlay, addresses } = attachment.network;
-    return !isReachable(attachment) && addresses.some((each) => this.#byAddress.get(overlay, each).some(isReachable));
+  #isSuperseded(member: NetworkMember): boolean {
+    const { overlay, addresses } = member.network;
+    return !isReachable(member) && addresses.some((each) => this.#byAddress.get(overlay, each).some(isReachable));
   }
 
   /** Unrelated projects can each have their own runtime network on one open overlay, and must not mix their names. */
-  #visibleIn({ overlay, network }: Scope, attachments: readonly Attachment[]): readonly Attachment[] {
-    if (attachments.length === 0 || this.#options.isClosed(overlay)) return attachments;
-    return attachments.filter((attachment) => attachment.network.network === network);
+  #visibleIn({ overlay, network }: Scope, members: readonly NetworkMember[]): readonly NetworkMember[] {
+    if (members.length === 0 || this.#options.isClosed(overlay)) return members;
+    return members.filter((member) => member.network.network === network);
   }
 
   #scopesOf(client: DnsClient): readonly Scope[] {
@@ -194,70 +234,80 @@ export class ShortNames {
   }
 
   #ownNetworks({ addresses }: DnsClient, overlay: string): ClusterNetwork[] {
-    const isOwn = ({ node }: Attachment): boolean => node === this.#options.self;
-    return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(isOwn)?.network ?? []);
+    return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(this.#isLocal)?.network ?? []);
   }
 
-  #load({ endpoints }: EndpointTables): void {
-    for (const fact of endpoints.values()) this.#index(fact, "add");
-  }
+  readonly #isLocal = ({ container }: NetworkMember): boolean => container.owner === this.#options.self;
 
-  #apply({ endpoints: { added, changed, removed } }: EndpointTables<Changes<EndpointFact>>): void {
-    if (added.length + changed.length + removed.length === 0) return;
-    for (const { value } of removed) this.#index(value, "delete");
-    for (const { before } of changed) this.#index(before, "delete");
-    for (const { after } of changed) this.#index(after, "add");
-    for (const { value } of added) this.#index(value, "add");
-    this.#listeners.notify();
-  }
-
-  #index(fact: EndpointFact, operation: "add" | "delete"): void {
-    if (fact.owner === this.#options.self) this.#states = new WeakMap();
-    for (const attachment of listAttachments(fact)) {
-      const { endpoint, network } = attachment;
-      for (const name of new Set([endpoint.name, ...network.aliases].map(normalize)))
-        this.#byName[operation](name, attachment);
-      for (const address of network.addresses) this.#byAddress[operation](address, attachment);
-      if (fact.owner !== this.#options.self) continue;
-      for (const address of network.addresses) {
-        if (operation === "add") this.#clients.set(address, endpoint);
-        else if (this.#clients.get(address)?.id === endpoint.id) this.#clients.delete(address);
-      }
+  #index(key: string, container: NamedContainer, operation: "add" | "delete"): void {
+    const { name, networks } = container.body;
+    for (const member of listMembers(key, container)) {
+      for (const each of new Set([name, ...member.network.aliases].map(normalize)))
+        this.#byName[operation](each, member);
+      for (const address of member.network.addresses) this.#byAddress[operation](address, member);
+    }
+    if (container.owner !== this.#options.self) return;
+    this.#states = new WeakMap();
+    const addresses = networks.flatMap((network) => network.addresses);
+    const client = { networks: [...new Set(networks.map(({ overlay }) => overlay))].sort(), addresses };
+    for (const address of addresses) {
+      if (operation === "add") this.#clients.set(address, { key, client });
+      else if (this.#clients.get(address)?.key === key) this.#clients.delete(address);
     }
   }
 }
 
-/** Attachments by overlay and key, oldest first. */
+/** Members by overlay and key, oldest first. */
 class NetworkIndex {
-  readonly #overlays = new Map<string, Map<string, readonly Attachment[]>>();
+  readonly #overlays = new Map<string, Map<string, readonly NetworkMember[]>>();
 
-  get(overlay: string, key: string): readonly Attachment[] {
+  get(overlay: string, key: string): readonly NetworkMember[] {
     return this.#overlays.get(overlay)?.get(key) ?? NONE;
   }
 
-  add(key: string, attachment: Attachment): void {
-    const { overlay } = attachment.network;
-    const entries = this.#overlays.get(overlay) ?? new Map<string, readonly Attachment[]>();
-    this.#overlays.set(overlay, entries.set(key, [...this.get(overlay, key), attachment]));
+  add(key: string, member: NetworkMember): void {
+    const { overlay } = member.network;
+    const entries = this.#overlays.get(overlay) ?? new Map<string, readonly NetworkMember[]>();
+    this.#overlays.set(overlay, entries.set(key, [...this.get(overlay, key), member]));
   }
 
-  delete(key: string, { node, endpoint, network: { overlay } }: Attachment): void {
+  delete(key: string, member: NetworkMember): void {
+    const { overlay } = member.network;
     const entries = this.#overlays.get(overlay);
-    const rest = this.get(overlay, key).filter((other) => other.node !== node || other.endpoint.id !== endpoint.id);
+    const rest = this.get(overlay, key).filter((other) => other.key !== member.key);
     if (rest.length > 0) entries?.set(key, rest);
     else entries?.delete(key);
     if (entries?.size === 0) this.#overlays.delete(overlay);
   }
 }
 
-export function listAttachments(fact: EndpointFact): Attachment[] {
-  const { owner: node, body: endpoint } = fact;
-  return endpoint.networks.map((network) => ({
-    node,
-    endpoint,
-    network,
-    ...(!isReachable(fact) && { reachable: false }),
-  }));
+/** Returns undefined if none of the workload's networks has names that resolve on node `self`. */
+export function toNamedContainer(workload: Workload | undefined, self: string): NamedContainer | undefined {
+  if (workload?.container === undefined) return undefined;
+  const { node, nodeName, runtime, container } = workload;
+  const networks = container.networks.flatMap((each): ClusterNetwork[] => {
+    if (each.isUnnamed) return [];
+    if (isOnOverlay(each)) return [each];
+    // Docker and the CNI runtimes can each have a network of this name.
+    return node === self ? [{ ...each, overlay: `${runtime === "docker" ? "docker" : "cni"}/${each.network}` }] : [];
+  });
+  if (networks.length === 0) return undefined;
+  const body = { id: container.id, name: container.name, networks };
+  return { owner: node, nodeName, body, ...(!isReachable(workload) && { reachable: false }) };
+}
+
+/** The stand-in for the overlay name of a single-host network has a slash, which no overlay name can have. */
+export function isSingleHost({ overlay }: Scope): boolean {
+  return overlay.includes("/");
+}
+
+export function listMembers(key: string, container: NamedContainer): NetworkMember[] {
+  const flag = !isReachable(container) && { reachable: false as const };
+  return container.body.networks.map((network) => ({ key, container, network, ...flag }));
+}
+
+function labelNode({ nodeName, owner }: NamedContainer): string {
+  return dcosLabel(nodeName ?? owner);
 }
 
 function normalize(name: string): string {

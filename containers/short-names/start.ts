@@ -6,6 +6,8 @@ import type { Attachment } from "../../cnm-driver/attachment.ts";
 import type { RunningDns } from "../../dns/agent/start.ts";
 import { createTable } from "../../dns/process/tables.ts";
 import { isMounted, type SandboxEndpoint } from "../../dns/sandbox/resolver.ts";
+import { type NamedContainer, toNamedContainer } from "../../dns/short-names.ts";
+import { contains, formatIp, formatPrefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { DockerService } from "../docker/start.ts";
 import { locateEndpoints } from "./namespaces.ts";
@@ -21,7 +23,7 @@ export interface ShortNamesDependencies
   readonly docker: DockerService | undefined;
 }
 
-/** Sends the cluster's endpoints and the local Docker containers to the DNS process, which resolves short names. */
+/** Sends the cluster's named containers and the local Docker containers to the DNS process, which resolves short names. */
 export class RunningShortNames implements RunningFeature {
   readonly #dependencies: ShortNamesDependencies;
   readonly #containers = createTable<SandboxEndpoint>((endpointId) =>
@@ -31,8 +33,8 @@ export class RunningShortNames implements RunningFeature {
   constructor(dependencies: ShortNamesDependencies) {
     const { config, kernel, clock, retries, source, dns, docker, own } = dependencies;
     this.#dependencies = dependencies;
-    this.#setOverlays(source.current()?.cluster.overlays ?? []);
-    own(this.#followEndpoints());
+    this.#setOverlays(source.current()?.cluster, kernel.addresses());
+    own(this.#followInventory());
     this.#process.feed.provide("containers", this.#containers);
     void retries.attempt(RESTORE_OPERATION, () => this.#attachRunning());
     const findRuntimeRoot = createEngineRootFinder(config.docker_socket, clock);
@@ -53,8 +55,8 @@ export class RunningShortNames implements RunningFeature {
     return this.#dependencies.dns.dns.process;
   }
 
-  overlayApplied({ cluster }: AppliedOverlay): void {
-    this.#setOverlays(cluster.overlays);
+  overlayApplied({ cluster, addresses }: AppliedOverlay): void {
+    this.#setOverlays(cluster, addresses);
   }
 
   stateChanged(): void {
@@ -71,10 +73,22 @@ export class RunningShortNames implements RunningFeature {
     for (const table of ["containers", "endpoints"] as const) this.#process.feed.provide(table, undefined);
   }
 
-  #setOverlays(overlays: AppliedOverlay["cluster"]["overlays"]): void {
+  #setOverlays(cluster: AppliedOverlay["cluster"] | undefined, addresses: AppliedOverlay["addresses"]): void {
     const { config, dns } = this.#dependencies;
-    const closedOverlays = overlays.filter(({ closed }) => closed === true).map(({ name }) => name);
-    dns.dns.setShortNames({ closedOverlays, dockerSocket: config.docker_socket });
+    const { overlays = [], nodes = [] } = cluster ?? {};
+    const ranges = overlays.flatMap(({ name, v4, v6 }) =>
+      [v4, v6].flatMap((range) => (range === undefined ? [] : { overlay: name, subnet: range.subnet })),
+    );
+    const gateways = addresses.filter(({ address }) => ranges.some(({ subnet }) => contains(subnet, address.ip)));
+    dns.dns.setShortNames({
+      closedOverlays: overlays.filter(({ closed }) => closed === true).map(({ name }) => name),
+      dockerSocket: config.docker_socket,
+      layout: {
+        ranges: ranges.map(({ overlay, subnet }) => ({ overlay, subnet: formatPrefix(subnet) })),
+        gateways: gateways.map(({ address }) => formatIp(address.ip)),
+        hasPeers: nodes.length > 1,
+      },
+    });
   }
 
   #attachRunning(): void {
@@ -92,15 +106,16 @@ export class RunningShortNames implements RunningFeature {
       this.#containers.set(endpoint.endpointId, endpoint);
   }
 
-  #followEndpoints(): () => void {
-    const { view } = this.#dependencies.source.facts;
+  #followInventory(): () => void {
+    const { facts, self } = this.#dependencies.source;
     const { feed } = this.#process;
-    feed.provide("endpoints", {
-      keys: () => view.snapshot().endpoints.keys(),
-      get: (key) => view.snapshot().endpoints.get(key),
-    });
-    return view.subscribe(({ endpoints: { added, changed, removed } }) => {
-      for (const { key } of [...added, ...changed, ...removed]) feed.mark("endpoints", key);
+    const named = createTable<NamedContainer>((id) => feed.mark("endpoints", id));
+    let known = facts.view.snapshot().inventory;
+    for (const workload of known.values()) named.set(workload.id, toNamedContainer(workload, self.id));
+    feed.provide("endpoints", named);
+    return facts.view.subscribe((_delta, { inventory }) => {
+      for (const id of inventory.since(known)) named.set(id, toNamedContainer(inventory.get(id), self.id));
+      known = inventory;
     });
   }
 }

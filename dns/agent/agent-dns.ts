@@ -97,6 +97,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
   #aliases: readonly Alias[];
   #forwardZones: readonly ForwardZone[] = [];
   #shortNames: ShortNameSettings | undefined;
+  #searchDomains: readonly string[] = [];
   readonly #serverSettings = createTable<ServerSettings>((key) => {
     this.process.feed.mark("settings", key);
     // An endpoint counts as unbound until a report lists it.
@@ -395,7 +396,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
       aliases: this.#aliases,
       forwardZones: this.#forwardZones.map((zone) => ({ ...zone, upstreams: zone.upstreams.map(formatEndpoint) })),
       mesosZone: this.#mesosZone?.name,
-      shortNames: this.#shortNames,
+      shortNames: this.#shortNames && { ...this.#shortNames, searchDomains: this.#searchDomains },
       ...this.#processSettings(),
     });
     return isValid;
@@ -419,6 +420,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
     // With dns_upstreams, the file contributes only its timeouts.
     const conf =
       upstreams === undefined ? this.#readHostConf() : tryOr(() => this.#readHostConf(), parseResolvConf(""));
+    this.#searchDomains = conf.search;
     const mesos = masters
       .slice(0, MESOS_DNS.maxMasters)
       .map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));

@@ -1,7 +1,7 @@
-import type { EndpointFact } from "../../facts/fact.ts";
 import { SETTINGS_KEY, type ServerSettings, type Update } from "../process/tables.ts";
 import type { DnsRecord } from "../record.ts";
 import type { SandboxEndpoint } from "../sandbox/resolver.ts";
+import type { NamedContainer } from "../short-names.ts";
 import type { Zone } from "../zone.ts";
 
 // When an agent of release 0.3.0 or earlier stops, it passes a handover to `dns linger` in the installed executable.
@@ -9,6 +9,8 @@ import type { Zone } from "../zone.ts";
 
 /** A whole batch of updates must fit in one message between the broker and the DNS process. */
 const RECORDS_PER_UPDATE = 200;
+
+type SavedContainer = NamedContainer & { readonly key: string };
 
 interface Configuration extends Pick<ServerSettings, "aliases" | "listen" | "forwardZones" | "cacheBytes" | "workers"> {
   readonly zones: readonly Zone[];
@@ -19,7 +21,7 @@ interface Configuration extends Pick<ServerSettings, "aliases" | "listen" | "for
     readonly closedOverlays: readonly string[];
     readonly endpoints: readonly SandboxEndpoint[];
     readonly runtimeRoot?: string;
-    readonly facts: Readonly<Record<"endpoints" | "lostEndpoints", readonly EndpointFact[]>>;
+    readonly facts: Readonly<Record<"endpoints" | "lostEndpoints", readonly SavedContainer[]>>;
   };
 }
 
@@ -37,7 +39,7 @@ export function parseHandover(text: string, own: Pick<ServerSettings, "failover"
   const { zones, isPartial, sandboxes, ...server }: Configuration = JSON.parse(first);
   const shortNames = sandboxes && { closedOverlays: sandboxes.closedOverlays, dockerSocket: "" };
   const { endpoints = [], lostEndpoints = [] } = sandboxes?.facts ?? {};
-  const facts = [...endpoints, ...lostEndpoints.map((fact): EndpointFact => ({ ...fact, reachable: false }))];
+  const facts = [...endpoints, ...lostEndpoints.map((fact): SavedContainer => ({ ...fact, reachable: false }))];
   const records = lines.map((line): DnsRecord => JSON.parse(line));
   const parts = Map.groupBy(records, (_, index) => Math.floor(index / RECORDS_PER_UPDATE));
   return {

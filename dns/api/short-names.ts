@@ -5,11 +5,21 @@ import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries
 import type { Snapshot } from "../../facts/view.ts";
 import type { ContainerLink } from "../../inventory/container.ts";
 import { isReachable } from "../../inventory/reachable.ts";
+import type { Inventory } from "../../inventory/workload.ts";
+import { memoLast } from "../../lib/collections/memo.ts";
 import { NetError } from "../../lib/error.ts";
-import { type Attachment, listAttachments, type Scope, ShortNames } from "../short-names.ts";
+import {
+  isSingleHost,
+  listMembers,
+  type NetworkMember,
+  type Scope,
+  ShortNames,
+  toNamedContainer,
+} from "../short-names.ts";
 
 /** A container on one network. */
 export interface ShortNameEntry {
+  /** The overlay, or the runtime's name for a single-host network of this node. */
   readonly network: string;
   /** The container runtime's name for the network. */
   readonly runtimeNetwork: string;
@@ -34,11 +44,16 @@ export interface ShortNamePage {
   readonly next?: string;
 }
 
-/** All attachments by page key, sorted. */
-const indexByKey = memoByObject((endpoints: Snapshot["endpoints"]): ReadonlyMap<string, Attachment> => {
-  const attachments = [...endpoints.values()].flatMap(listAttachments);
-  return new Map(attachments.map((each) => [pageKey(each), each] as const).sort(([a], [b]) => (a < b ? -1 : 1)));
-});
+/** All network members by page key, sorted. */
+const indexByKey = memoByObject((inventory: Inventory) =>
+  memoLast((self: string): ReadonlyMap<string, NetworkMember> => {
+    const members = inventory.values().flatMap((workload) => {
+      const container = toNamedContainer(workload, self);
+      return container === undefined ? [] : listMembers(workload.id, container);
+    });
+    return new Map([...members].map((each) => [pageKey(each), each] as const).sort(([a], [b]) => (a < b ? -1 : 1)));
+  }),
+);
 
 /**
  * Lists the containers that have short names, sorted by network and container name. With the parameter `name`, lists
@@ -47,14 +62,17 @@ const indexByKey = memoByObject((endpoints: Snapshot["endpoints"]): ReadonlyMap<
 export function buildShortNamePage(state: Pick<ApiState, "facts" | "self">, query: URLSearchParams): ShortNamePage {
   const { network, name, limit, after } = readQuery(query, ["network", "name", "limit", "after"]);
   const snapshot = state.facts();
-  const all = indexByKey(snapshot.endpoints);
+  const all = indexByKey(snapshot.inventory)(state.self.id);
   const overlays = listOverlays(snapshot, state.self.id);
-  const networks = new Set([...overlays.keys(), ...all.values().map((each) => each.network.overlay)]);
+  const networks = new Set([...overlays.keys(), ...all.values().map(nameNetwork)]);
   if (network !== undefined && !networks.has(network)) throw unknownNetworkError(network);
 
   const isClosed = (overlay: string): boolean => overlays.get(overlay)?.closed === true;
   const resolve = (wanted: string): Set<string> => {
-    const table = new ShortNames({ self: state.self.id, isClosed }, snapshot);
+    const table = new ShortNames(
+      { self: state.self.id, isClosed },
+      all.values().map(({ key, container }) => [key, container]),
+    );
     const scopes = new Map<string, Scope>();
     for (const { overlay, network } of all.values().map((each) => each.network))
       scopes.set(`${overlay} ${network}`, { overlay, network });
@@ -62,9 +80,9 @@ export function buildShortNamePage(state: Pick<ApiState, "facts" | "self">, quer
   };
   const resolved = name === undefined ? undefined : resolve(name);
   const find = (key: string): ShortNameEntry | undefined => {
-    const attachment = resolved?.has(key) === false ? undefined : all.get(key);
-    const isListed = attachment !== undefined && (network === undefined || attachment.network.overlay === network);
-    return isListed ? toEntry(attachment, snapshot) : undefined;
+    const member = resolved?.has(key) === false ? undefined : all.get(key);
+    const isListed = member !== undefined && (network === undefined || nameNetwork(member) === network);
+    return isListed ? toEntry(member) : undefined;
   };
   const { entries, total, next } = paginate([...all.keys()], find, readPage(limit, after));
   return { total, containers: entries, ...(next !== undefined && { next }) };
@@ -76,23 +94,26 @@ function listOverlays({ assignments }: Snapshot, self: string): Map<string, { re
 }
 
 /** The container name is truncated so that the key stays within the length limit of a cursor. */
-function pageKey({ node, endpoint, network }: Attachment): string {
-  return [network.overlay, endpoint.name.slice(0, 253), node, endpoint.id, network.addresses[0]].join(" ");
+function pageKey(member: NetworkMember): string {
+  const { owner, body } = member.container;
+  return [nameNetwork(member), body.name.slice(0, 253), owner, body.id, member.network.addresses[0]].join(" ");
 }
 
-function toEntry(attachment: Attachment, { nodes }: Snapshot): ShortNameEntry {
-  const { node, endpoint, network } = attachment;
-  const { overlay, addresses, aliases, links = [] } = network;
-  const nodeName = nodes.get(node)?.fact.body.name ?? node;
-  const { name: container, id } = endpoint;
+function nameNetwork({ network }: NetworkMember): string {
+  return isSingleHost(network) ? network.network : network.overlay;
+}
+
+function toEntry(member: NetworkMember): ShortNameEntry {
+  const { owner: node, nodeName = node, body } = member.container;
+  const { network: runtimeNetwork, addresses, aliases, links = [] } = member.network;
   return {
-    network: overlay,
-    runtimeNetwork: network.network,
-    container,
-    id,
+    network: nameNetwork(member),
+    runtimeNetwork,
+    container: body.name,
+    id: body.id,
     node,
     nodeName,
-    stale: !isReachable(attachment),
+    stale: !isReachable(member),
     addresses,
     aliases,
     links,

@@ -1,10 +1,11 @@
-import type { EndpointFact } from "../../facts/fact.ts";
 import type { Level } from "../../lib/log.ts";
 import type { Alias } from "../answer.ts";
 import type { ForwardZone } from "../forward/route.ts";
 import type { Name } from "../name.ts";
 import type { DnsRecord } from "../record.ts";
+import type { OverlayLayout } from "../record-waits.ts";
 import type { SandboxEndpoint } from "../sandbox/resolver.ts";
+import type { NamedContainer } from "../short-names.ts";
 import type { Zone } from "../zone.ts";
 
 /** The settings that a failover needs to restore the host's own name servers. */
@@ -36,14 +37,18 @@ export interface ServerSettings {
 export interface ShortNameSettings {
   readonly closedOverlays: readonly string[];
   readonly dockerSocket: string;
+  /** Absent in the tables of earlier releases. */
+  readonly layout?: OverlayLayout;
+  /** The host's search list, which containers inherit. */
+  readonly searchDomains?: readonly string[];
 }
 
 /** The entries that the agent replicates to the DNS process, by table. All of them are encoded as JSON. */
 export interface Entries {
   /** The local Docker containers in which to answer, by endpoint ID. */
   readonly containers: SandboxEndpoint;
-  /** The containers of the cluster that have short names, by fact key. */
-  readonly endpoints: EndpointFact;
+  /** The containers of the cluster that have short names, by workload ID. */
+  readonly endpoints: NamedContainer;
   /** Records by origin. */
   readonly records: readonly DnsRecord[];
   readonly zones: Zone;

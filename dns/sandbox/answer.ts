@@ -2,14 +2,21 @@ import { contains, type Ip, ipFromBytes, type Prefix } from "../../lib/address.t
 import type { Clock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../../lib/scheduling/time-limit.ts";
-import { CLASS, FLAG, RCODE, TYPE } from "../codes.ts";
-import { decodeQuery, HEADER_BYTES, type Query, readRecord, u16 } from "../message.ts";
+import { RCODE, TYPE } from "../codes.ts";
+import { decodeQuery, type Query, readRecord, u16 } from "../message.ts";
 import type { Name } from "../name.ts";
+import type { RecordWaits } from "../record-waits.ts";
 import { emptyReply, encodeReply, type Reply } from "../reply.ts";
 import { maxResponseBytes, type Transport } from "../respond.ts";
 import { parseReverseName } from "../reverse.ts";
 import type { DnsServer } from "../server.ts";
-import { buildAddressReply, buildReply, SHORT_NAME_TYPES, TTL_SECONDS } from "../short-name-reply.ts";
+import {
+  buildAddressReply,
+  buildReply,
+  encodeAddressQuery,
+  SHORT_NAME_TYPES,
+  TTL_SECONDS,
+} from "../short-name-reply.ts";
 import type { DnsClient, ShortNameAddresses, ShortNames } from "../short-names.ts";
 import { BlockedUpstream, RUNTIME_PROBE_MS } from "./blocked-upstream.ts";
 
@@ -22,10 +29,13 @@ const MAX_WAITING = 64;
 /** Lifetime and maximum number of the cached results of probes of the runtime's resolver. */
 const PROBE_CACHE_MS = TTL_SECONDS * 1000;
 const MAX_PROBES = 256;
+/** Old resolver libraries ignore further search domains. */
+const MAX_SEARCH_DOMAINS = 6;
 
 /** The names that the resolver serves in every container. */
 export interface NameSources {
   readonly shortNames: Pick<ShortNames, "lookup" | "reverse" | "knows">;
+  readonly waits: RecordWaits;
   readonly cluster: Pick<DnsServer, "serves" | "answer">;
   /** Returns true if `cluster` forwards external names to this server. */
   readonly isUpstream: (server: Ip) => boolean;
@@ -61,6 +71,9 @@ export class ContainerAnswers {
   #probesExpireAt = Number.NEGATIVE_INFINITY;
   #clientDeadline: number | undefined;
   #waiting = 0;
+  /** The latest single label that was denied, and the domains that the container has appended to such labels. */
+  #deniedLabel: Name | undefined;
+  #searchDomains: readonly Name[] = [];
 
   constructor(options: ContainerAnswersOptions) {
     this.#options = options;
@@ -93,10 +106,33 @@ export class ContainerAnswers {
     if (found !== undefined) return this.#answerShortName(request, found);
     // A single label can be both a container on another network and the top of a zone, such as `zk`.
     if (!isSingleLabel(name)) {
-      return cluster.serves(name) ? cluster.answer(request.message, request.transport) : this.#relay(request);
+      this.#learnSearchDomain(name);
+      return cluster.serves(name) ? cluster.answer(request.message, request.transport) : this.#relayOrWait(request);
     }
     const isMissing = isLoading() && shortNames.lookup(client(), name) === undefined;
-    return isMissing ? this.#relayWhileLoading(request) : this.#relay(request);
+    return isMissing ? this.#relayWhileLoading(request) : this.#relayOrWait(request);
+  }
+
+  /** Only the container's queries reveal a search list that differs from the host's. */
+  #learnSearchDomain(name: Name): void {
+    if (this.#deniedLabel === undefined || !name.startsWith(`${this.#deniedLabel}.`)) return;
+    const domain = name.slice(this.#deniedLabel.length + 1);
+    this.#searchDomains = [...new Set([domain, ...this.#searchDomains])].slice(0, MAX_SEARCH_DOMAINS);
+  }
+
+  /** If the runtime denies the name, waits briefly for a container that has just started on another node. */
+  async #relayOrWait(request: Request): Promise<Uint8Array | undefined> {
+    const { waits, cluster, client } = this.#options;
+    const { query } = request;
+    const reply = await this.#relay(request);
+    if (!isDenial(reply) || !SHORT_NAME_TYPES.has(query.type)) return reply;
+    const send = (message: Uint8Array, name: Name): Response =>
+      cluster.serves(name) ? cluster.answer(message, "udp") : this.#external.resolve(message, "udp", () => false);
+    await waits.awaitName(client(), query.name, send, this.#searchDomains);
+    const found = this.#lookUp(query);
+    if (found !== undefined) return this.#answerShortName(request, found);
+    if (isSingleLabel(query.name)) this.#deniedLabel = query.name;
+    return reply;
   }
 
   #lookUp({ name, type }: Query): ShortNameAddresses | undefined {
@@ -105,14 +141,27 @@ export class ContainerAnswers {
   }
 
   async #resolveAddress(request: Request): Promise<Uint8Array | undefined> {
+    const { shortNames, waits, client } = this.#options;
+    const address = parseReverseName(request.query.name);
+    const known = await this.#findReverseName(request, address);
+    if (known !== undefined) return known;
+    // The runtime knows a local container before the cluster does.
+    if (address === undefined || !waits.isUnknownPeer(client(), address)) return this.#relay(request);
+    // The runtime's name may be shared with a replica, so it comes first only while the client itself has no record.
+    const early = shortNames.knows(client()) ? undefined : await this.#relay(request);
+    if (hasAnswers(early)) return early;
+    await waits.awaitAddress(client(), address);
+    const reply = (await this.#findReverseName(request, address)) ?? early ?? (await this.#relay(request));
+    return hasAnswers(reply) ? reply : encode(request, emptyReply(RCODE.SERVFAIL));
+  }
+
+  async #findReverseName(request: Request, address: string | undefined): Promise<Uint8Array | undefined> {
     const { shortNames, cluster, client } = this.#options;
     const { message, query, transport } = request;
-    const address = parseReverseName(query.name);
     const target = address === undefined ? undefined : shortNames.reverse(client(), address);
     if (target !== undefined) return encode(request, buildReply(query, [{ type: "PTR", target }]));
     const reply = cluster.serves(query.name) ? await cluster.answer(message, transport) : undefined;
-    // The runtime knows a local container before the cluster does.
-    return hasAnswers(reply) ? reply : this.#relay(request);
+    return hasAnswers(reply) ? reply : undefined;
   }
 
   #answerShortName(request: Request, found: ShortNameAddresses): Response {
@@ -132,7 +181,8 @@ export class ContainerAnswers {
     const subnets = this.#listOtherSubnets();
     if (subnets.length === 0) return undefined;
     return this.#probes.getOrInsertComputed(query.name, async () => {
-      const probe = encodeAddressQuery(query);
+      const probe = encodeAddressQuery(query.name);
+      if (probe === undefined) return false;
       const reply = await withTimeLimit(RUNTIME_PROBE_MS, relay(probe, "udp"), clock, async () => undefined);
       const record = hasAnswers(reply) ? readRecord(reply, probe.length) : undefined;
       if (reply === undefined || record?.type !== TYPE.A || record.end - record.dataAt !== 4) return false;
@@ -163,8 +213,8 @@ export class ContainerAnswers {
     const { isLoading, clock } = this.#options;
     const deadline = clock.monotonic() + MAX_LOADING_WAIT_MS;
     const reply = await this.#relay(request);
-    const isDenied = (u16(reply, 2) & 0xf) !== RCODE.NOERROR;
-    if (isDenied) await this.#waitUntil(() => !isLoading() || this.#lookUp(request.query) !== undefined, deadline);
+    if (isDenial(reply))
+      await this.#waitUntil(() => !isLoading() || this.#lookUp(request.query) !== undefined, deadline);
     const found = this.#lookUp(request.query);
     return found === undefined ? reply : this.#answerShortName(request, found);
   }
@@ -182,17 +232,13 @@ function isSingleLabel(name: Name): boolean {
   return name !== "" && !name.includes(".");
 }
 
-function hasAnswers(reply: Uint8Array | undefined): reply is Uint8Array {
-  return reply !== undefined && u16(reply, 6) > 0;
+/** On an internal network, Docker's resolver denies a name with SERVFAIL or REFUSED. */
+function isDenial(reply: Uint8Array): boolean {
+  return (u16(reply, 2) & 0xf) !== RCODE.NOERROR;
 }
 
-/** Encodes a query of type A for the name in `query`. */
-function encodeAddressQuery({ question }: Query): Uint8Array {
-  const message = new Uint8Array(HEADER_BYTES + question.length);
-  message.set([0, 0, FLAG.RD >> 8, 0, 0, 1]);
-  message.set(question, HEADER_BYTES);
-  message.set([0, TYPE.A, 0, CLASS.IN], message.length - 4);
-  return message;
+function hasAnswers(reply: Uint8Array | undefined): reply is Uint8Array {
+  return reply !== undefined && u16(reply, 6) > 0;
 }
 
 function encode({ query, transport }: Request, reply: Reply): Uint8Array {

@@ -1,6 +1,6 @@
-import type { EndpointFact } from "../../../facts/fact.ts";
+import type { EndpointFact, LocalEndpointFact } from "../../../facts/fact.ts";
 import type { LocalOverlays } from "../../../inventory/adapters/overlays.ts";
-import type { ClusterNetwork } from "../../../inventory/container.ts";
+import type { ClusterNetwork, ContainerNetwork } from "../../../inventory/container.ts";
 
 type NetworkFields = Partial<ClusterNetwork> & Pick<ClusterNetwork, "overlay" | "addresses">;
 
@@ -8,6 +8,11 @@ type NetworkFields = Partial<ClusterNetwork> & Pick<ClusterNetwork, "overlay" | 
 export function endpointFact(owner: string, name: string, ...networks: readonly NetworkFields[]): EndpointFact {
   const body = { id: name, name, networks: networks.map((each) => ({ network: each.overlay, aliases: [], ...each })) };
   return { kind: "endpoint", owner, key: `${owner}~${name}`, version: 1, observedAt: 1000, body };
+}
+
+/** Returns the fact of a container on a single-host network. Its ID equals its name. */
+export function localEndpointFact(owner: string, name: string, network: ContainerNetwork): LocalEndpointFact {
+  return { ...endpointFact(owner, name), kind: "local-endpoint", body: { id: name, name, networks: [network] } };
 }
 
 /** Assigns addresses to overlays by text prefix. An overlay is closed if its name starts with `closed`. */

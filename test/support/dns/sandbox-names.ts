@@ -1,7 +1,9 @@
+import { RecordWaits } from "../../../dns/record-waits.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { NameSources } from "../../../dns/sandbox/answer.ts";
 import { ShortNames } from "../../../dns/short-names.ts";
 import type { EndpointFact } from "../../../facts/fact.ts";
+import { systemClock } from "../../../lib/clock.ts";
 import { decoded, localZones } from "./messages.ts";
 
 export const CLUSTER_NAME = "shop.marathon.l4lb.thisdcos.directory";
@@ -13,11 +15,16 @@ export function containerFact(owner: string, name: string, overlay: string, ...a
 }
 
 /** Returns the names of node `n1`: the containers on closed networks, and a zone in which `CLUSTER_NAME` is 11.0.0.1. */
-export function nameSources(facts: readonly EndpointFact[]): NameSources {
+export function nameSources(facts: readonly EndpointFact[]): NameSources & { readonly shortNames: ShortNames } {
   const zones = localZones();
   zones.put("test", [{ name: CLUSTER_NAME, ttl: 5, data: { type: "A", address: "11.0.0.1" } }]);
+  const shortNames = new ShortNames(
+    { self: "n1", isClosed: () => true },
+    facts.map((fact) => [fact.body.id, fact]),
+  );
   return {
-    shortNames: new ShortNames({ self: "n1", isClosed: () => true }, { endpoints: facts }),
+    shortNames,
+    waits: new RecordWaits({ shortNames, settings: () => undefined, isLive: () => true, clock: systemClock }),
     cluster: {
       serves: (name) => zones.zoneOf(name) !== undefined,
       answer(message, transport) {

@@ -32,8 +32,8 @@ class Reported {
     this.view.apply([{ type: "owner", owner, liveness: "forgotten" }]);
   }
 
-  task(number: number, address: string): void {
-    const task = sampleTask({ id: `app.${number}`, name: `app-${number}`, addresses: [{ address }] });
+  task(number: number, address: string, name = `app-${number}`): void {
+    const task = sampleTask({ id: `app.${number}`, name, addresses: [{ address }] });
     this.view.apply([{ type: "put", fact: taskFact(`t${number}`, task, ++this.#version) }]);
   }
 
@@ -75,6 +75,18 @@ class Reported {
 const containerName = (number: number) => `app-${number}.marathon.containerip.dcos.thisdcos.directory.`;
 
 describe("reverse lookups", () => {
+  it("return a name that leads back to one task, and the shared name while the task has no replica", () => {
+    const reported = new Reported(["10.128.0.0/16"]);
+    const leadsTo = (address: string) =>
+      reported.content().filter((line) => line.startsWith(`${reported.nameOf(address)?.[0]?.slice(0, -1)} A `));
+    reported.task(1, "10.128.0.1");
+    reported.task(2, "10.128.0.2", "app-1");
+    for (const address of ["10.128.0.1", "10.128.0.2"])
+      expect(leadsTo(address).map((line) => line.split(" ")[2])).to.deep.equal([address]);
+    reported.gone("t2");
+    expect(reported.nameOf("10.128.0.1")).to.deep.equal([containerName(1)]);
+  });
+
   it("are answered only within the overlay and virtual IP ranges", () => {
     const reported = new Reported();
     reported.task(1, "10.128.3.4");

@@ -1,7 +1,8 @@
 import { expect } from "chai";
-import { createClientNames } from "../../../dns/client-names.ts";
+import { createClientNames, createClientWait } from "../../../dns/client-names.ts";
 import { generateRecords } from "../../../dns/naming.ts";
 import { addressData } from "../../../dns/record.ts";
+import { RecordWaits } from "../../../dns/record-waits.ts";
 import { DnsServer } from "../../../dns/server.ts";
 import { ShortNames } from "../../../dns/short-names.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -9,6 +10,7 @@ import { systemClock } from "../../../lib/clock.ts";
 import { SHORT_NAME_DOMAIN } from "../../../lib/host/container-records.ts";
 import { endpointFact } from "../../support/cluster/endpoints.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../../support/dns/messages.ts";
+import { fakeClock } from "../../support/fake-clock.ts";
 
 const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
 const PRELOADED_NAMES = 100;
@@ -175,10 +177,16 @@ describe("the server", () => {
       endpointFact("there", "db", { overlay: "shop", addresses: ["9.0.2.2"] }),
       endpointFact("there", "mail", { overlay: "blog", addresses: ["9.1.2.2"] }),
     ];
-    const shortNames = new ShortNames({ self: "here", isClosed: () => true }, { endpoints });
-    const known = createClientNames({ shortNames, isLoading: () => false, isLive: () => true });
+    const shortNames = new ShortNames(
+      { self: "here", isClosed: () => true },
+      endpoints.map((fact) => [fact.key, fact]),
+    );
+    const clock = fakeClock();
+    const layout = { ranges: [{ overlay: "shop", subnet: "9.0.0.0/16" }], gateways: [], hasPeers: true };
+    const waits = new RecordWaits({ shortNames, settings: () => ({ layout }), isLive: () => true, clock });
+    const known = createClientNames({ shortNames, waits, isLoading: () => false, isLive: () => true });
     const empty = new ShortNames({ self: "here", isClosed: () => true });
-    const unknown = createClientNames({ shortNames: empty, isLoading: () => false, isLive: () => true });
+    const unknown = createClientNames({ shortNames: empty, waits, isLoading: () => false, isLive: () => true });
     server.setClientNames((...words) => {
       server.setClientNames(known);
       return unknown(...words);
@@ -191,5 +199,16 @@ describe("the server", () => {
     expect(await resolve("db")).to.deep.equal(["NOERROR", "9.0.2.2"]);
     expect(await resolve("db", "AAAA")).to.deep.equal(["NOERROR"]);
     expect(await resolve("mail")).to.deep.equal(["NXDOMAIN"]);
+
+    // The record arrives during the wait.
+    const wait = createClientWait(shortNames, waits, () => undefined);
+    server.setClientNames(known, (...words) => {
+      const waited = wait(...words);
+      shortNames.set("late", endpointFact("there", "late", { overlay: "shop", addresses: ["9.0.2.3"] }));
+      void clock.advance(100);
+      return waited;
+    });
+    expect(await resolve("late")).to.deep.equal(["NOERROR", "9.0.2.3"]);
+    expect(await resolve("example.com")).to.deep.equal(["NXDOMAIN"]);
   });
 });

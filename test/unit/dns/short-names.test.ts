@@ -1,17 +1,22 @@
 import { expect } from "chai";
-import { type DnsClient, ShortNames } from "../../../dns/short-names.ts";
-import { type EndpointFact, factName } from "../../../facts/fact.ts";
+import { type DnsClient, ShortNames, toNamedContainer } from "../../../dns/short-names.ts";
+import { type EndpointFact, factName, type LocalEndpointFact } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
-import { endpointFact } from "../../support/cluster/endpoints.ts";
+import { endpointFact, localEndpointFact } from "../../support/cluster/endpoints.ts";
 
 /** Only `dcos` is open. The table belongs to node n1. */
-function setUp(...facts: readonly EndpointFact[]) {
+function setUp(...facts: readonly (EndpointFact | LocalEndpointFact)[]) {
   const view = new FactView();
-  const put = (...added: readonly EndpointFact[]) => view.apply(added.map((fact) => ({ type: "put", fact })));
-  put(...facts);
+  const put = (...added: typeof facts) => view.apply(added.map((fact) => ({ type: "put", fact })));
   const names = new ShortNames({ self: "n1", isClosed: (overlay) => overlay !== "dcos" });
-  names.follow(view);
-  const remove = (fact: EndpointFact) => view.apply([{ type: "remove", owner: fact.owner, name: factName(fact) }]);
+  let known = view.snapshot().inventory;
+  view.subscribe((_delta, { inventory }) => {
+    for (const id of inventory.since(known)) names.set(id, toNamedContainer(inventory.get(id), "n1"));
+    known = inventory;
+  });
+  put(...facts);
+  const remove = (fact: (typeof facts)[number]) =>
+    view.apply([{ type: "remove", owner: fact.owner, name: factName(fact) }]);
   return {
     view,
     names,
@@ -92,9 +97,8 @@ describe("short names", () => {
     const { names, v4, put } = setUp(db("n2", "shop", "10.1.1.2"), other);
     const client = { networks: ["shop"], addresses: ["10.1.0.9"] };
     const seen: boolean[] = [names.knows(client)];
-    names.onChange(() => seen.push(names.knows(client)));
     put(endpointFact("n1", "web", { overlay: "shop", addresses: ["10.1.0.9"], links }));
-    expect(seen).to.deep.equal([false, true]);
+    expect([...seen, names.knows(client)]).to.deep.equal([false, true]);
     expect([v4(client, "sql"), v4(client, "db")]).to.deep.equal([["10.1.1.2"], undefined]);
     expect([v4(on("shop"), "sql"), v4(on("shop"), "db")]).to.deep.equal([["10.1.1.7"], ["10.1.1.2"]]);
   });
@@ -103,6 +107,50 @@ describe("short names", () => {
     const { names } = setUp(db("n2", "shop", "10.1.1.2"));
     expect(names.reverse(on("blog", "shop"), "10.1.1.2")).to.equal("shop-db.shop");
     expect(names.reverse(on("blog"), "10.1.1.2")).to.equal(undefined);
+  });
+
+  for (const overlay of ["shop", "dcos"]) {
+    it(`give each replica on ${overlay} a reverse name that leads only to it`, () => {
+      const [near, far] = [db("n1", overlay, "10.1.1.2"), db("n2", overlay, "10.1.2.2")];
+      const aliased = endpointFact("n2", "other", { overlay, addresses: ["10.1.2.3"], aliases: [`${overlay}-db`] });
+      const { names, v4, remove } = setUp(near, far, aliased);
+      for (const [node, address] of Object.entries({ n1: "10.1.1.2", n2: "10.1.2.2" })) {
+        expect(names.reverse(on(overlay), address)).to.equal(`${overlay}-db.${node}.${overlay}`);
+        expect(v4(on(overlay), `${overlay}-db.${node}.${overlay}`)).to.deep.equal([address]);
+      }
+      expect(v4(on("blog"), `${overlay}-db.n2.${overlay}`)).to.equal(undefined);
+      for (const fact of [far, aliased]) remove(fact);
+      expect(names.reverse(on(overlay), "10.1.1.2")).to.equal(`${overlay}-db.${overlay}`);
+    });
+  }
+
+  it("use the short ID as the reverse name if two containers on a node have the same name", () => {
+    const podman = endpointFact("n2", "cni.ab12", { overlay: "shop", addresses: ["10.1.2.3"], aliases: ["ab12"] });
+    const { names } = setUp(db("n2", "shop", "10.1.2.2"), { ...podman, body: { ...podman.body, name: "shop-db" } });
+    expect(names.reverse(on("shop"), "10.1.2.3")).to.equal("ab12.shop");
+  });
+
+  it("stay within the network, the runtime and the node on a single-host network", () => {
+    const local = (owner: string, id: string, network: string, address: string) =>
+      localEndpointFact(owner, id, { network, addresses: [address], aliases: id === "cni.web" ? [] : ["db"] });
+    const own = local("n1", "cni.a", "shop", "10.91.0.3");
+    const { names, v4, remove } = setUp(
+      own,
+      local("n1", "cni.web", "shop", "10.91.0.2"),
+      local("n1", "cni.b", "blog", "10.91.1.2"),
+      local("n1", "docker", "shop", "172.18.0.2"),
+      local("n2", "cni.c", "shop", "10.91.0.4"),
+    );
+    const client = names.clientAt("10.91.0.2") ?? on();
+    for (const name of ["db", "db.shop"]) expect(v4(client, name)).to.deep.equal(["10.91.0.3"]);
+    expect([names.clientAt("10.91.0.4"), names.reverse(client, "10.91.0.4")]).to.deep.equal([undefined, undefined]);
+    remove(own);
+    expect(v4(client, "db")).to.equal(undefined);
+  });
+
+  it("do not exist on a network whose DNS is disabled", () => {
+    const { v4 } = setUp(endpointFact("n2", "db", { overlay: "shop", addresses: ["10.1.2.2"], isUnnamed: true }));
+    expect(v4(on("shop"), "db")).to.equal(undefined);
   });
 
   it("follow a rename", () => {

@@ -1,5 +1,11 @@
 import { expect } from "chai";
 import * as packet from "dns-packet";
+import {
+  MAX_ADDRESS_WAIT_MS,
+  MAX_NAME_WAIT_MS,
+  MAX_WAITS_PER_CLIENT,
+  RecordWaits,
+} from "../../../../dns/record-waits.ts";
 import { reverseName } from "../../../../dns/reverse.ts";
 import {
   ContainerAnswers,
@@ -56,7 +62,7 @@ describe("answers inside a container", () => {
     expect(await ask("shop_db", "MX")).to.equal("NOERROR");
     expect(await ask("web", "AAAA")).to.equal("NOERROR fd01::3");
     expect(await ask(reverseName("10.1.2.2"), "PTR")).to.equal("NOERROR shop_db.back");
-    expect(await ask(reverseName("fd01::3"), "PTR")).to.equal("NOERROR web.back");
+    expect(await ask(reverseName("fd01::3"), "PTR")).to.equal("NOERROR web.n2.back");
     expect(await ask(CLUSTER_NAME)).to.equal("NOERROR 11.0.0.1");
     expect(await ask(`no.${CLUSTER_NAME}`)).to.equal("NXDOMAIN");
     expect(relayed).to.deep.equal([]);
@@ -116,7 +122,7 @@ describe("answers inside a container", () => {
 
   it("wait for an unknown name while the agent loads its records", async () => {
     let { shortNames: current } = nameSources([APP]);
-    const shortNames: typeof current = {
+    const shortNames: ContainerAnswersOptions["shortNames"] = {
       knows: (client) => current.knows(client),
       lookup: (client, name) => current.lookup(client, name),
       reverse: (client, address) => current.reverse(client, address),
@@ -128,5 +134,62 @@ describe("answers inside a container", () => {
     current = nameSources([APP, ...OTHERS]).shortNames;
     await clock.advance(MAX_LOADING_WAIT_MS);
     expect(await replies).to.deep.equal(["NOERROR 10.1.2.2", "NXDOMAIN"]);
+  });
+});
+
+describe("lookups of a container that has just started on another node", () => {
+  const NEW = containerFact("n2", "new", "back", "10.1.2.9");
+  const LAYOUT = { ranges: [{ overlay: "back", subnet: "10.1.0.0/16" }], gateways: ["10.1.1.1"], hasPeers: true };
+
+  /** Only the returned clock ends a wait, so a lookup that completes without it has not waited. */
+  function setUpWaits(runtime: Readonly<Record<string, string>> = {}) {
+    const [sources, clock] = [nameSources([APP]), fakeClock()];
+    const settings = () => ({ layout: LAYOUT, searchDomains: ["lan.test"] });
+    const waits = new RecordWaits({ shortNames: sources.shortNames, settings, isLive: () => true, clock });
+    const { ask } = setUp({ ...sources, waits }, runtime);
+    const askFor = async (ms: number, name: string, type = "A") => {
+      const reply = ask(name, type);
+      await clock.advance(0);
+      await clock.advance(ms);
+      return Promise.race([reply, "waiting"]);
+    };
+    return { ask, askFor, clock, shortNames: sources.shortNames };
+  }
+
+  it("wait for its record", async () => {
+    const { ask, clock, shortNames } = setUpWaits();
+    const replies = Promise.all([ask("new"), ask("new.back"), ask("new.n2.back"), ask(reverseName("10.1.2.9"), "PTR")]);
+    await clock.advance(MAX_NAME_WAIT_MS / 2);
+    shortNames.set("new", NEW);
+    await clock.advance(100);
+    expect(await replies).to.deep.equal([...Array(3).fill("NOERROR 10.1.2.9"), "NOERROR new.back"]);
+  });
+
+  it("end with NXDOMAIN for a name and SERVFAIL for an address, and do not wait again for a retry", async () => {
+    const { ask, askFor } = setUpWaits();
+    expect(await askFor(MAX_NAME_WAIT_MS + 50, "new")).to.equal("NXDOMAIN");
+    expect(await askFor(MAX_ADDRESS_WAIT_MS + 50, reverseName("10.1.2.9"), "PTR")).to.equal("SERVFAIL");
+    expect(await ask(reverseName("10.1.2.9"), "PTR")).to.equal("SERVFAIL");
+  });
+
+  it("do not delay external names, search domains, gateways or other networks", async () => {
+    const { ask, askFor } = setUpWaits({ "nas.lan.test": "192.0.2.1", "example.back": "192.0.2.2" });
+    for (const name of ["example.com", "new.lan.test"]) expect(await ask(name)).to.equal("NXDOMAIN");
+    for (const address of ["10.1.1.1", "10.2.2.2"]) expect(await ask(reverseName(address), "PTR")).to.equal("NXDOMAIN");
+    expect(await ask("example.back")).to.equal("NOERROR 192.0.2.2");
+    expect(await askFor(20, "nas")).to.equal("NXDOMAIN");
+  });
+
+  it("delay only the first search through a container's own search list", async () => {
+    const { ask, askFor } = setUpWaits({ "a.corp.test": "192.0.2.1", "b.corp.test": "192.0.2.2" });
+    expect(await askFor(MAX_NAME_WAIT_MS + 50, "a")).to.equal("NXDOMAIN");
+    expect(await ask("a.corp.test")).to.equal("NOERROR 192.0.2.1");
+    expect(await askFor(20, "b")).to.equal("NXDOMAIN");
+  });
+
+  it("are limited in number for each client", async () => {
+    const { askFor } = setUpWaits();
+    for (let index = 0; index < MAX_WAITS_PER_CLIENT; index++) expect(await askFor(1, `c${index}`)).to.equal("waiting");
+    expect(await askFor(1, reverseName("10.1.2.9"), "PTR")).to.equal("SERVFAIL");
   });
 });
