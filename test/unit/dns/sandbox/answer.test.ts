@@ -149,8 +149,8 @@ describe("lookups of a container that has just started on another node", () => {
     const { ask } = setUp({ ...sources, waits }, runtime);
     const askFor = async (ms: number, name: string, type = "A") => {
       const reply = ask(name, type);
-      await clock.advance(0);
       await clock.advance(ms);
+      await new Promise(setImmediate);
       return Promise.race([reply, "waiting"]);
     };
     return { ask, askFor, clock, shortNames: sources.shortNames };
