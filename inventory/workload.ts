@@ -111,9 +111,14 @@ export function formatInstance({ instance, nodeName }: Pick<Workload, "instance"
   return `${instance}@${nodeName}`;
 }
 
+/** Returns `INSTANCE (SERVICE.GROUP)`, for a message that has no use for the node. */
+export function formatReplica(workload: Pick<Workload, "instance" | "service" | "group">): string {
+  return `${shortenId(workload.instance)} (${formatService(workload)})`;
+}
+
 /** Names a task in a message. A runtime's container ID is replaced with the instance and its service. */
 export function formatTask(inventory: Inventory, task: RegisteredTask): string {
   const workload = inventory.ofTask(task);
   const { instance } = workload;
-  return instance === task.body.id ? shortenId(instance) : `${instance} (${formatService(workload)})`;
+  return instance === task.body.id ? shortenId(instance) : formatReplica(workload);
 }
