@@ -1,4 +1,5 @@
 import { isPoolTask, type Task } from "../inventory/task.ts";
+import { shortenId } from "../inventory/workload.ts";
 import { formatIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos/names.ts";
 import { type Bindings, formatClaimants, type SharedClaim } from "../lib/net/bindings.ts";
@@ -28,7 +29,7 @@ function listClaimants({ members }: VipRow): [string, string][] {
   const claimants = new Map<string, string>();
   for (const { fact } of members) {
     const framework = frameworkOf(fact.body);
-    if (!claimants.has(framework)) claimants.set(framework, `task ${fact.body.id}`);
+    if (!claimants.has(framework)) claimants.set(framework, `task ${shortenId(fact.body.id)}`);
   }
   return [...claimants];
 }

@@ -3,6 +3,7 @@ import { DrainIndex } from "../facts/drained.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { isReachable } from "../inventory/reachable.ts";
 import type { RegisteredTask, Task } from "../inventory/task.ts";
+import { shortenId } from "../inventory/workload.ts";
 import { FAMILIES, type Family, type Ip } from "../lib/address.ts";
 import type { Entry } from "../lib/collections/delta.ts";
 import type { TrieMap } from "../lib/collections/trie.ts";
@@ -159,7 +160,8 @@ export class VipTable {
   /** Yields messages about invalid labels and conflicts. */
   *problems(): Generator<string, void, undefined> {
     for (const { fact, problems } of this.#labelProblems.values()) {
-      for (const problem of problems) yield `task ${fact.body.id} of ${fact.body.framework.name}: ${problem}`;
+      for (const problem of problems)
+        yield `task ${shortenId(fact.body.id)} of ${fact.body.framework.name}: ${problem}`;
     }
     for (const { message } of this.rows.conflicts()) yield message;
     yield* this.rows.problems();

@@ -1,6 +1,7 @@
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import type { Task } from "../inventory/task.ts";
 import type { Inventory } from "../inventory/workload.ts";
+import { shortenId } from "../inventory/workload.ts";
 import { compareText } from "../lib/text/compare.ts";
 
 /**
@@ -35,7 +36,7 @@ export class TaskAddresses {
       .flatMap(({ tasks }) => tasks)
       .filter(({ body }) => listAddresses(body).includes(address))
       .sort((a, b) => compareText(a.key, b.key));
-    return first && `the address of task ${first.body.id} of ${first.body.framework.name}`;
+    return first && `the address of task ${shortenId(first.body.id)} of ${first.body.framework.name}`;
   }
 
   #count(task: Task, step: 1 | -1): void {

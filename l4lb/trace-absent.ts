@@ -1,4 +1,5 @@
 import type { RegisteredTask, Task } from "../inventory/task.ts";
+import { shortenId } from "../inventory/workload.ts";
 import { formatIp } from "../lib/address.ts";
 import { formatAge } from "../lib/text/age.ts";
 import { readVipLabel, type Vip } from "./label.ts";
@@ -46,7 +47,7 @@ function explainUnservedVip(name: string, { table }: VipTraceInput): TraceHop | 
 
 function formatReasons(members: readonly Member[], table: VipTable): string {
   const reasons = members.flatMap(({ fact: { key, body } }) => {
-    return table.problemsOf(key).map((problem) => `${body.id}: ${problem}`);
+    return table.problemsOf(key).map((problem) => `${shortenId(body.id)}: ${problem}`);
   });
   return reasons.join("; ") || "its tasks have no address";
 }
@@ -114,5 +115,5 @@ function vipHostNames({ host }: Pick<Vip, "host">): string[] {
 }
 
 function formatTask({ body }: RegisteredTask): string {
-  return `task ${body.id} of ${body.framework.name}`;
+  return `task ${shortenId(body.id)} of ${body.framework.name}`;
 }

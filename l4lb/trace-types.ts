@@ -37,6 +37,7 @@ export interface VipTraceFacts {
   /** All tasks, including those that are not running. */
   readonly tasks: Iterable<RegisteredTask>;
   readonly nodeOf: (id: string) => NodeView | undefined;
+  readonly formatTask: (task: RegisteredTask) => string;
   /** Whether a DNS server runs on this node. */
   readonly hasDns: boolean;
   /** Returns the closest match for a possibly misspelled word. */

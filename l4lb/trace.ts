@@ -64,7 +64,7 @@ function matchesQuery(vip: Vip, { port, protocol }: VipTraceQuery): boolean {
 }
 
 function traceRow(row: VipRow, input: VipTraceInput): TraceHop[] {
-  const labels = row.members.map(({ fact: { body } }) => body.id);
+  const labels = row.members.map(({ fact }) => input.formatTask(fact));
   return [
     pass("label", `${formatVip(row.vip)}: VIP label of ${formatCount(labels.length, "task")}: ${formatList(labels)}`),
     ...row.members.map((member) => traceTask(member, input)),
@@ -82,7 +82,10 @@ function traceTask({ fact, drain }: Member, input: VipTraceInput): TraceHop {
   const drained =
     drain === undefined ? "" : `; draining for ${formatAge(input.now - drain.since)} because ${CAUSES[drain.cause]}`;
   const unreachableNote = isReachable(fact) ? "" : "; the task is unreachable from this node";
-  return pass("task", `task ${body.id} is ${body.state}${health}, ${reported}${drained}${unreachableNote}`);
+  return pass(
+    "task",
+    `task ${input.formatTask(fact)} is ${body.state}${health}, ${reported}${drained}${unreachableNote}`,
+  );
 }
 
 const CAUSES = {
@@ -101,9 +104,10 @@ function traceService(row: VipRow, input: VipTraceInput): TraceHop[] {
     return [{ ...fail("task", text), mayWork: true }];
   }
   if (service.backends.some(({ weight }) => weight > 0)) return [];
-  const reasons = members.map(({ fact: { body }, drain, balance }) => {
-    if (drain !== undefined) return `${body.id}: ${CAUSES[drain.cause]}`;
-    return balance.weight === 0 ? `${body.id}: its label L4LB_WEIGHT is 0` : `${body.id}: its node is unreachable`;
+  const reasons = members.map(({ fact, drain, balance }) => {
+    const task = input.formatTask(fact);
+    if (drain !== undefined) return `${task}: ${CAUSES[drain.cause]}`;
+    return balance.weight === 0 ? `${task}: its label L4LB_WEIGHT is 0` : `${task}: its node is unreachable`;
   });
   return [fail("task", `${name}: no task accepts new connections: ${formatList(reasons)}`)];
 }

@@ -1,3 +1,4 @@
+import { shortenId } from "../inventory/workload.ts";
 import { tryOr } from "../lib/error.ts";
 import { confinesPath } from "./config-backend.ts";
 import { type Condition, endpointOf, type Frontend, type Listener, type Pool, type Route } from "./pool.ts";
@@ -258,10 +259,12 @@ function traceServers(backend: BackendEntry): L7Hop[] {
   const stale = servers.filter(({ haproxy }) => haproxy !== "ok");
   return [
     pass("backend", `${name} has ${servers.filter(isInService).length} of ${servers.length} tasks in service`),
-    ...stale.map(({ task, haproxy }) => fail("backend", `task ${task} is out of sync in HAProxy: ${haproxy}`)),
+    ...stale.map(({ task, haproxy }) =>
+      fail("backend", `task ${shortenId(task)} is out of sync in HAProxy: ${haproxy}`),
+    ),
     ...servers.map((server) => {
       const state = isInService(server) ? "" : ` receives no requests: ${explainServer(server)}`;
-      return pass("task", `task ${server.task} at ${endpointOf(server)}${state}`);
+      return pass("task", `task ${shortenId(server.task)} at ${endpointOf(server)}${state}`);
     }),
   ];
 }

@@ -54,7 +54,8 @@ export function queryAgentPages<P extends { readonly next?: string }, T>(
   });
 }
 
-function toCliError(error: unknown): unknown {
+/** Makes an invalid request a usage error, and explains a route that the agent lacks. */
+export function toCliError(error: unknown): unknown {
   if (!(error instanceof NetError)) return error;
   const { code, tried, said: reason, remedy } = error;
   if (code === "invalid")

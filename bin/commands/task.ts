@@ -1,9 +1,17 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import {
+  findReplicas,
+  formatPort,
+  formatState,
+  formatWorkload,
+  ignoreUnknownWorkload,
+} from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
-import { discoveryName, type TaskPort, taskKey } from "../../inventory/task.ts";
+import { discoveryName, keyOfTask } from "../../inventory/task.ts";
+import { shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
 
@@ -15,10 +23,7 @@ interface Options extends ApiOptions {
 }
 
 /** Explains why the task list can be empty while containers are running. */
-const TASK_SOURCES_HINT = [
-  "the task sources are Mesos (mesos_agent, mesos_master), Docker (docker_tasks) and task files (task_dir);",
-  "Podman 4 and containerd containers appear only if you define them in a task file",
-].join(" ");
+const EMPTY_LIST_HINT = "tasks come from Mesos, task files and container labels; `dcos-net ps` lists every container";
 
 export function addTask(program: Command, app: App): void {
   const task = program.command("task").description("inspect the cluster's tasks");
@@ -31,39 +36,59 @@ export function addTask(program: Command, app: App): void {
     .action((options: Options) => list(app, options));
   withApi(task.command("show"))
     .description("show a task's ports, virtual IPs and reporting node, or list all tasks if you omit the task")
-    .argument("[task]", "task ID or name")
+    .argument("[task]", "task ID or name, or any name from `dcos-net ps`")
     .action((selector: string | undefined, options: ApiOptions) => showTasks(app, selector, options));
 }
 
 async function showTasks(app: App, selector: string | undefined, options: ApiOptions): Promise<void> {
   if (selector === undefined) return list(app, options);
-  const tasks = findTasks(
-    selector,
-    await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks),
-  );
-  show(app.out, options.json === true, tasks, (output) => output.flatMap(formatTaskDetails));
+  const json = options.json === true;
+  const print = (tasks: readonly TaskEntry[]) => show(app.out, json, tasks, () => tasks.flatMap(formatTaskDetails));
+  const reachable = await fetchTasks(app, options, {});
+  const named = matchTasks(selector, reachable);
+  if (named.length > 0) return print(named);
+  const replicas = await findReplicas(app, options, selector).catch(ignoreUnknownWorkload);
+  if (replicas.length === 0) throw unknownTaskError(selector, reachable);
+  const keys = new Set(replicas.flatMap(({ tasks }) => tasks));
+  if (keys.size > 0)
+    return print((await fetchTasks(app, options, { all: "true" })).filter((task) => keys.has(keyOfTask(task))));
+  const [said, remedy] = ["the container has no task", "run `dcos-net inspect` with this name"];
+  // The JSON format describes only tasks.
+  if (json) throw new NetError("not-found", { tried: describeSearch(selector), said, remedy });
+  for (const line of replicas.flatMap((replica) => formatWorkload(replica))) app.out.line(line);
+  app.out.note(`${said}; for its DNS names and policies, ${remedy}`);
 }
 
-/** Finds tasks by ID, or else by name. Throws a NetError `not-found` if none match. */
-function findTasks(selector: string, tasks: readonly TaskEntry[]): readonly TaskEntry[] {
-  const hasId = ({ id, framework }: TaskEntry): boolean =>
-    id === selector || taskKey({ frameworkId: framework.id, taskId: id }) === selector;
-  const found = tasks.filter(hasId);
-  if (found.length > 0) return found;
-  const named = tasks.filter((task) => task.name === selector || discoveryName(task) === selector);
-  if (named.length > 0) return named;
+function fetchTasks(app: App, options: ApiOptions, filters: Record<string, string | undefined>): Promise<TaskEntry[]> {
+  return queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
+}
+
+/** Finds tasks by ID, or else by name. Unlike a workload's name, a task name selects the tasks of all frameworks. */
+function matchTasks(selector: string, tasks: readonly TaskEntry[]): readonly TaskEntry[] {
+  const found = tasks.filter((task) => task.id === selector || keyOfTask(task) === selector);
+  return found.length > 0 ? found : tasks.filter((task) => task.name === selector || discoveryName(task) === selector);
+}
+
+function unknownTaskError(selector: string, tasks: readonly TaskEntry[]): NetError {
   const suggestion = findClosestMatch(selector, new Set(tasks.flatMap(({ id, name }) => [id, name])));
-  throw new NetError("not-found", {
-    tried: `find task ${JSON.stringify(selector.slice(0, 100))}`,
+  return new NetError("not-found", {
+    tried: describeSearch(selector),
     said: `no task has this ID or name${suggestion === undefined ? "" : `, did you mean ${JSON.stringify(suggestion)}?`}`,
-    remedy: "run `dcos-net task ls` to list the tasks",
+    remedy:
+      suggestion === undefined
+        ? "run `dcos-net ps` to list the containers and tasks"
+        : "run `dcos-net task ls` to list the tasks",
   });
+}
+
+function describeSearch(selector: string): string {
+  return `find task ${JSON.stringify(selector.slice(0, 100))}`;
 }
 
 function formatTaskDetails(task: TaskEntry): string[] {
   const { addresses, agent, ports } = task;
   return [
-    `${task.name} (${task.id})`,
+    `${task.name} (${shortenId(task.id)})`,
     ...fields({
       framework: task.framework.name,
       state: formatState(task),
@@ -85,16 +110,12 @@ function formatIdentity({ identity: { labels, groups, omitted } = {} }: TaskEntr
   return { ...(all.length > 0 && { labels: all.join(" ") }), ...(groups && { groups: groups.join(" ") }) };
 }
 
-function formatState({ state, health, reachable }: TaskEntry): string {
-  return [state, ...(health === "unknown" ? [] : [health]), ...(reachable === false ? ["unreachable"] : [])].join(", ");
-}
-
 async function list(app: App, options: Options): Promise<void> {
   const { framework, name, node, all } = options;
   const filters = { framework, name, node, all: all ? "true" : undefined };
-  const tasks = await queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
+  const tasks = await fetchTasks(app, options, filters);
   show(app.out, options.json === true, tasks, formatTasks);
-  if (tasks.length === 0 && options.json !== true) app.out.note(TASK_SOURCES_HINT);
+  if (tasks.length === 0 && options.json !== true) app.out.note(EMPTY_LIST_HINT);
 }
 
 /** Formats one line per task, then the total. */
@@ -104,7 +125,7 @@ function formatTasks(tasks: readonly TaskEntry[]): string[] {
     return [
       name,
       framework.name,
-      id,
+      shortenId(id),
       formatState(task),
       agent.addresses[0] ?? agent.id,
       mode === "host" ? "(host mode)" : addresses.map(({ address }) => address).join(" ") || "-",
@@ -113,10 +134,4 @@ function formatTasks(tasks: readonly TaskEntry[]): string[] {
   });
   const header = ["NAME", "FRAMEWORK", "ID", "STATE", "NODE", "ADDRESSES", "PORTS"];
   return [...(rows.length === 0 ? [] : table(header, rows)), formatCount(tasks.length, "task")];
-}
-
-/** Formats a port as `8080→80/tcp(http)`, with the host port first. */
-function formatPort({ host, container, protocol, name }: TaskPort): string {
-  const numbers = [host, container].flatMap((port) => port ?? []).join("→");
-  return `${numbers}/${protocol}${name === undefined ? "" : `(${name})`}`;
 }

@@ -30,5 +30,5 @@ export const EXAMPLES: Examples = {
     "dcos-net trace vip web.marathon.l4lb.thisdcos.directory --from 4711",
     "dcos-net trace vip 11.225.36.193 --json | jq .broken",
   ],
-  ping: ["dcos-net ping web.marathon", "dcos-net ping web.marathon:80 --count 20 --from /run/netns/web"],
+  ping: ["dcos-net ping web.marathon", "dcos-net ping db.shop:6379 --count 20 --from web"],
 };

@@ -1,14 +1,18 @@
 import type { Command } from "commander";
 import { queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { integerInRange } from "../../agent/cli/checked.ts";
+import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
+import { findReplicas, ignoreUnknownWorkload, listUsableAddresses } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
+import type { FoundWorkload } from "../../agent/http/workloads.ts";
+import { isReachable, prefer } from "../../inventory/reachable.ts";
+import { formatService } from "../../inventory/workload.ts";
 import { type ProbeResult, probe } from "../../kernel/sockets/probe.ts";
-import type { TracedService } from "../../l4lb/api/vip-trace.ts";
-import { formatIp, parseIp } from "../../lib/address.ts";
+import { isL4lbUnavailable } from "../../l4lb/api/error-cause.ts";
+import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
 import { formatHost } from "../../lib/net/endpoint.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
 import { type OriginOptions, openOrigin } from "./origin.ts";
@@ -21,34 +25,31 @@ interface Options extends OriginOptions {
   readonly count: number;
 }
 
-/** The result of one connection attempt. */
-interface Ping extends ProbeResult {
+interface Endpoint {
   readonly ip: string;
   readonly port: number;
 }
 
+/** The result of one connection attempt. */
+type Ping = Endpoint & ProbeResult;
+
 export function addPing(program: Command, app: App): void {
   withApi(program.command("ping"))
-    .description("test a TCP virtual IP by connecting repeatedly; exits 1 if any connection fails")
-    .argument("<vip>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
-    .option(
-      "--count <number>",
-      "number of connections to each address and port of the virtual IP",
-      integerInRange(1, 1000),
-      5,
-    )
+    .description("test a TCP virtual IP or container by connecting repeatedly; exits 1 if any connection fails")
+    .argument("<destination>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .option("--count <number>", "number of connections to each address and port", integerInRange(1, 1000), 5)
     .option("--from <container>", `connect ${FROM_HELP}`)
-    .action((vip: string, options: Options) => ping(app, vip, options));
+    .action((destination: string, options: Options) => ping(app, destination, options));
 }
 
 async function ping(app: App, destination: string, options: Options): Promise<void> {
-  const services = await fetchServices(app, destination, options);
+  const endpoints = await fetchEndpoints(app, destination, options);
   using origin = await openOrigin(app, options);
   const { kernel } = origin;
   const pings: Ping[] = [];
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
     if (round > 0) await Bun.sleep(INTERVAL_MS);
-    for (const { ip, port } of services) {
+    for (const { ip, port } of endpoints) {
       const attempt = {
         ip: formatIp(parseIp(ip)),
         port,
@@ -65,16 +66,50 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
   if (succeeded.length < pings.length) app.exitCode = EXIT.bad;
 }
 
-async function fetchServices(app: App, destination: string, options: Options): Promise<readonly TracedService[]> {
-  const selector = { ...splitPort(destination), protocol: "tcp" };
-  const { hops, services } = await fetchVipTrace((path) => queryAgent(app, options, path), selector);
-  if (services.length > 0) return services;
-  const reason = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
-  throw new NetError("not-found", {
-    tried: `ping ${destination.slice(0, 100)}`,
-    said: reason,
-    remedy: "see `dcos-net vip ls`",
-  });
+/** Returns the endpoints of the virtual IP that has this name, or else of the workloads. */
+async function fetchEndpoints(app: App, destination: string, options: Options): Promise<readonly Endpoint[]> {
+  const { name, port } = splitPort(destination);
+  const tried = `ping ${destination.slice(0, 100)}`;
+  if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535))
+    throw new UsageError("invalid", { tried, said: "expected a port from 1 to 65535" });
+  const query = (path: string) => queryAgent(app, options, path);
+  const vip = await fetchVipTrace(query, { name, port, protocol: "tcp" }).catch(asNetError);
+  if (vip instanceof NetError && !isL4lbUnavailable(vip)) throw vip;
+  if (!(vip instanceof NetError) && vip.services.length > 0) return vip.services;
+  const replicas = await findReplicas(app, options, name).catch(ignoreUnknownWorkload);
+  // A connection to the backends would hide the reason why their virtual IP is missing.
+  if (replicas.length > 0 && !replicas.some((replica) => mayNameVip(name, replica)))
+    return listEndpoints(tried, prefer(replicas, isReachable), name, port);
+  if (vip instanceof NetError) throw vip;
+  const said = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
+  throw new NetError("not-found", { tried, said, remedy: "see `dcos-net vip ls` and `dcos-net ps`" });
+}
+
+function mayNameVip(name: string, workload: FoundWorkload): boolean {
+  const names = [workload.service, formatService(workload), workload.selectorName];
+  return names.includes(name) && workload.ports.some(({ vips }) => vips.length > 0);
+}
+
+function listEndpoints(
+  tried: string,
+  replicas: readonly FoundWorkload[],
+  name: string,
+  port: string | undefined,
+): Endpoint[] {
+  const named = tryParseIp(name);
+  const usable = replicas.flatMap((replica) =>
+    listUsableAddresses(replica).flatMap((ip) => (named && formatIp(named) !== ip ? [] : { ip, ports: replica.ports })),
+  );
+  if (usable.length === 0) {
+    const said = "the workload has no address of its own that this node can use";
+    throw new NetError("not-found", { tried, said, remedy: "specify the node's address and port to `dcos-net trace`" });
+  }
+  if (port !== undefined) return usable.map(({ ip }) => ({ ip, port: Number(port) }));
+  const declared = usable.flatMap(({ ip, ports }) =>
+    ports.flatMap(({ protocol, container }) => (protocol === "tcp" && container ? { ip, port: container } : [])),
+  );
+  if (declared.length > 0) return declared;
+  throw new UsageError("invalid", { tried, said: "the workload declares no TCP port", remedy: "use NAME:PORT" });
 }
 
 function formatPing({ ip, port, result, milliseconds }: Ping): string {

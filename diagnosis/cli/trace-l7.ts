@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import type { App } from "../../agent/feature.ts";
+import { shortenId } from "../../inventory/workload.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
 import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
@@ -42,7 +43,7 @@ async function traceL7(app: App, url: string, options: ApiOptions): Promise<void
 
 /** Returns a failed hop, or no hop if the task accepts connections. */
 async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Trace["servers"][number]): Promise<Hop[]> {
-  const name = `task ${server.task} at ${endpointOf(server)}`;
+  const name = `task ${shortenId(server.task)} at ${endpointOf(server)}`;
   const connection = { hop: "task", name, protocol: "tcp", ip: parseIp(server.ip), port: server.port } as const;
   const first = await connect(host, connection);
   return first.result === "connected" ? [] : [await explainConnection(context, host, connection, first)];

@@ -1,6 +1,7 @@
 import { type Command, Option } from "commander";
 import { queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
+import { findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { tryParseIp } from "../../lib/address.ts";
@@ -21,11 +22,11 @@ interface Options extends OriginOptions {
 }
 
 export const FROM_HELP =
-  "from a container, specified by Docker name, address, PID, network namespace path or CNI container ID";
+  "from a container on this node: a name, ID or address from `dcos-net ps`, a PID or a network namespace path";
 
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
-    .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
+    .description("trace the path to a container, task, virtual IP, node, address or URL; exits 1 if a hop fails")
     .argument(
       "[destination]",
       "destination with an optional port, such as web.shop, 10.240.1.7:80 or 10.240.1.7:53/udp",
@@ -67,9 +68,10 @@ async function runTrace(app: App, options: Options, selector: string): Promise<v
     tasks ??= list("true").catch(() => list());
     return tasks;
   };
-  const hops = await traceDestination({ context, origin, destination, listTasks }).catch((error: unknown) =>
-    explainBindError(context, origin, error),
-  );
+  const findWorkloads = async (name: string) =>
+    context.hasAgent ? findReplicas(app, options, name).catch(ignoreUnknownWorkload) : [];
+  const search = { context, origin, destination, listTasks, findWorkloads };
+  const hops = await traceDestination(search).catch((error: unknown) => explainBindError(context, origin, error));
   const proxy = destination.url === undefined ? [] : traceProxy(origin, new URL(destination.url));
   showHops(app, options.json === true, [...proxy, ...hops], context.missing, noteFlowCache(app, context, origin));
 }

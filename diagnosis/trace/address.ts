@@ -1,9 +1,12 @@
-import { findNodeByAddress } from "../../agent/http/nodes.ts";
+import { findNodeByAddress, type NodeEntry } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
+import type { WorkloadEntry, WorkloadPage } from "../../agent/http/workloads.ts";
+import { formatReplica, shortenId } from "../../inventory/workload.ts";
 import type { RouteLookupResult } from "../../kernel/routing/route-lookup.ts";
 import type { ProbeResult } from "../../kernel/sockets/probe.ts";
 import { findPortTarget } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
 import { formatEndpoint } from "../../lib/net/endpoint.ts";
 import { foreignNetworkOf } from "../foreign-networks.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
@@ -53,7 +56,7 @@ export async function traceTarget(context: TraceContext, origin: TraceOrigin, ta
     ...(block.remedy && { remedy: block.remedy }),
   };
   const hops = [
-    ...(context.hasAgent ? [buildOwnerHop(context, target)] : []),
+    ...(context.hasAgent ? [await buildOwnerHop(context, target)] : []),
     ...buildEncryptionHops(context, origin, address),
   ];
   if (route === undefined) return [...hops, blocked ?? (await buildNoRouteHop(context, origin, ip))];
@@ -113,7 +116,7 @@ function toConnection({ ip, tasks, hosted }: Target, { protocol, port }: Port): 
   for (const task of hosted) {
     const target = findPortTarget(task, protocol, ip, port);
     if (target === undefined) continue;
-    const published = `${name} (host port of task ${task.id})`;
+    const published = `${name} (host port of task ${shortenId(task.id)})`;
     return { ...connection, name: published, servers: target.addresses, containerPort: target.port };
   }
   // A node's address can also have ports that no task declares.
@@ -121,34 +124,48 @@ function toConnection({ ip, tasks, hosted }: Target, { protocol, port }: Port): 
   return isContainer ? { ...connection, servers: [formatIp(ip)] } : connection;
 }
 
-function buildOwnerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): Hop {
+async function buildOwnerHop(context: TraceContext, { ip, tasks }: Target): Promise<Hop> {
+  const { nodes, kernel } = context;
   const address = formatIp(ip);
   const node = findNodeByAddress(nodes, address);
   // A task that has ended can still list an address that another task now uses.
   const task = tasks.find(({ state }) => state === "running") ?? tasks[0];
   const on = node === undefined ? "" : node.self === true ? " on this node" : ` on ${node.hostname}`;
+  const holder = await fetchHolder(context, address);
   if (task !== undefined) {
-    const note =
-      task.reachable === false
-        ? ", but unreachable"
-        : node?.status === "unreachable"
-          ? " when its agent last reported"
-          : "";
-    return {
-      hop: "task",
-      ok: task.state === "running",
-      text: `${address} is task ${task.id}${on}, ${task.state}${note}`,
-    };
+    const hasContainerId = holder?.runtimeId === task.id && holder.instance !== task.id;
+    const name = hasContainerId ? formatReplica(holder) : shortenId(task.id);
+    const text = `${address} is task ${name}${on}, ${task.state}${describeReachability(task, node)}`;
+    return { hop: "task", ok: task.state === "running", text };
   }
   if (node?.addresses.includes(address)) return { hop: "node", ok: true, text: `${address} is node ${node.hostname}` };
+  if (holder !== undefined)
+    return { hop: "address", ok: true, text: `${address} is container ${formatReplica(holder)} on ${holder.nodeName}` };
   if (node !== undefined) {
-    const text = `${address} is in the overlay${on}; no task has it, so it is free or belongs to an unlabeled container`;
+    const text = `${address} is in the overlay${on}, but no known workload has it`;
     return { hop: "address", ok: true, text };
   }
   const route = findRoute({ kernel }, ip);
   const foreign = foreignNetworkOf((route && kernel.linkAt(route.link)?.name) ?? "");
   const where = foreign === undefined ? "" : `, in a network managed by ${foreign}`;
   return { hop: "address", ok: true, text: `${address} is outside the cluster${where}` };
+}
+
+function describeReachability({ reachable }: TaskEntry, node: Pick<NodeEntry, "status"> | undefined): string {
+  if (reachable === false) return ", but unreachable";
+  return node?.status === "unreachable" ? " when its agent last reported" : "";
+}
+
+/** Returns undefined if the agent has no inventory. Another node's local network can have the same address. */
+async function fetchHolder({ query, nodes }: TraceContext, address: string): Promise<WorkloadEntry | undefined> {
+  const page = await query(`/v1/workloads?${new URLSearchParams({ name: address, all: "true" })}`).catch(asNetError);
+  if (page instanceof NetError) return undefined;
+  const self = nodes.find((node) => node.self)?.id;
+  return (page as WorkloadPage).workloads.find(
+    ({ node, state, addresses }) =>
+      state !== "terminal" &&
+      addresses.some((each) => each.address === address && (each.scope !== "node" || node === self)),
+  );
 }
 
 function buildRouteHop(origin: TraceOrigin, route: RouteLookupResult): Hop {

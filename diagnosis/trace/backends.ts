@@ -35,10 +35,10 @@ export function probeBackends(context: TraceContext, service: TracedService): Pr
   const live = service.backends.filter(({ weight }) => weight > 0);
   return Promise.all(
     takeFirst(context, live, MAX_PROBED_BACKENDS, "backends were probed").map(async (backend) => {
-      const { ip, port, task, container } = backend;
+      const { ip, port, task, workload = task, container } = backend;
       const connection: Connection = {
         hop: "backend",
-        name: `backend ${formatEndpoint(ip, port)}${protocol === "udp" ? "/udp" : ""} (${task})`,
+        name: `backend ${formatEndpoint(ip, port)}${protocol === "udp" ? "/udp" : ""} (${workload})`,
         protocol,
         ip: parseIp(ip),
         port,

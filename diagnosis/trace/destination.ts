@@ -1,21 +1,25 @@
+import { listUsableAddresses } from "../../agent/cli/workloads.ts";
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
+import type { FoundWorkload } from "../../agent/http/workloads.ts";
 import { searchHostsFile } from "../../dns/resolv-conf.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { selectReach } from "../../inventory/reach.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
+import { keyOfTask } from "../../inventory/task.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
+import { formatList } from "../../lib/log.ts";
 import { type Port, type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
 import { ignoreDisabledVips, type TraceContext, takeFirst } from "./context.ts";
 import { allowFallback } from "./fallback.ts";
-import type { Hop } from "./hop.ts";
-import { NameTracer } from "./name.ts";
+import { asWarning, type Hop } from "./hop.ts";
+import { NameTracer, type Resolution } from "./name.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
-import { findWorkloadAddresses } from "./policy.ts";
 import type { Protocol } from "./probe.ts";
 import { fetchVipTrace, traceNamedVip, traceVipBackends } from "./vip.ts";
 
@@ -36,15 +40,19 @@ export interface Destination {
   readonly url: string | undefined;
 }
 
+type Replicas = readonly FoundWorkload[];
+
 export interface Search {
   readonly context: TraceContext;
   readonly origin: TraceOrigin;
   readonly destination: Destination;
   /** Fetches all tasks, which is slow in a large cluster. */
   readonly listTasks: () => Promise<readonly TaskEntry[]>;
+  /** Resolves a name with the inventory. Rejects with a NetError `invalid` if the name is ambiguous. */
+  readonly findWorkloads: (name: string) => Promise<Replicas>;
 }
 
-/** Traces the path to a virtual IP, a task, a node or an external destination. */
+/** Traces the path to a virtual IP, a workload, a node or an external destination. */
 export async function traceDestination(search: Search): Promise<Hop[]> {
   const { context, origin, destination } = search;
   const { host } = destination;
@@ -58,13 +66,18 @@ export async function traceDestination(search: Search): Promise<Hop[]> {
   if (local?.hop.ok) return traceAddresses(search, [local.hop, ...local.others], local.addresses);
   const selected = await traceSelector(search, names);
   if (selected !== undefined) return selected;
+  const found = await search.findWorkloads(host).catch(asNetError);
+  // Findings print `NAME.FRAMEWORK`, so that form must work whatever DNS returns for it.
+  if (!(found instanceof NetError) && found.some(({ selectorName }) => selectorName === host))
+    return traceWorkloads(search, [], found);
   const inZone = `${host}.${CONTAINER_ZONE}.`;
   const isInZone = ((await names.queryAgent(inZone))?.records.length ?? 0) > 0;
-  const { hop, others, addresses } = isInZone ? await names.resolve(inZone) : (local ?? (await names.resolve(host)));
-  return traceAddresses(search, [hop, ...others], addresses);
+  const lookup = isInZone ? await names.resolve(inZone) : (local ?? (await names.resolve(host)));
+  if (!lookup.hop.ok && !isInZone) return traceUnresolved(search, lookup, found);
+  return traceAddresses(search, [lookup.hop, ...lookup.others], lookup.addresses);
 }
 
-/** Traces the name of a virtual IP, a node, a task or a container. Returns undefined for any other name. */
+/** Traces the name of a virtual IP, a node or a task. Returns undefined for any other name. */
 async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] | undefined> {
   const { context, origin, destination } = search;
   const { host, url } = destination;
@@ -78,7 +91,7 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
     tasks.filter((task) => isNamed(task, host)),
     isReachable,
   );
-  if (named.length === 0) return traceContainers(search);
+  if (named.length === 0) return undefined;
   const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.
@@ -87,14 +100,38 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
   return traceTargets(search, [{ hop: "name", ok: targets.length > 0, text }, ...dnsHops], targets);
 }
 
-async function traceContainers(search: Search): Promise<Hop[] | undefined> {
+/** Traces the workloads that a word names, after the DNS lookup of the word has failed. */
+async function traceUnresolved(search: Search, lookup: Resolution, found: Replicas | NetError): Promise<Hop[]> {
+  const { origin, destination } = search;
+  const { host } = destination;
+  const { hop, isAnswered } = lookup;
+  if (found instanceof NetError)
+    return [found.code === "invalid" && found.remedy ? { ...hop, remedy: `${found.said}; ${found.remedy}` } : hop];
+  // The container's own programs would use such a name, so its failed lookup is part of the result.
+  const isShortName = origin.isContainer && found.some(({ service, instance }) => [service, instance].includes(host));
+  if (found.length === 0 || (isShortName && !isAnswered)) return [hop];
+  return traceWorkloads(search, isShortName ? [asWarning(hop)] : [], found);
+}
+
+async function traceWorkloads(search: Search, hops: readonly Hop[], found: Replicas): Promise<Hop[]> {
   const { context, origin, destination } = search;
-  const addresses = await findWorkloadAddresses(context.query, destination.host);
-  if (addresses.length === 0) return undefined;
-  const hop = { hop: "name", ok: true, text: `${destination.host} is a container in this cluster` };
-  // A container can be on several networks, of which the origin may reach only some.
-  const usable = prefer(addresses, (each) => diagnoseClosedNetwork(context, origin, parseIp(each)) === undefined);
-  return traceAddresses(search, [hop], selectPerFamily(origin, usable));
+  const tasks = await search.listTasks();
+  const tasksByKey = new Map(tasks.map((task) => [keyOfTask(task), task]));
+  const replicas = prefer(found, isReachable);
+  const targets = replicas.flatMap((replica) => {
+    const task = tasksByKey.get(replica.tasks[0] ?? "");
+    if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
+    // A container can be on several networks, of which the origin may reach only some.
+    const isOpen = (address: string) => diagnoseClosedNetwork(context, origin, parseIp(address)) === undefined;
+    const ips = selectPerFamily(origin, prefer(listUsableAddresses(replica), isOpen));
+    return ips.map((ip) => buildAddressTarget(search, ip, tasks));
+  });
+  const count = replicas.length === 1 ? "a container" : `${replicas.length} containers`;
+  const text = `${destination.host} is ${count} in this cluster`;
+  if (targets.length > 0) return traceTargets(search, [...hops, { hop: "name", ok: true, text }], targets);
+  const nodes = formatList([...new Set(replicas.map(({ nodeName }) => nodeName))]);
+  const remedy = `run the trace on ${nodes}, or attach the container to a network from \`dcos-net network ls\``;
+  return [...hops, { hop: "name", ok: false, text: `${text}, without an address that this node can use`, remedy }];
 }
 
 /** Returns the trace of a virtual IP, which fails if the virtual IP lacks the port. */
@@ -199,7 +236,7 @@ function isOnOverlay({ nodes }: TraceContext, { ip }: Target): boolean {
   return findNodeByAddress(nodes, formatIp(ip))?.addresses.includes(formatIp(ip)) === false;
 }
 
-/** Matches a task's ID, its name (`web`) or its name and framework (`web.shop`). */
+/** Matches the spellings that take precedence over DNS: a task's ID, its name (`web`), or both names (`web.shop`). */
 function isNamed({ id, name, framework, discovery }: TaskEntry, selector: string): boolean {
   const names = [name, ...(discovery?.name === undefined ? [] : [discovery.name])];
   return [id, ...names, ...names.map((each) => `${each}.${framework.name}`)].includes(selector);

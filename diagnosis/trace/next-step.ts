@@ -9,7 +9,7 @@ const BY_HOP: Readonly<Record<string, string>> = {
   size: SMALLER_MTU,
   name: "check the spelling of the name, and list the cluster's names with `dcos-net dns names`",
   upstream: "check the resolver and the path to it",
-  task: "check the task with `dcos-net task ls --all`, and in its scheduler or runtime",
+  task: "check the task with `dcos-net ps --all`, and in its scheduler or runtime",
   answer: "check the log of the application that accepted the connection",
   filter: "check the networks of both ends with `dcos-net network ls`",
   tunnel: "check the peer with `dcos-net encryption status`",

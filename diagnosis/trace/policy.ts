@@ -19,16 +19,6 @@ export function createPolicyLookup(query: QueryAgent, self: string): PolicyLooku
   };
 }
 
-/**
- * Returns the addresses of a name that `status` or the service map prints, such as `web.docker`. The policy check also
- * knows the containers that are not tasks.
- */
-export async function findWorkloadAddresses(query: QueryAgent, name: string): Promise<string[]> {
-  const paths = await fetchPaths(query, { from: name, to: name, port: "icmp" });
-  const named = paths.map(({ server }) => server).filter((end) => end.kind === "workload" && end.name === name);
-  return [...new Set(named.map(({ address }) => address))];
-}
-
 /** Returns no path for an unknown name. An older agent and a static cluster have no policies. */
 async function fetchPaths(query: QueryAgent, check: CheckQuery): Promise<readonly CheckedPath[]> {
   const body = await query(`/v1/policy/check?${new URLSearchParams({ ...check })}`).catch(asNetError);

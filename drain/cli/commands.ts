@@ -1,14 +1,18 @@
 import { type Command, Option } from "commander";
-import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgent, queryAgentPages, toCliError, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { parseDuration, resolveNodeId } from "../../agent/cli/arguments.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
+import { findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App, Examples } from "../../agent/feature.ts";
 import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
-import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
-import { type TaskRef, taskKey } from "../../inventory/task.ts";
+import type { TaskPage } from "../../agent/http/tasks.ts";
+import { ambiguousError } from "../../inventory/find.ts";
+import { prefer } from "../../inventory/reachable.ts";
+import { keyOfTask } from "../../inventory/task.ts";
+import { formatInstance, shortenId } from "../../inventory/workload.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
@@ -29,7 +33,7 @@ export const EXAMPLES: Examples = {
     "dcos-net drain node node-a --wait --timeout 5m",
     "dcos-net drain node node-a --off",
   ],
-  "drain task": ["dcos-net drain task web.4f1c", "dcos-net drain task web.4f1c --off"],
+  "drain task": ["dcos-net drain task shop-web-1", "dcos-net drain task web.shop@node-b --off"],
   "drain ls": ["dcos-net drain ls", "dcos-net drain ls --json"],
 };
 
@@ -61,7 +65,7 @@ effect in both cases.`,
     )
     .action((node: string, options: Options) => drainNode(app, node, options));
   command("task", "task")
-    .description("drain the task that has this ID")
+    .description("drain one task or container, specified by a name, ID or address from `dcos-net ps`")
     .action((task: string, options: Options) => drainTask(app, task, options));
   withApi(drain.command("ls"))
     .description("list active drains with their age and requesting node")
@@ -93,8 +97,13 @@ async function drainNode(app: App, selector: string, options: Options): Promise<
 }
 
 async function drainTask(app: App, selector: string, options: Options): Promise<void> {
-  const tasks = await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
-  await setDrain(app, { target: "task", id: taskKey(findTask(selector, tasks)), drain: options.off !== true }, options);
+  const drain = options.off !== true;
+  const keys = await findTaskKeys(app, selector, options);
+  const drains = drain ? [] : ((await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[]);
+  // A Podman container has a further task for each alias. The output describes only the container's first task.
+  const [id = "", ...aliases] = prefer(keys, (key) => drains.some((each) => each.id === key));
+  for (const alias of aliases) await queryAgent(app, options, "/v1/drains", { target: "task", id: alias, drain });
+  await setDrain(app, { target: "task", id, drain }, options);
 }
 
 async function setDrain(
@@ -104,15 +113,16 @@ async function setDrain(
 ): Promise<void> {
   const entry = (await queryAgent(app, options, "/v1/drains", body)) as DrainEntry;
   const { target, id, owner } = entry;
-  if (body.drain) return show(app.out, options.json === true, entry, () => [`${target} ${id} is drained`]);
+  const name = `${target} ${shortenKey(id)}`;
+  if (body.drain) return show(app.out, options.json === true, entry, () => [`${name} is drained`]);
   const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
   const others = drains.flatMap((each) =>
     each.target === target && each.id === id && each.owner !== owner ? each.owner : [],
   );
   show(app.out, options.json === true, entry, () => [
     others.length === 0
-      ? `${target} ${id} is no longer drained`
-      : `canceled this node's request; ${target} ${id} stays drained until you also cancel the drain on ${formatList(others)}`,
+      ? `${name} is no longer drained`
+      : `canceled this node's request; ${name} stays drained until you also cancel the drain on ${formatList(others)}`,
   ]);
 }
 
@@ -121,7 +131,7 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   show(app.out, options.json === true, drains, (output) => {
     const rows = output.map(({ target, id, since, owner }) => [
       target,
-      id,
+      shortenKey(id),
       formatAge(Date.now() - Date.parse(since)),
       owner,
     ]);
@@ -129,16 +139,29 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   });
 }
 
-/** Finds a task by ID. Throws a NetError `not-found` if the ID is unknown or exists in several frameworks. */
-function findTask(selector: string, tasks: readonly TaskEntry[]): TaskRef {
-  const found = tasks.filter(
-    ({ id, framework }) => id === selector || taskKey({ frameworkId: framework.id, taskId: id }) === selector,
-  );
-  const [only] = found;
-  if (only !== undefined && found.length === 1) return { frameworkId: only.framework.id, taskId: only.id };
-  throw new NetError("not-found", {
-    tried: `find task ${JSON.stringify(selector.slice(0, 100))}`,
-    said: only === undefined ? "no task has this ID" : `${found.length} frameworks have a task with this ID`,
-    remedy: "list the IDs with `dcos-net task ls --json`; use <framework id>/<task id> if an ID is ambiguous",
+/** Returns the keys of the task that has this ID, or else of all tasks of the workload that has this name. */
+async function findTaskKeys(app: App, selector: string, options: Options): Promise<readonly string[]> {
+  const tried = `find task ${JSON.stringify(selector.slice(0, 100))}`;
+  const tasks = await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
+  const keys = tasks.flatMap((task) => {
+    const key = keyOfTask(task);
+    return [task.id, key, shortenKey(key)].includes(selector) ? key : [];
   });
+  if (keys.length === 1) return keys;
+  if (keys.length > 1) {
+    const said = `${keys.length} frameworks have a task with this ID`;
+    throw new NetError("not-found", { tried, said, remedy: `use one of ${formatList(keys)}` });
+  }
+  const replicas = await findReplicas(app, options, selector).catch(ignoreUnknownWorkload);
+  const [only] = replicas;
+  if (only === undefined)
+    throw new NetError("not-found", { tried, said: "no task has this ID or name", remedy: "see `dcos-net ps`" });
+  if (replicas.length > 1) throw toCliError(ambiguousError(selector, replicas.map(formatInstance)));
+  if (only.tasks.length > 0) return only.tasks;
+  throw new NetError("not-found", { tried, said: "the container has no task, so no load balancer sends it traffic" });
+}
+
+/** Shortens the container ID in a task's key. */
+function shortenKey(key: string): string {
+  return key.split("/").map(shortenId).join("/");
 }

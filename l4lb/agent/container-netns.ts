@@ -7,11 +7,11 @@ import { NetError } from "../../lib/error.ts";
 const MESOS_CONTAINERS = "/var/run/mesos/isolators/network/cni";
 
 /**
- * Opens a container's network namespace by path, process ID or CNI container ID. The caller must close the result.
- * Throws a `not-found` NetError if nothing matches.
+ * Opens the network namespace at `path`. The caller must close the result. Throws a `not-found` NetError that names
+ * `container` if the path is not a namespace.
  */
-export function openContainerKernel(kernel: Kernel, container: string): Kernel {
-  const netns = kernel.openNetns(findContainerNetns(kernel, container));
+export function openContainerKernel(kernel: Kernel, path: string, container: string): Kernel {
+  const netns = kernel.openNetns(path);
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {
     tried: `find container ${JSON.stringify(container.slice(0, 100))}`,
@@ -20,10 +20,15 @@ export function openContainerKernel(kernel: Kernel, container: string): Kernel {
   });
 }
 
-/** Returns the path of the namespace that {@link openContainerKernel} opens. The path may not exist. */
+/** A longer number is a container ID, because process IDs end at 2^22. */
+export function isProcessId(word: string): boolean {
+  return /^\d{1,7}$/.test(word);
+}
+
+/** Returns the namespace path for a path, process ID or CNI container ID. The path may not exist. */
 export function findContainerNetns(kernel: Kernel, container: string): string {
   if (container.startsWith("/")) return container;
-  if (/^\d+$/.test(container)) return `/proc/${container}/ns/net`;
+  if (isProcessId(container)) return `/proc/${container}/ns/net`;
   return findCniNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`;
 }
 
@@ -31,7 +36,7 @@ export function findContainerNetns(kernel: Kernel, container: string): string {
  * Finds the host end of the container's veth pair by its alias, `dcos-net <overlay> <container> <interface>`. Returns
  * the path of the network namespace that holds the other end.
  */
-export function findCniNetns(kernel: Kernel, container: string): string | undefined {
+function findCniNetns(kernel: Kernel, container: string): string | undefined {
   const link = kernel.links().find(({ alias }) => alias?.split(" ")[2] === container);
   if (link?.peer === undefined) return undefined;
   for (const { path } of listActiveNetns()) {

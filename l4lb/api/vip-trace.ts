@@ -2,6 +2,7 @@ import { VIP_NAME_SERVER } from "../../agent/contracts/vip-names.ts";
 import { readChoice, readNumber, readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Task } from "../../inventory/task.ts";
+import { formatTask, shortenId } from "../../inventory/workload.ts";
 import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
@@ -24,6 +25,8 @@ export interface TracedService {
     readonly port: number;
     readonly weight: number;
     readonly task: string;
+    /** The tasks' instance names. Absent in older releases. */
+    readonly workload?: string;
     /** Set if other networks can use the backend even on an isolated overlay. */
     readonly shared?: true;
     /** Set if the backend is a host port. */
@@ -57,6 +60,7 @@ export interface VipTraceBody {
  */
 export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipTraceBody {
   const { hops, rows } = buildVipTrace(state, readTraceQuery(query));
+  const { inventory } = state.facts();
   const services = rows.map((row) => {
     const { protocol, ip, port } = row.service;
     return {
@@ -74,6 +78,7 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
           port: backend.port,
           weight: backend.weight,
           task: backend.members.map(({ fact }) => fact.body.id).join(" "),
+          workload: backend.members.map(({ fact }) => shortenId(inventory.ofTask(fact).instance)).join(" "),
           ...(isSharedBackend(backend, protocol) && { shared: true as const }),
           ...(container && { container }),
         };
@@ -90,6 +95,7 @@ export function buildVipTrace(state: ApiState, query: VipTraceQuery): VipTrace {
   return vips.trace(query, {
     tasks: [...snapshot.tasks.values()],
     nodeOf: (id) => snapshot.nodes.get(id),
+    formatTask: (task) => formatTask(snapshot.inventory, task),
     hasDns: VIP_NAME_SERVER.read(state) !== undefined,
     suggest: (word, among) => findClosestMatch(word, among),
     now: state.now(),

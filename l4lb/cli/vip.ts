@@ -2,10 +2,14 @@ import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
+import { fetchWorkloads, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
+import { formatReplica, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import type { VipAddressEntry, VipBackendEntry, VipEntry } from "../api/vips.ts";
+
+type TaskNames = ReadonlyMap<string, string>;
 
 const LOCAL_COUNTS_NOTE =
   "Counts cover only this node's clients. To count on all nodes, use `dcos-net drain node NODE --wait`.";
@@ -37,8 +41,21 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
       remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     });
   }
-  show(app.out, options.json === true, vips, (output) => [...output.flatMap(formatVipDetails), LOCAL_COUNTS_NOTE]);
+  const names = options.json === true ? new Map() : await fetchContainerNames(app, options, vips);
+  show(app.out, options.json === true, vips, () => [
+    ...vips.flatMap((vip) => formatVipDetails(vip, names)),
+    LOCAL_COUNTS_NOTE,
+  ]);
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
+}
+
+/** Maps container IDs to names. Other task IDs are readable, and need no query. An older agent returns no names. */
+async function fetchContainerNames(app: App, options: ApiOptions, vips: readonly VipEntry[]): Promise<TaskNames> {
+  const tasks = vips.flatMap(({ backend }) => backend.flatMap((each) => each.tasks));
+  if (tasks.every(({ task }) => shortenId(task) === task)) return new Map();
+  const filters = { runtime: "docker", all: "true" };
+  const workloads = await fetchWorkloads(app, options, "/v1/workloads", filters).catch(ignoreUnknownWorkload);
+  return new Map(workloads.map((each) => [each.runtimeId, formatReplica(each)]));
 }
 
 function isServed({ addresses }: VipEntry): boolean {
@@ -66,7 +83,8 @@ function formatKernelState(addresses: readonly VipAddressEntry[]): string {
   return `${states}${lost}${unnamed}`;
 }
 
-function formatVipDetails({ vip, protocol, backend, addresses, scheduler, affinity, problems }: VipEntry): string[] {
+function formatVipDetails(entry: VipEntry, names: TaskNames): string[] {
+  const { vip, protocol, backend, addresses, scheduler, affinity, problems } = entry;
   const affinityText = affinity === 0 ? "" : `, client affinity ${affinity} s`;
   return [
     `${vip} ${protocol}, scheduler ${scheduler}${affinityText}`,
@@ -74,7 +92,7 @@ function formatVipDetails({ vip, protocol, backend, addresses, scheduler, affini
     ...addresses.map((address) => `  ${address.ip}: ${formatKernelState([address])}${formatRejection(address)}`),
     ...table(
       ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "LOCAL ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
-      backend.map(formatBackendRow),
+      backend.map((each) => formatBackendRow(each, names)),
       [1, 5, 6, 7, 8],
     ),
   ];
@@ -84,13 +102,13 @@ function formatRejection({ refusal }: VipAddressEntry): string {
   return refusal === undefined ? "" : `: ${refusal}`;
 }
 
-function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackendEntry): string[] {
+function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackendEntry, names: TaskNames): string[] {
   const { active, total, bytesIn, bytesOut } = counters;
   const number = (value: number | undefined): string => (value === undefined ? "-" : String(value));
   return [
     `  ${formatEndpoint(ip, port)}`,
     String(weight),
-    tasks.map(({ task }) => task).join(" "),
+    tasks.map(({ task }) => names.get(task) ?? shortenId(task)).join(" "),
     tasks.map(formatTaskState).join(" "),
     tasks.map(({ health }) => health).join(" "),
     ...[active, total, bytesIn, bytesOut].map(number),

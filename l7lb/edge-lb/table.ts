@@ -2,6 +2,7 @@ import { DrainIndex } from "../../facts/drained.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
+import { shortenId } from "../../inventory/workload.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { type Binding, describeBinding, excludes, formatClaimants, formatFrameworks } from "../../lib/net/bindings.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
@@ -90,7 +91,7 @@ export class DocumentTable {
       const task = refused.values().next().value?.body;
       if (binding === undefined || task === undefined) continue;
       const owner = formatFrameworks([task.framework.name]);
-      yield `backend ${name} refuses task ${task.id} of ${owner}, because ${describeBinding(binding)}`;
+      yield `backend ${name} refuses task ${shortenId(task.id)} of ${owner}, because ${describeBinding(binding)}`;
     }
   }
 
@@ -102,7 +103,7 @@ export class DocumentTable {
       if (facts.every(({ body }) => body.framework.name === facts[0]?.body.framework.name)) continue;
       for (const { serversOf } of services) {
         const matching = facts.filter((fact) => serversOf(fact, false).length > 0);
-        const claimants = new Map(matching.map(({ body }) => [body.framework.name, `task ${body.id}`]));
+        const claimants = new Map(matching.map(({ body }) => [body.framework.name, `task ${shortenId(body.id)}`]));
         if (claimants.size > 1)
           yield `one service of backend ${name} selects several frameworks: ${formatClaimants(claimants)}`;
       }

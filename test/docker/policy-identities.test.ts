@@ -98,6 +98,16 @@ atFullLevel(() => {
         );
       });
 
+      it("give trace and ping the names that ps prints", async () => {
+        const id = (await docker(2, "inspect", "--format", "{{.Id}}", "db")).slice(0, 12);
+        for (const destination of ["db:80", `${id}:80`])
+          expect(await lab.command(1, "trace", "--from", "web", destination)).to.include(
+            `${server}:80 accepted a connection from container web`,
+          );
+        expect(await lab.command(1, "ping", "--from", "web.shop", "db:80", "--count", "1")).to.include("1 of 1");
+        expect((await lab.tryCommand(2, "trace", "--from", "web", server)).stderr).to.include("on its node, n1");
+      });
+
       it("are reported if their labels exceed the limit", async () => {
         await retry(async () => {
           expect((await lab.tryCommand(1, "status")).stdout).to.match(/verbose\.docker[\s\S]*exceed the limits/);

@@ -147,7 +147,7 @@ function diagnoseIdleVip({ tasks, unhealthy, drained, stopping = 0, lost }: Idle
   if (unhealthy === tasks) {
     return {
       cause: `${all} unhealthy`,
-      remedy: "find the unhealthy tasks with `dcos-net task ls`, then fix the cause of their failing health checks",
+      remedy: "find the unhealthy tasks with `dcos-net ps`, then fix the cause of their failing health checks",
     };
   }
   if (drained === tasks)

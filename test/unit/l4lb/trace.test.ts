@@ -53,6 +53,7 @@ function trace(scenario: Scenario, query: Partial<VipTraceQuery> = {}): readonly
       table,
       tasks: [...tasks.values()],
       nodeOf: (id) => nodes.get(id),
+      formatTask: ({ body }) => body.id,
       kernel: { problem: undefined, missing: [], services, ...scenario.kernel },
       hasDns: scenario.inDns !== "off",
       isNamed: () => scenario.inDns !== false,

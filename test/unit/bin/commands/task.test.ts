@@ -3,7 +3,23 @@ import type { Api } from "../../../../agent/http/server.ts";
 import { sampleState } from "../../../support/agent/api-state.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
 import { sampleApi } from "../../../support/agent/sample-api.ts";
+import { API_ID, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
 import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+
+describe("dcos-net task show", () => {
+  const { run } = useSampleWorkloads();
+
+  it("accepts the names from ps", async () => {
+    expect((await run("task", "show", "api.shop")).output).to.match(/^shop-api-1 \(c0ffee111111\)\n/);
+    expect(JSON.parse((await run("task", "show", "9.0.1.9", "--json")).output)[0].id).to.equal(API_ID);
+    expect((await run("task", "show", "db")).notes).to.include("use one of db.blog, db.shop");
+  });
+
+  it("shows a container that has no task, except as JSON", async () => {
+    expect((await run("task", "show", "db.shop")).output).to.match(/^db\.shop \(shop-db-1@n2\.example\)\n/);
+    expect((await run("task", "show", "db.shop", "--json")).status).to.equal(1);
+  });
+});
 
 describe("dcos-net task", () => {
   let api: Api;

@@ -1,0 +1,34 @@
+import { expect } from "chai";
+import { keyOfTask } from "../../../../inventory/task.ts";
+import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
+import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+
+describe("dcos-net drain task", () => {
+  const { sample, run } = useSampleWorkloads();
+  const listDrained = () => [...sample().state.facts().drains.values()].map(({ body }) => body.id);
+
+  for (const name of ["api.shop", "shop-api-1", "c0ffee111111", "9.0.1.9", API_ID])
+    it(`accepts ${name}, and the key that it prints`, async () => {
+      expect((await run("drain", "task", name)).output).to.equal("task docker.n2.docker/c0ffee111111 is drained");
+      expect(listDrained()).to.deep.equal([keyOfTask(API_TASK)]);
+      await run("drain", "task", "docker.n2.docker/c0ffee111111", "--off");
+      expect(listDrained()).to.deep.equal([]);
+    });
+
+  it("drains a Podman container under all of its aliases", async () => {
+    const framework = { id: "file.m1.podman", name: "podman" };
+    const tasks = ["cache", "redis"].map((name, index) => sampleTask({ id: `0123456789ab.${index}`, name, framework }));
+    sample().learn(...tasks.map((task) => taskFact("m1", task)));
+    await run("drain", "task", "cache");
+    expect(listDrained()).to.have.members(tasks.map(keyOfTask));
+    await run("drain", "task", "0123456789ab.0", "--off");
+    expect((await run("drain", "task", "cache", "--off")).status).to.equal(0);
+    expect(listDrained()).to.deep.equal([]);
+  });
+
+  it("refuses several replicas, and a container that is no backend", async () => {
+    expect((await run("drain", "task", "web")).notes).to.include("shop-web-1@m1.example, shop-web-2@n2.example");
+    expect((await run("drain", "task", "db.shop")).notes).to.include("the container has no task");
+    expect(listDrained()).to.deep.equal([]);
+  });
+});
