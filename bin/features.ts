@@ -30,6 +30,7 @@ import { peerProbeFeature } from "../diagnosis/trace/agent/feature.ts";
 import { trafficCountersFeature } from "../diagnosis/traffic/agent/counters-feature.ts";
 import { trafficFeature } from "../diagnosis/traffic/agent/feature.ts";
 import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
+import { inspectFeature } from "../diagnosis/workloads/feature.ts";
 import { dnsFeature } from "../dns/agent/feature.ts";
 import { drainFeature } from "../drain/agent/feature.ts";
 import { isolationFeature } from "../isolation/agent/feature.ts";
@@ -109,6 +110,7 @@ export const FEATURES: readonly Feature[] = [
   // These features report on the features above.
   debugFeature,
   listenersFeature,
+  inspectFeature,
   canaryFeature,
   diagnosisFeature,
   webFeature,

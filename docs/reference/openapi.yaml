@@ -297,6 +297,11 @@ paths:
       description: "Returns 404 for an unknown name, and 400 with the candidates for an ambiguous one.",
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
       responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and its `NAME.FRAMEWORK` as `selectorName`." }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/workloads/inspect:
+    get: { operationId: inspectWorkloads, tags: [Tasks and drains], summary: Describe the replicas of one service,
+      description: "Virtual IPs and routes are those of this node's load balancers. Credentials are hidden.",
+      parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
+      responses: { "200": { $ref: "#/components/responses/Workloads", description: "The fields of GET /v1/workloads/find, and `dnsNames`, `vips`, `routes`, `l7Labels`, `networkGroups`, `omittedLabels`, `policies` and any `drainedSince`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policies:
     get: { operationId: policies, tags: [Network policies], summary: List the network policies,
       responses: { "200": { $ref: "#/components/responses/Object", description: "`policies`, each with its `document` and the number of attachments that it has `selected`, and the fields of GET /v1/policy/nodes." }, default: { $ref: "#/components/responses/Error" } } }

@@ -1,0 +1,45 @@
+import type { Command } from "commander";
+import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
+import { show } from "../../agent/cli/output.ts";
+import { fetchWorkloads, formatWorkload } from "../../agent/cli/workloads.ts";
+import type { App, Examples } from "../../agent/feature.ts";
+import type { WorkloadDetails, WorkloadRoute } from "./inspect.ts";
+
+export const EXAMPLES: Examples = {
+  inspect: [
+    "dcos-net inspect db.shop",
+    "dcos-net inspect web@node-b",
+    "dcos-net inspect 10.240.1.7 --json | jq '.workloads[].dnsNames'",
+  ],
+};
+
+export function addCommands(program: Command, app: App): void {
+  withApi(program.command("inspect"))
+    .description("show a container's or task's addresses, names, ports, routes and policies")
+    .argument("<name>", "service, SERVICE.GROUP, instance, ID or address, optionally followed by @NODE")
+    .action(async (name: string, options: ApiOptions) => {
+      const workloads = await fetchWorkloads<WorkloadDetails>(app, options, "/v1/workloads/inspect", { name });
+      show(app.out, options.json === true, { total: workloads.length, workloads }, () =>
+        workloads.flatMap((workload, index) => [...(index === 0 ? [] : [""]), ...formatDetails(workload)]),
+      );
+    });
+}
+
+function formatDetails(workload: WorkloadDetails): string[] {
+  const { dnsNames, vips, routes, l7Labels, networkGroups, omittedLabels, drainedSince, policies } = workload;
+  const selecting = policies.map(({ name, mode, directions }) => `${name} (${[mode, ...directions].join(", ")})`);
+  return formatWorkload(workload, {
+    omitted: omittedLabels === 0 ? undefined : `${omittedLabels} labels and groups exceed the limits`,
+    groups: networkGroups.join(" "),
+    "DNS names": dnsNames,
+    "virtual IPs": vips.map(({ vip, protocol, address }) => `${vip}/${protocol} at ${address}`),
+    routes: routes.map(formatRoute),
+    "L7 labels": Object.entries(l7Labels).map(([key, value]) => `${key}=${value}`),
+    drained: drainedSince && `since ${drainedSince}`,
+    policies: selecting.length === 0 ? "none" : selecting,
+  });
+}
+
+function formatRoute({ pool, backend, reachedBy, port, isInService }: WorkloadRoute): string {
+  return `${reachedBy.join(" ") || backend} → port ${port} (pool ${pool}${isInService ? "" : ", not in service"})`;
+}
