@@ -108,6 +108,13 @@ atFullLevel(() => {
         expect((await lab.tryCommand(2, "trace", "--from", "web", server)).stderr).to.include("on its node, n1");
       });
 
+      it("let inspect list the policies that select a container", async () => {
+        const listPolicies = async (name: string) =>
+          JSON.parse(await lab.command(1, "inspect", name, "--json")).workloads[0].policies;
+        expect(await listPolicies("db")).to.deep.equal([{ name: "db", mode: "audit", directions: ["ingress"] }]);
+        expect(await listPolicies("web.shop")).to.deep.equal([]);
+      });
+
       it("are reported if their labels exceed the limit", async () => {
         await retry(async () => {
           expect((await lab.tryCommand(1, "status")).stdout).to.match(/verbose\.docker[\s\S]*exceed the limits/);
