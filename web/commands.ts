@@ -2,8 +2,8 @@
 export const COMMANDS = {
   status: () => "dcos-net status",
   nodes: () => "dcos-net node ls",
-  tasks: (name: string) => `dcos-net task ls --name=${quoteWord(name)}`,
-  tasksOfNode: (node: string) => `dcos-net task ls --node=${quoteWord(node)}`,
+  workload: (instance: string, node: string) => `dcos-net ps --wide ${quoteArgument(`${instance}@${node}`)}`,
+  workloadsOfNode: (node: string) => `dcos-net ps --node=${quoteWord(node)}`,
   vips: () => "dcos-net vip ls",
   vip: (name: string) => `dcos-net vip show ${quoteArgument(name)}`,
   trace: (name: string) => `dcos-net trace vip ${quoteArgument(name)}`,

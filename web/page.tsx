@@ -20,15 +20,15 @@ import { NODES } from "./views/nodes.tsx";
 import { OVERVIEW } from "./views/overview.tsx";
 import { ROUTE } from "./views/route.tsx";
 import { SEARCH } from "./views/search.tsx";
-import { TASK } from "./views/task.tsx";
-import { TASKS } from "./views/tasks.tsx";
 import { VIP, VIPS } from "./views/vips.tsx";
+import { WORKLOAD } from "./views/workload.tsx";
+import { WORKLOADS } from "./views/workloads.tsx";
 
 /** The views in the navigation bar, keyed by the first path segment. */
 const LISTS: Readonly<Record<string, View>> = {
   now: OVERVIEW,
   nodes: NODES,
-  tasks: TASKS,
+  tasks: WORKLOADS,
   networks: NETWORKS,
   vips: VIPS,
   traffic: TRAFFIC,
@@ -36,7 +36,13 @@ const LISTS: Readonly<Record<string, View>> = {
   names: NAMES,
   history: HISTORY,
 };
-const DETAILS: Readonly<Record<string, View>> = { nodes: NODE, networks: NETWORK, vips: VIP, tasks: TASK, l7: ROUTE };
+const DETAILS: Readonly<Record<string, View>> = {
+  nodes: NODE,
+  networks: NETWORK,
+  vips: VIP,
+  tasks: WORKLOAD,
+  l7: ROUTE,
+};
 
 /** Returns the navigation entries. Layer 7 appears only if the node runs a load balancer. */
 function listNavigationViews(frame: Frame | undefined): (readonly [string, View])[] {
@@ -112,7 +118,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
       <input
         type="search"
         id="search"
-        aria-label="Search for an address, hostname, task, node or virtual IP"
+        aria-label="Search for an address, hostname, workload, node or virtual IP"
         placeholder="Search  /"
         value={address.view === "search" ? (address.query.get("search") ?? "") : ""}
         onInput={({ currentTarget }) => {

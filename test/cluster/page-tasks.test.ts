@@ -125,8 +125,8 @@ describeLab("operator tasks in the web UI", function () {
   });
 
   it("finds the owner of a host port", async () => {
-    await search("8080", /Task web/);
-    await search(`${(await lab.node(2)).address}:8080`, /Task web host port 8080 on n2/);
+    await search("8080", /Workload web/);
+    await search(`${(await lab.node(2)).address}:8080`, /Workload web host port 8080 on n2/);
     await follow("web");
     await shows(/Node n2 .*8080→80\/tcp.*web\.lab\.containerip\.dcos\.thisdcos\.directory.*HAPROXY_0_VHOST=web\.test/);
   });
@@ -134,8 +134,8 @@ describeLab("operator tasks in the web UI", function () {
   it("finds the owner of an IP address", async () => {
     const address = await lab.addressOf("web");
     const prefix = address.replace(/\d+$/, "");
-    await search(`${address}:80`, /Task web \S+ on n2, port 80/);
-    expect(await search(`${prefix}1`, /CNI gateway of subnet \S+ on n2/)).not.to.include("Task");
+    await search(`${address}:80`, /Workload web \S+ on n2, port 80/);
+    expect(await search(`${prefix}1`, /CNI gateway of subnet \S+ on n2/)).not.to.include("Workload");
     await search(`${prefix}129`, /Docker gateway of subnet \S+ on n2/);
     await search(`${prefix}77`, /1 found .* in the CNI half of subnet \S+ on n2/);
     await openTab("Nodes");
@@ -144,9 +144,9 @@ describeLab("operator tasks in the web UI", function () {
     await search(endpoint, /Node n2 tunnel endpoint/);
     await run(2, "job", "--", "sleep", "1h");
     const former = await lab.addressOf("job");
-    await search(former, /Task job/);
+    await search(former, /Workload job/);
     await lab.labs.ok("lab", "stop", "--name", "job");
-    await shows(/Ended task job had \S+ on n2, until /);
+    await shows(/Ended workload job had \S+ on n2, until /);
     await capture("search");
     await follow("job");
     await shows(new RegExp(`job ended .* Last addresses ${former}`));
@@ -203,9 +203,9 @@ describeLab("operator tasks in the web UI", function () {
   });
 
   it("sorts a list by any sortable column", async () => {
-    await openTab("Tasks");
+    await openTab("Workloads");
     const names = main().locator("tbody th");
-    const sort = (): Promise<void> => main().locator("thead").getByRole("link", { name: "Task" }).click();
+    const sort = (): Promise<void> => main().locator("thead").getByRole("link", { name: "Service" }).click();
     await sort();
     await shows(/^cart .*web$/, names);
     await sort();
@@ -267,7 +267,7 @@ describeLab("operator tasks in the web UI", function () {
         ["Layer 7", "web"],
         ["Networks", "dcos"],
         ["Nodes", "n2"],
-        ["Tasks", "web"],
+        ["Workloads", "web"],
       ] as const) {
         await openTab(tab);
         await main().locator("h1", { hasText: tab }).waitFor();

@@ -2,7 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { diagnosisFeature } from "../../diagnosis/agent/feature.ts";
 import { pageRoutes } from "../api/routes.ts";
-import { releaseTaskIndex } from "../api/task-index.ts";
+import { releaseWorkloadIndex } from "../api/workload-index.ts";
 import { HISTORY_STATE } from "./history.ts";
 import { HistoryFile } from "./history-file.ts";
 import { RunningHistory } from "./recorder.ts";
@@ -24,6 +24,6 @@ export const webFeature: Feature = {
     return { state: HISTORY_STATE.provide(() => changes.history), stop: () => changes.stop() };
   },
   routes: (state) => pageRoutes(state).map((route) => ({ ...route, isUnlisted: route.path !== "/ui/" })),
-  releaseCaches: releaseTaskIndex,
+  releaseCaches: releaseWorkloadIndex,
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

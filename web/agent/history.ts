@@ -3,9 +3,9 @@ import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { DrainFact, NodeFact, StatusFact } from "../../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
-import type { RegisteredTask } from "../../inventory/task.ts";
-import { buildLink, findingKey } from "../api/link.ts";
-import type { Condition, EndedTask, HistoryEntry, HistoryMinute, HistoryView } from "../api/shape.ts";
+import type { Inventory, Workload } from "../../inventory/workload.ts";
+import { buildLink, findingKey, workloadKey } from "../api/link.ts";
+import type { Condition, EndedWorkload, HistoryEntry, HistoryMinute, HistoryView } from "../api/shape.ts";
 
 /**
  * Retention limits. For each minute, the history stores up to `KEPT_PER_MINUTE` routine changes and the same number of
@@ -16,7 +16,7 @@ const CHART_MINUTES = 60;
 const MINUTE_MS = 60_000;
 const KEPT_PER_MINUTE = 30;
 const MAX_ENTRIES = 4000;
-const MAX_ENDED_TASKS = 2000;
+const MAX_ENDED = 2000;
 const MAX_TEXT_LENGTH = 500;
 
 /** `at` defaults to the current time. */
@@ -27,7 +27,7 @@ interface Minute {
   changes: number;
   bad: number;
   /**
-   * The number of stored entries in each category. Task lifecycle changes are routine. All other changes are notable.
+   * The number of stored entries in each category. The lifecycle of workloads is routine, and the rest is notable.
    */
   routine: number;
   notable: number;
@@ -36,7 +36,7 @@ interface Minute {
 
 export interface SavedHistory {
   readonly minutes: readonly Minute[];
-  readonly ended: readonly EndedTask[];
+  readonly ended: readonly EndedWorkload[];
 }
 
 /** The cluster changes that this node observed in the last 24 hours. */
@@ -44,7 +44,9 @@ export class History {
   readonly #now: () => number;
   #minutes: Minute[] = [];
   /** Oldest first. */
-  #ended: EndedTask[] = [];
+  #ended: EndedWorkload[] = [];
+  /** The IDs of current workloads whose start and end another report of the same container records. */
+  readonly #fragments = new Set<string>();
   #version = 0;
   #updatedAt: number | undefined;
   #findings: ReadonlyMap<string, Finding> = new Map();
@@ -70,17 +72,17 @@ export class History {
 
   restore({ minutes, ended }: SavedHistory): void {
     this.#minutes = minutes.filter(({ at }) => at <= this.#now());
-    this.#ended = ended.slice(-MAX_ENDED_TASKS);
+    this.#ended = ended.slice(-MAX_ENDED);
     this.#prune();
   }
 
-  /** Returns the most recently ended tasks, newest first, including those whose change was only counted. */
-  endedTasks(): readonly EndedTask[] {
-    return this.#ended.slice(-MAX_ENDED_TASKS).reverse();
+  /** Returns the most recently ended workloads, newest first, including those whose change was only counted. */
+  endedWorkloads(): readonly EndedWorkload[] {
+    return this.#ended.slice(-MAX_ENDED).reverse();
   }
 
-  /** Records the delta that produced `snapshot`. */
-  recordDelta(delta: ViewDelta, snapshot: Snapshot): void {
+  /** Records the delta that produced `snapshot`. `previous` is the inventory before the delta. */
+  recordDelta(delta: ViewDelta, snapshot: Snapshot, previous: Inventory): void {
     this.#updatedAt = this.#now();
     const { nodes, statuses, drains } = delta;
     for (const { value } of nodes.added) this.#record("notable", "ok", () => nodeChange(value.fact, "joined"));
@@ -94,7 +96,7 @@ export class History {
     for (const { value } of drains.added) this.#record("notable", "ok", () => drainChange(value, "drained", snapshot));
     for (const { value } of drains.removed)
       this.#record("notable", "ok", () => drainChange(value, "no longer drained", snapshot));
-    this.#recordTasks(delta, snapshot);
+    this.#recordWorkloads(previous, snapshot.inventory);
   }
 
   /** Records an event that does not come from a fact. */
@@ -136,40 +138,50 @@ export class History {
     return { last, minutes, entries: found.slice(0, limit), total: found.length, omitted };
   }
 
-  #recordTasks({ tasks }: ViewDelta, snapshot: Snapshot): void {
-    for (const { value } of tasks.added)
-      if (isReachable(value)) this.#record("routine", "ok", () => taskChange(value, "started", snapshot));
-    for (const { value } of tasks.removed) this.#recordEnd(value, snapshot);
-    for (const { before, after } of tasks.changed) {
-      const [previous, current] = [before.body, after.body];
-      if (isReachable(before) && !isReachable(after))
-        this.#record("routine", "unknown", () => taskChange(after, "unreachable", snapshot));
-      else if (isReachable(after) && !isReachable(before))
-        this.#record("routine", "ok", () => taskChange(after, "reachable again", snapshot));
-      else if (current.health !== previous.health && current.health === "unhealthy")
-        this.#record("notable", "failing", () => taskChange(after, "unhealthy", snapshot));
-      else if (current.health !== previous.health && previous.health === "unhealthy")
-        this.#record("notable", "ok", () => taskChange(after, "healthy again", snapshot));
-      else if (current.state !== previous.state)
-        this.#record("routine", "ok", () => taskChange(after, STATE_TEXT[current.state], snapshot));
+  #recordWorkloads(previous: Inventory, inventory: Inventory): void {
+    for (const id of inventory.since(previous)) {
+      const [before, after] = [previous.get(id), inventory.get(id)];
+      if (before !== undefined && after !== undefined) this.#recordUpdate(before, after);
+      else if (after !== undefined) {
+        if (isFragment(after, previous)) this.#fragments.add(id);
+        else this.#recordStart(after);
+      } else if (before !== undefined && !this.#fragments.delete(id) && !isFragment(before, inventory))
+        this.#recordEnd(before);
     }
   }
 
-  #recordEnd(fact: RegisteredTask, snapshot: Snapshot): void {
-    const change = taskChange(fact, "ended", snapshot);
+  #recordStart(workload: Workload): void {
+    if (isReachable(workload)) this.#record("routine", "ok", () => workloadChange(workload, "started"));
+  }
+
+  #recordUpdate(before: Workload, after: Workload): void {
+    const record = (kind: "routine" | "notable", condition: Condition, text: string): void =>
+      this.#record(kind, condition, () => workloadChange(after, text));
+    if (before.tasks.length > 0 && after.tasks.length === 0) {
+      // A container's own report can outlast its task for a moment.
+      this.#fragments.add(after.id);
+      this.#recordEnd(before);
+    } else if (after.tasks.length > 0 && this.#fragments.delete(after.id)) this.#recordStart(after);
+    else if (isReachable(before) && !isReachable(after)) record("routine", "unknown", "unreachable");
+    else if (isReachable(after) && !isReachable(before)) record("routine", "ok", "reachable again");
+    else if (after.health === "unhealthy" && before.health !== "unhealthy") record("notable", "failing", "unhealthy");
+    else if (before.health === "unhealthy" && after.health !== "unhealthy") record("notable", "ok", "healthy again");
+    else if (after.state !== before.state) record("routine", "ok", STATE_TEXT[after.state]);
+  }
+
+  #recordEnd(workload: Workload): void {
+    const change = workloadChange(workload, "ended");
     this.#record("routine", "ok", () => change);
-    const { id, name, addresses } = fact.body;
-    const where = change.where ?? "an unknown node";
     this.#ended.push({
-      key: fact.key,
-      id,
-      name,
-      addresses: addresses.map(({ address }) => address),
-      where,
+      key: workloadKey(workload),
+      id: workload.runtimeId,
+      name: workload.service,
+      addresses: workload.addresses.map(({ address }) => address),
+      where: change.where,
       at: this.#now(),
     });
-    // Trim in batches, because a busy cluster ends many tasks per second.
-    if (this.#ended.length > MAX_ENDED_TASKS * 1.1) this.#ended = this.#ended.slice(-MAX_ENDED_TASKS);
+    // Trim in batches, because a busy cluster ends many workloads per second.
+    if (this.#ended.length > MAX_ENDED * 1.1) this.#ended = this.#ended.slice(-MAX_ENDED);
   }
 
   /** Counts a change and stores it if the minute's quota allows. Calls `change` only for stored entries. */
@@ -254,10 +266,22 @@ function failureChange({ owner, body: { overlay, error } }: StatusFact, { nodes 
   return { kind: "overlay", object: overlay, text, link: buildLink("networks", overlay) } as const;
 }
 
-function taskChange({ key, owner, body }: RegisteredTask, text: string, { nodes }: Snapshot) {
-  const where = body.observer === "node" ? nodes.get(owner)?.fact.body.name : body.agent.addresses[0];
-  const link = buildLink("tasks", key);
-  return { kind: "task", object: body.name, text, link, ...(where !== undefined && { where }) } as const;
+function workloadChange(workload: Workload, text: string) {
+  const { service, node, nodeName, tasks } = workload;
+  // On a host that is not a node, the address is more useful than the Mesos agent ID.
+  const agent = tasks[0]?.body.agent;
+  const where = node === agent?.id && nodeName === node ? (agent.addresses[0] ?? node) : nodeName;
+  return { kind: "task", object: service, text, link: buildLink("tasks", workloadKey(workload)), where } as const;
+}
+
+/**
+ * Returns true for a partial report of a container that has a better report before or afterwards. `other` is the
+ * inventory in which the workload does not exist.
+ */
+function isFragment({ legacy, runtime, node, addresses }: Workload, other: Inventory): boolean {
+  if (legacy?.kind !== "attachment") return legacy === undefined;
+  const isReportedBetter = (each: Workload): boolean => each.node === node && each.legacy?.kind !== "attachment";
+  return runtime !== "cni" || addresses.some(({ address }) => other.claimants(address).some(isReportedBetter));
 }
 
 function drainChange({ body: { target, id } }: DrainFact, text: string, { nodes, tasks }: Snapshot) {

@@ -30,10 +30,12 @@ export class RunningHistory {
     file?.restore(history);
     history.add({ kind: "agent", object: "Agent", text: "started", where, condition: "ok" });
     const local = new LocalChanges(state, where);
+    let previous = source.facts.view.snapshot().inventory;
     this.#cancels = [
-      // Nodes and tasks discovered during the initial sync are not cluster changes.
+      // Nodes and workloads discovered during the initial sync are not cluster changes.
       source.facts.view.subscribe((delta, snapshot) => {
-        if (source.isSettled) history.recordDelta(delta, snapshot);
+        if (source.isSettled) history.recordDelta(delta, snapshot, previous);
+        previous = snapshot.inventory;
       }),
       startTimer(clock, "history", [POLL_INTERVAL_MS, REST_MS], () => {
         for (const change of local.poll()) history.add(change);

@@ -3,16 +3,16 @@ import type { OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
-import type { RegisteredTask } from "../../inventory/task.ts";
+import { compareWorkloads } from "../../inventory/find.ts";
+import type { Workload } from "../../inventory/workload.ts";
 import { contains, equalIp, formatIp, halves, type Ip, offsetIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
-import { buildLink } from "./link.ts";
+import { buildLink, workloadKey } from "./link.ts";
 import { listOverlays } from "./overlays.ts";
 import type { SearchResult } from "./shape.ts";
-import { getTaskIndex } from "./task-index.ts";
-import { findTaskNode } from "./task-node.ts";
 import type { ListedVip } from "./vip-list.ts";
 import { linkVip } from "./vips.ts";
+import { getWorkloadIndex } from "./workload-index.ts";
 
 export interface AddressQuery {
   readonly ip: Ip;
@@ -33,9 +33,7 @@ export function parseAddressQuery(text: string): AddressQuery | undefined {
 export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], query: AddressQuery): SearchResult[] {
   const snapshot = state.facts();
   const address = formatIp(query.ip);
-  const results = getTaskIndex(state).sorted.flatMap(
-    ({ fact }) => matchTask(fact, address, query.port, snapshot) ?? [],
-  );
+  const results = [...matchContainers(address, query.port, snapshot), ...matchHostPort(address, query.port, state)];
   const served = vips.filter(({ rows }) => rows.some(({ service }) => equalIp(service.ip, query.ip)));
   const onPort = served.filter(({ rows }) => rows[0]?.service.port === query.port);
   for (const vip of onPort.length > 0 ? onPort : served)
@@ -44,30 +42,42 @@ export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], q
   const listening = DNS_STATE.read(state)?.report().listening ?? [];
   if (listening.some((endpoint) => parseEndpoint(endpoint).host === address))
     results.push({ kind: "dns", name: address, text: "this node's DNS server", link: "names" });
-  for (const { key, name, addresses, where, at } of HISTORY_STATE.get(state).endedTasks())
+  for (const { key, name, addresses, where, at } of HISTORY_STATE.get(state).endedWorkloads())
     if (addresses.includes(address))
       results.push({ kind: "ended", name, text: `had ${address} on ${where}`, link: buildLink("tasks", key), at });
   return [...results, ...matchOverlays(query.ip, snapshot)];
 }
 
-function matchTask(
-  fact: RegisteredTask,
-  address: string,
-  port: number | undefined,
-  { nodes }: Snapshot,
-): SearchResult | undefined {
-  const { name, addresses, agent, ports, mode } = fact.body;
-  const isOnNode = port !== undefined && agent.addresses.includes(address);
-  const hasHostPort = isOnNode && ports.some((each) => (mode === "host" ? each.container : each.host) === port);
-  if (!hasHostPort && !addresses.some((each) => each.address === address)) return undefined;
-  const isDeclared = ports.some(({ container }) => container === port);
-  // All tasks in host mode share the node's address, so only the port identifies one.
-  if (!hasHostPort && isOnNode) return undefined;
-  const node = findTaskNode(fact, nodes);
-  const portText = port === undefined ? "" : isDeclared ? `, port ${port}` : `; the task declares no port ${port}`;
-  const where = `on ${nodes.get(node)?.fact.body.name ?? node}`;
-  const text = hasHostPort ? `host port ${port} ${where}` : `${address} ${where}${portText}`;
-  return { kind: "task", name, text, link: buildLink("tasks", fact.key) };
+/** Lists the holder first. Nodes reuse the addresses of their local networks, so several workloads can have one. */
+function matchContainers(address: string, port: number | undefined, { inventory }: Snapshot): SearchResult[] {
+  const holder = inventory.at(address)?.id;
+  const claimants = inventory.claimants(address);
+  claimants.sort((a, b) => Number(b.id === holder) - Number(a.id === holder) || compareWorkloads(a, b));
+  return claimants.map((workload) => {
+    const isDeclared = workload.ports.some(({ container }) => container === port);
+    const portText =
+      port === undefined ? "" : isDeclared ? `, port ${port}` : `; the workload declares no port ${port}`;
+    return toResult(workload, `${address} on ${workload.nodeName}${portText}`);
+  });
+}
+
+function matchHostPort(address: string, port: number | undefined, state: ApiState): SearchResult[] {
+  if (port === undefined) return [];
+  const { inventory, nodes } = state.facts();
+  const index = getWorkloadIndex(state);
+  const isPublisher = ({ node, ports, usesHostNetwork, tasks }: Workload): boolean =>
+    ports.some(({ host, container }) => (usesHostNetwork ? container : host) === port) &&
+    [nodes.get(node)?.fact.body, tasks[0]?.body.agent].some((host) => host?.addresses.includes(address));
+  return index.sorted
+    .filter((entry) => `${index.readSearchText(entry)}\n`.includes(`\n${port}\n`))
+    .flatMap(({ id }) => inventory.get(id) ?? [])
+    .filter(isPublisher)
+    .map((workload) => toResult(workload, `host port ${port} on ${workload.nodeName}`));
+}
+
+function toResult(workload: Workload, text: string): SearchResult {
+  const link = buildLink("tasks", workloadKey(workload));
+  return { kind: "task", name: workload.service, text: `${text}; group ${workload.group}`, link };
 }
 
 function* matchNodes(address: string, { nodes, assignments }: Snapshot): Generator<SearchResult> {

@@ -3,14 +3,13 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { buildQueryBody, readType, requireDns } from "../../dns/api/dns.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsState } from "../../dns/report.ts";
-import { isReachable } from "../../inventory/reachable.ts";
 import { dcosLabel } from "../../lib/dcos/label.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
 import { buildLink } from "./link.ts";
 import type { Link, LookupView } from "./shape.ts";
-import { getTaskIndex } from "./task-index.ts";
+import { getWorkloadIndex } from "./workload-index.ts";
 
 const MAX_SUGGESTIONS = 5;
 const MAX_EDITS = 2;
@@ -28,7 +27,7 @@ export async function lookupView(state: ApiState, query: URLSearchParams): Promi
   return {
     ...(external && { external }),
     suggestions: isResolved ? [] : await suggestNames(dns, name),
-    tasks: isResolved || external !== undefined ? [] : listAbsentTasks(state, name),
+    tasks: isResolved || external !== undefined ? [] : listAbsentWorkloads(state, name),
   };
 }
 
@@ -56,19 +55,18 @@ function isClose(a: Name, b: Name): boolean {
   return findClosestMatch(a.slice(0, a.length - common), [b.slice(0, b.length - common)]) !== undefined;
 }
 
-/** Lists the tasks that match the name's first label but have no records. */
-function listAbsentTasks(state: ApiState, name: Name): Link[] {
+/** Lists the workloads that match the name's first label but have no records. */
+function listAbsentWorkloads(state: ApiState, name: Name): Link[] {
   const [label] = name.split(".");
   const links: Link[] = [];
-  for (const { fact, condition } of getTaskIndex(state).sorted) {
+  for (const { key, service, condition, state: status, isReachable } of getWorkloadIndex(state).sorted) {
     if (condition === "ok") break;
-    const { name: task, state: status } = fact.body;
-    if (dcosLabel(task) !== label || (status === "running" && isReachable(fact))) continue;
-    const text = `Task ${task} ${status === "running" ? "is unreachable" : "is not running"}`;
-    links.push({ text, link: buildLink("tasks", fact.key) });
+    if (dcosLabel(service) !== label || (status === "running" && isReachable)) continue;
+    const text = `Workload ${service} ${status === "running" ? "is unreachable" : "is not running"}`;
+    links.push({ text, link: buildLink("tasks", key) });
   }
-  const ended = HISTORY_STATE.get(state).endedTasks();
-  const last = ended.find((task) => dcosLabel(task.name) === label);
-  if (last !== undefined) links.push({ text: `Task ${last.name} has ended`, link: buildLink("tasks", last.key) });
+  const ended = HISTORY_STATE.get(state).endedWorkloads();
+  const last = ended.find((each) => dcosLabel(each.name) === label);
+  if (last !== undefined) links.push({ text: `Workload ${last.name} has ended`, link: buildLink("tasks", last.key) });
   return links.slice(0, MAX_SUGGESTIONS);
 }

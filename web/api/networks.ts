@@ -8,7 +8,6 @@ import { listOverlays, type Overlay } from "./overlays.ts";
 import { assessPool, findFullestPool, listPools, measurePool } from "./pools.ts";
 import { toProblems } from "./problems.ts";
 import type { AddressPool, NetworkRow, NetworksView, NetworkView, SubnetRow } from "./shape.ts";
-import { getTaskIndex } from "./task-index.ts";
 import {
   type Assessment,
   assessAs,
@@ -20,6 +19,7 @@ import {
   Verdicts,
 } from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { getWorkloadIndex } from "./workload-index.ts";
 
 type Part = Overlay["parts"][number];
 
@@ -36,10 +36,10 @@ interface Network {
   readonly subnets: readonly Subnet[];
 }
 
-/** Lists all networks that nodes or tasks use, overlays first. */
+/** Lists all networks that nodes or workloads use, overlays first. */
 export function listNetworks(state: ApiState, verdicts: Verdicts): readonly Network[] {
   const snapshot = state.facts();
-  const tasks = getTaskIndex(state).networks;
+  const tasks = getWorkloadIndex(state).networks;
   const overlays = listOverlays(snapshot.assignments);
   const overlayNames = new Set(overlays.map(({ name }) => name));
   const others = [...tasks].filter(([name]) => !overlayNames.has(name)).sort(([a], [b]) => compareText(a, b));

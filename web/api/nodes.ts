@@ -14,9 +14,6 @@ import { assessSubnet } from "./networks.ts";
 import { listPools } from "./pools.ts";
 import { toProblems } from "./problems.ts";
 import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.ts";
-import { getTaskIndex } from "./task-index.ts";
-import { nodeKeys } from "./task-node.ts";
-import { findDrain } from "./tasks.ts";
 import {
   type Assessment,
   assessAs,
@@ -29,6 +26,8 @@ import {
   Verdicts,
 } from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, toSortKey, WINDOW_KEYS } from "./window.ts";
+import { getWorkloadIndex } from "./workload-index.ts";
+import { findDrain } from "./workloads.ts";
 
 /** Sort order, most urgent first. */
 const ORDER: readonly NodeState[] = ["unreachable", "unknown", "left", "remembered", "alive"];
@@ -113,13 +112,13 @@ export function nodesView(state: ApiState, query: URLSearchParams): NodesView {
   const snapshot = state.facts();
   const found =
     window.words.length === 0 ? all : all.filter((node) => hasWords(window.words, nodeSearchTerms(node, snapshot)));
-  const taskIndex = getTaskIndex(state);
+  const workloadIndex = getWorkloadIndex(state);
   const factOf = ({ id }: ListedNode) => snapshot.nodes.get(id)?.fact;
   const sorted = sortRows(found, window, {
     name: ({ name }) => name,
     state: nodeSortRank,
     address: (node) => factOf(node)?.body.addresses[0] ?? "",
-    tasks: (node) => taskIndex.countOnNodes(nodeKeys(node.id, factOf(node))),
+    tasks: (node) => workloadIndex.countOnNode(node.id),
     version: (node) => factOf(node)?.body.versions["dcos-net"] ?? "",
   });
   return { states: countStates(all), ...paginateRows(sorted, window, createRowBuilder(state, verdicts)) };
@@ -159,7 +158,7 @@ export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
 /** Returns a function that builds node rows from the current state. */
 function createRowBuilder(state: ApiState, verdicts: Verdicts): (node: ListedNode) => NodeRow {
   const snapshot = state.facts();
-  const taskIndex = getTaskIndex(state);
+  const workloadIndex = getWorkloadIndex(state);
   const members = indexMembers(state);
   const leader = findLeader(state)?.id;
   const tunnels = indexTunnels(ENCRYPTION_STATE.read(state)?.status());
@@ -181,7 +180,7 @@ function createRowBuilder(state: ApiState, verdicts: Verdicts): (node: ListedNod
       address: fact?.body.addresses[0] ?? "",
       subnets: overlays.flatMap(({ subnet, subnet6 }) => [subnet, subnet6].flatMap((each) => each ?? [])),
       ...(vtep && { tunnel: vtep.ip }),
-      tasks: taskIndex.countOnNodes(nodeKeys(id, fact)),
+      tasks: workloadIndex.countOnNode(id),
       version: fact?.body.versions["dcos-net"] ?? "",
       ...(drained !== undefined && { drained }),
       ...(id === leader && { leader: true }),

@@ -2,8 +2,7 @@ import { memoByObject } from "../../agent/http/page.ts";
 import { listOverlayAssignments, type OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
 import type { AssignmentFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import type { RegisteredTask } from "../../inventory/task.ts";
-import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { type Prefix, parsePrefix } from "../../lib/address.ts";
 import { compareText } from "../../lib/text/compare.ts";
 
 /** An overlay and its per-node assignments. */
@@ -31,24 +30,3 @@ export const listOverlays = memoByObject((assignments: Snapshot["assignments"]):
     })
     .sort((a, b) => compareText(a.name, b.name));
 });
-
-/**
- * Returns a task's networks. If the runtime does not name an address's network, infers the overlay from the address.
- */
-export function networkNames(fact: RegisteredTask, { assignments }: Pick<Snapshot, "assignments">): string[] {
-  const names = new Set<string>();
-  for (const { address, network } of fact.body.addresses) {
-    if (network !== undefined) names.add(network);
-    else for (const name of findOverlaysContaining(address, assignments)) names.add(name);
-  }
-  return [...names];
-}
-
-function findOverlaysContaining(address: string, assignments: Snapshot["assignments"]): string[] {
-  const ip = tryParseIp(address);
-  if (ip === undefined) return [];
-  const found = listOverlays(assignments).filter(({ ranges }) =>
-    ranges.some((range) => range.ip.family === ip.family && contains(range, ip)),
-  );
-  return found.map(({ name }) => name);
-}

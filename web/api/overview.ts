@@ -2,6 +2,7 @@ import { findLeader } from "../../agent/http/nodes.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
+import { formatService } from "../../inventory/workload.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { L7_STATE } from "../../l7lb/agent/state.ts";
 import { formatCount } from "../../lib/text/count.ts";
@@ -13,11 +14,11 @@ import { listNetworks } from "./networks.ts";
 import { countStates, listNodes } from "./nodes.ts";
 import { toProblems } from "./problems.ts";
 import type { AttentionItem, Frame, OverviewView, Verdict } from "./shape.ts";
-import type { IndexedTask } from "./task-index.ts";
-import { assessIndexedTask, listTasks } from "./tasks.ts";
 import { rankCondition, Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
 import { countConditions, linkVip } from "./vips.ts";
+import type { IndexedWorkload } from "./workload-index.ts";
+import { assessIndexedWorkload, listWorkloads } from "./workloads.ts";
 
 const MAX_ATTENTION_ITEMS = 20;
 const CHANGES_SHOWN = 12;
@@ -44,7 +45,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   readQuery(query, []);
   const verdicts = new Verdicts(state);
   const nodes = listNodes(state, verdicts);
-  const tasks = listTasks(state, verdicts);
+  const workloads = listWorkloads(state, verdicts);
   const networks = listNetworks(state, verdicts).map(({ row }) => row);
   const vips = listLocalVips(state, verdicts);
   const leader = findLeader(state);
@@ -62,7 +63,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
       const name = row.routes.find(({ link }) => link !== undefined)?.text ?? row.backend;
       return toItem("hostname", name, buildLink("l7", row.pool, row.backend), row);
     }),
-    ...groupFailingTasks(tasks, verdicts),
+    ...groupFailingWorkloads(workloads, verdicts),
   ].filter(({ condition }) => condition !== "ok");
   const history = HISTORY_STATE.get(state);
   const dns = DNS_STATE.read(state)?.report();
@@ -75,7 +76,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
       .length,
     attentionItems: items.sort((a, b) => rankCondition(a) - rankCondition(b)).slice(0, MAX_ATTENTION_ITEMS),
     ...(leader && { leader }),
-    tasks: countConditions(tasks),
+    tasks: countConditions(workloads),
     ...(VIP_STATE.read(state)?.current() && { vips: countConditions(vips) }),
     ...(dns && { dns: { names, listening: dns.listening.length, waiting: dns.waiting.length } }),
     networks: countConditions(networks),
@@ -96,15 +97,15 @@ function toItem(
   return { kind, condition, object, text: state, link };
 }
 
-/** Groups failing tasks by name, because instances of an application often fail together. */
-function groupFailingTasks(tasks: readonly IndexedTask[], verdicts: Verdicts): AttentionItem[] {
-  const failing = tasks.filter(({ condition }) => condition === "failing");
-  const groups = [...Map.groupBy(failing, ({ fact }) => fact.body.name)].slice(0, MAX_ATTENTION_ITEMS);
-  return groups.flatMap(([name, [first, ...others]]) => {
+/** Groups failing workloads by service, because replicas often fail together. */
+function groupFailingWorkloads(workloads: readonly IndexedWorkload[], verdicts: Verdicts): AttentionItem[] {
+  const failing = workloads.filter(({ condition }) => condition === "failing");
+  const services = [...Map.groupBy(failing, formatService)].slice(0, MAX_ATTENTION_ITEMS);
+  return services.flatMap(([name, [first, ...others]]) => {
     if (first === undefined) return [];
-    const { condition, state } = assessIndexedTask(first, verdicts);
-    if (others.length === 0) return toItem("task", name, buildLink("tasks", first.fact.key), { condition, state });
+    const { condition, state } = assessIndexedWorkload(first, verdicts);
+    if (others.length === 0) return toItem("task", name, buildLink("tasks", first.key), { condition, state });
     const link = `tasks?${new URLSearchParams({ search: name })}`;
-    return toItem("task", name, link, { condition, state: `${formatCount(others.length + 1, "task")} failing` });
+    return toItem("task", name, link, { condition, state: `${formatCount(others.length + 1, "replica")} failing` });
   });
 }

@@ -7,6 +7,7 @@ import { tryParseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { buildLink, findingKey } from "./link.ts";
 import type { Link, Problem } from "./shape.ts";
+import { getWorkloadIndex } from "./workload-index.ts";
 
 const MAX_LINKS = 5;
 
@@ -17,21 +18,24 @@ export const indexTasksById = memoByObject(
 );
 
 /** Adds links to the objects that each finding is about. */
-export function toProblems(findings: readonly Finding[], state: Pick<ApiState, "facts">): Problem[] {
+export function toProblems(findings: readonly Finding[], state: Pick<ApiState, "facts" | "now">): Problem[] {
   return findings.map((finding) => {
     const { severity, object, cause, remedy, since, impact, subjects } = finding;
-    const links = subjects.slice(0, MAX_LINKS).flatMap((subject) => linkSubject(subject, state.facts()) ?? []);
+    const links = subjects.slice(0, MAX_LINKS).flatMap((subject) => linkSubject(subject, state) ?? []);
     return { key: findingKey(finding), severity, object, cause, remedy, since, ...(impact && { impact }), links };
   });
 }
 
-function linkSubject({ type, id }: Subject, { nodes, tasks }: Snapshot): Link | undefined {
+function linkSubject({ type, id }: Subject, state: Pick<ApiState, "facts" | "now">): Link | undefined {
+  const { nodes, tasks } = state.facts();
   switch (type) {
     case "node":
       return { text: `Node ${nodes.get(id)?.fact.body.name ?? id}`, link: buildLink("nodes", id) };
     case "task": {
       const [task] = indexTasksById(tasks).get(id) ?? [];
-      return task && { text: `Task ${task.body.name}`, link: buildLink("tasks", task.key) };
+      if (task !== undefined) return { text: `Task ${task.body.name}`, link: buildLink("tasks", task.key) };
+      const container = getWorkloadIndex(state).sorted.find(({ subject }) => subject === id);
+      return container && { text: `Container ${container.service}`, link: buildLink("tasks", container.key) };
     }
     case "vip": {
       // A subject has no protocol, so the link opens the list.

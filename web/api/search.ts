@@ -1,5 +1,6 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import type { Snapshot } from "../../facts/view.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
 import { listAddressOwners, parseAddressQuery } from "./address-owners.ts";
@@ -8,22 +9,24 @@ import { buildLink } from "./link.ts";
 import { listNetworkRows } from "./networks.ts";
 import { listNodes, nodeSearchTerms } from "./nodes.ts";
 import type { SearchResult, SearchView } from "./shape.ts";
-import { getTaskIndex } from "./task-index.ts";
-import { assessIndexedTask, taskSearchTerms } from "./tasks.ts";
 import { Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
 import { groupAddresses, linkVip } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
+import { getWorkloadIndex, type IndexedWorkload } from "./workload-index.ts";
+import { assessIndexedWorkload, findNamedIds } from "./workloads.ts";
 
 /** A possible result and its search terms. The result is built only for the matches that are shown. */
 type Candidate = readonly [terms: readonly string[], build: () => SearchResult];
+type Match = readonly [rank: number, build: () => SearchResult];
 
 /**
  * Finds the owners of an address, or the objects that match every word of `search`. Exact matches rank first, followed
  * by prefix matches.
  */
 export function searchView(state: ApiState, query: URLSearchParams): SearchView {
-  const { words: typed, limit } = readWindow(readQuery(query, WINDOW_KEYS));
+  const params = readQuery(query, WINDOW_KEYS);
+  const { words: typed, limit } = readWindow(params);
   if (typed.length === 0) return { found: [], total: 0 };
   // A pasted URL stands for its host.
   const words = typed.map((word) => (/^https?:\/\//.test(word) ? (URL.parse(word)?.host ?? word) : word));
@@ -31,11 +34,33 @@ export function searchView(state: ApiState, query: URLSearchParams): SearchView 
   const address = parseAddressQuery(words.join(" "));
   const owners = address === undefined ? [] : listAddressOwners(state, listLocalVips(state, verdicts), address);
   if (owners.length > 0) return { found: owners.slice(0, limit), total: owners.length };
-  const ranked: (readonly [rank: number, build: () => SearchResult])[] = [];
-  for (const [terms, build] of listCandidates(state, verdicts))
-    if (hasWords(words, terms)) ranked.push([rankMatch(words, terms), build]);
+  const ranked = [
+    ...rankCandidates(words, listCandidates(state, verdicts)),
+    ...rankWorkloads(words, findNamedIds(state.facts(), params.search), state, verdicts),
+    ...rankCandidates(words, listEndedCandidates(state)),
+  ];
   ranked.sort(([a], [b]) => a - b);
   return { found: ranked.slice(0, limit).map(([, build]) => build()), total: ranked.length };
+}
+
+function* rankCandidates(words: readonly string[], candidates: Iterable<Candidate>): Generator<Match> {
+  for (const [terms, build] of candidates) if (hasWords(words, terms)) yield [rankMatch(words, terms), build];
+}
+
+/** The workloads in `named` precede the other workloads, whose terms merely contain the words. */
+function* rankWorkloads(
+  words: readonly string[],
+  named: ReadonlySet<string>,
+  state: ApiState,
+  verdicts: Verdicts,
+): Generator<Match> {
+  const index = getWorkloadIndex(state);
+  const describe = (entry: IndexedWorkload) => () => describeWorkload(entry, state.facts(), verdicts);
+  for (const entry of index.sorted) if (named.has(entry.id)) yield [0, describe(entry)];
+  for (const entry of index.sorted) {
+    const text = index.readSearchText(entry);
+    if (!named.has(entry.id) && hasWords(words, [text])) yield [rankMatch(words, text.split("\n")), describe(entry)];
+  }
 }
 
 function rankMatch(words: readonly string[], texts: readonly string[]): number {
@@ -52,7 +77,7 @@ function* listCandidates(state: ApiState, verdicts: Verdicts): Generator<Candida
     yield [nodeSearchTerms(node, snapshot), () => ({ kind: "node", name, text, link: buildLink("nodes", id) })];
   }
   for (const { name, ranges, tasks } of listNetworkRows(state, verdicts)) {
-    const text = [...ranges, formatCount(tasks, "task")].join(", ");
+    const text = [...ranges, formatCount(tasks, "workload")].join(", ");
     yield [[name, ...ranges], () => ({ kind: "network", name, text, link: buildLink("networks", name) })];
   }
   for (const { row } of listApplications(state, verdicts))
@@ -65,20 +90,17 @@ function* listCandidates(state: ApiState, verdicts: Verdicts): Generator<Candida
     const text = `${addresses.join(" ")}, ${vip.state}`;
     yield [[vip.name, vip.label, ...addresses], () => ({ kind: "vip", name: vip.name, text, link: linkVip(vip) })];
   }
-  yield* listTaskCandidates(state, verdicts);
 }
 
-function* listTaskCandidates(state: ApiState, verdicts: Verdicts): Generator<Candidate> {
-  for (const task of getTaskIndex(state).sorted) {
-    const { key, body } = task.fact;
-    const describe = (): string =>
-      `${body.addresses[0]?.address ?? "host network"}, ${assessIndexedTask(task, verdicts).state}`;
-    yield [
-      taskSearchTerms(body),
-      () => ({ kind: "task", name: body.name, text: describe(), link: buildLink("tasks", key) }),
-    ];
-  }
-  for (const { key, name, id, addresses, where, at } of HISTORY_STATE.get(state).endedTasks()) {
+function describeWorkload(entry: IndexedWorkload, { nodes }: Snapshot, verdicts: Verdicts): SearchResult {
+  const { key, service, group, node, address = "host network" } = entry;
+  const where = nodes.get(node)?.fact.body.name ?? node;
+  const text = `${address} on ${where}, ${assessIndexedWorkload(entry, verdicts).state}; group ${group}`;
+  return { kind: "task", name: service, text, link: buildLink("tasks", key) };
+}
+
+function* listEndedCandidates(state: ApiState): Generator<Candidate> {
+  for (const { key, name, id, addresses, where, at } of HISTORY_STATE.get(state).endedWorkloads()) {
     const text = `${addresses[0] ?? "host network"} on ${where}`;
     yield [[name, id, ...addresses], () => ({ kind: "ended", name, text, link: buildLink("tasks", key), at })];
   }

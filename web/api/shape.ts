@@ -1,5 +1,6 @@
 // Response types for the web UI. The UI ships with the agent, so these types may change in any release; other clients
 // must use the /v1 routes. This file has no imports because it is also compiled for the browser.
+// Routes, fields and kinds named `task` cover all workloads, and keep that name so that saved links work.
 // All numeric timestamps are Unix time in milliseconds.
 
 /** Health levels, most severe first. */
@@ -141,7 +142,7 @@ export interface NodesView extends Rows<NodeRow> {
   readonly states: Readonly<Record<NodeState, number>>;
 }
 
-/** Node details. The UI fetches the node's tasks separately with `tasks?node=`. */
+/** Node details. The UI fetches the node's workloads separately with `tasks?node=`. */
 export interface NodeView {
   readonly node?: NodeRow;
   readonly addresses: readonly string[];
@@ -155,21 +156,26 @@ export interface NodeView {
   readonly assignment?: FactSource;
 }
 
-export interface TaskRow extends Verdict {
-  /** The key of the task's fact. */
+export interface WorkloadRow extends Verdict {
+  /** The key of the workload's task, or else the workload's ID. */
   readonly key: string;
+  /** The service. */
   readonly name: string;
+  readonly group: string;
+  readonly instance: string;
+  readonly runtime: string;
   readonly framework: string;
   readonly node: string;
   readonly nodeId: string;
-  /** The container's addresses. Empty if the task uses host networking. */
+  /** The container's addresses. Empty if the workload uses host networking. */
   readonly addresses: readonly string[];
   readonly networks: readonly string[];
   readonly ports: readonly string[];
   readonly vips: readonly string[];
-  /** Time at which the task or its node was drained. */
+  /** Time at which the workload or its node was drained. */
   readonly drained?: number;
-  readonly fact: FactSource;
+  /** Omitted if the workload has no task. */
+  readonly fact?: FactSource;
 }
 
 /** A virtual IP or layer 7 application. */
@@ -177,30 +183,34 @@ export interface ServiceLink extends Link {
   readonly condition: Condition;
 }
 
-/** The last known state of a task that has ended. */
-export interface EndedTask {
+/** The last known state of a workload that has ended. */
+export interface EndedWorkload {
   readonly key: string;
   readonly id: string;
   readonly name: string;
   readonly addresses: readonly string[];
-  /** The name or address of the task's node. */
+  /** The name or address of the workload's node. */
   readonly where: string;
-  /** Time at which the task ended. */
+  /** Time at which the workload ended. */
   readonly at: number;
 }
 
-/** Has neither `task` nor `ended` if the task is unknown. */
-export interface TaskView {
-  readonly task?: TaskRow & {
+/** Has neither `task` nor `ended` if the workload is unknown. */
+export interface WorkloadView {
+  readonly task?: WorkloadRow & {
     readonly id: string;
+    /** `SERVICE.GROUP`. */
+    readonly qualifiedName: string;
     readonly mode: string;
     /** The replicated labels, as `NAME=VALUE`, with credentials redacted. */
     readonly labels: readonly string[];
     readonly names: readonly string[];
+    /** The container's names, qualified by their network. */
+    readonly shortNames: readonly string[];
     readonly services: readonly ServiceLink[];
     readonly findings: readonly Problem[];
   };
-  readonly ended?: EndedTask;
+  readonly ended?: EndedWorkload;
   readonly changes: readonly HistoryEntry[];
 }
 
@@ -345,7 +355,7 @@ export interface SearchResult {
   /** Details that distinguish this result from others. */
   readonly text: string;
   readonly link: string;
-  /** The time at which an ended task ended. */
+  /** The time at which an ended workload ended. */
   readonly at?: number;
 }
 
@@ -388,7 +398,7 @@ export interface LookupView {
   };
   /** Similar local names, if the name does not resolve. */
   readonly suggestions: readonly string[];
-  /** Tasks with a matching name that have no records. */
+  /** Workloads with a matching name that have no records. */
   readonly tasks: readonly Link[];
 }
 
@@ -459,8 +469,8 @@ export interface Views {
   readonly now: OverviewView;
   readonly nodes: NodesView;
   readonly node: NodeView;
-  readonly tasks: Rows<TaskRow>;
-  readonly task: TaskView;
+  readonly tasks: Rows<WorkloadRow>;
+  readonly task: WorkloadView;
   readonly networks: NetworksView;
   readonly network: NetworkView;
   readonly vips: VipsView;

@@ -6,7 +6,7 @@ import type { RegisteredTask } from "../../inventory/task.ts";
 import type { PathObservation } from "../../reachability/observation.ts";
 import { findingKey } from "./link.ts";
 import { CONDITIONS, type Condition, type Verdict } from "./shape.ts";
-import { findTaskNode } from "./task-node.ts";
+import { getWorkloadIndex, type IndexedWorkload, type WorkloadIndex } from "./workload-index.ts";
 
 /** An object's condition and the findings that explain it, most important first. */
 export interface Assessment {
@@ -76,8 +76,12 @@ export class Verdicts {
   readonly #byPeer = new Map<string, Assessment>();
   readonly #self: string;
   readonly #nodes: Snapshot["nodes"];
+  readonly #readIndex: () => WorkloadIndex;
+  /** Built on demand, because a backend's node matters only if something is wrong. */
+  #index: WorkloadIndex | undefined;
 
-  constructor(state: Pick<ApiState, "findings" | "self" | "facts">) {
+  constructor(state: Pick<ApiState, "findings" | "self" | "facts" | "now">) {
+    this.#readIndex = () => getWorkloadIndex(state);
     this.#findings = state.findings("all");
     this.#self = state.self.id;
     this.#nodes = state.facts().nodes;
@@ -97,8 +101,8 @@ export class Verdicts {
     );
   }
 
-  /** False if no task can be affected, so that callers can skip a pass over all tasks. */
-  get mayAffectTasks(): boolean {
+  /** False if no workload can be affected, so that callers can skip a pass over all of them. */
+  get mayAffectWorkloads(): boolean {
     return this.#findings.length > 0 || this.#silentPeers.size > 0;
   }
 
@@ -122,16 +126,21 @@ export class Verdicts {
     return this.#byPeer.getOrInsertComputed(node, () => this.#assessPeer(node));
   }
 
-  /** Assesses a task by its findings and by the path to it. Ignores its own state and health check. */
-  assessTask(fact: RegisteredTask): Assessment {
-    const own = this.#assessTaskFindings(fact);
-    const path = this.#assessPathToTask(fact);
+  /** Returns the ID of a task's node, or the Mesos agent ID if no node matches. */
+  findNode(task: RegisteredTask): string {
+    this.#index ??= this.#readIndex();
+    return this.#index.findNode(task);
+  }
+
+  /** Assesses a workload by its findings and by the path to it. Ignores its own state and health check. */
+  assessWorkload({ subject, node, usesTunnel }: IndexedWorkload): Assessment {
+    const own = this.#assessOwnFindings(subject, node);
+    const path = usesTunnel ? this.assessPath(node) : OK;
     return own === OK ? path : combine(path, own);
   }
 
-  /** `withoutAgent` is the condition of a task whose node cannot confirm that it still runs. */
-  assessUnreachableTask(fact: RegisteredTask, withoutAgent: "failing" | "unknown" = "failing"): Assessment {
-    const id = findTaskNode(fact, this.#nodes);
+  /** `withoutAgent` is the condition of a workload whose node cannot confirm that it still runs. */
+  assessUnreachable(id: string, withoutAgent: "failing" | "unknown" = "failing"): Assessment {
     const node = this.#nodes.get(id);
     const hasAgent = node?.liveness === "alive";
     const path = hasAgent ? this.assessPath(id) : OK;
@@ -140,10 +149,10 @@ export class Verdicts {
     return { condition: hasAgent ? "failing" : withoutAgent, state, findings: this.about("node", id) };
   }
 
-  #assessTaskFindings(fact: RegisteredTask): Assessment {
-    const findings = this.#bySubject.get("task")?.get(fact.body.id);
+  #assessOwnFindings(subject: string, node: string): Assessment {
+    const findings = this.#bySubject.get("task")?.get(subject);
     if (findings === undefined) {
-      const isUnknown = this.#partlyReported.size > 0 && this.#partlyReported.has(findTaskNode(fact, this.#nodes));
+      const isUnknown = this.#partlyReported.has(node);
       return isUnknown ? assessAs("unknown", "its node has more failing tasks than it can report") : OK;
     }
     // A node relays only failing findings. They rank lower here because this node needs no fix.
@@ -153,17 +162,16 @@ export class Verdicts {
 
   /** Assesses a task as a backend on one of its ports. */
   assessBackend(fact: RegisteredTask): Assessment {
-    const own = this.#assessTaskFindings(fact);
-    if (own === OK) return this.#assessPathToTask(fact);
+    if (!this.mayAffectWorkloads) return OK;
+    const node = this.findNode(fact);
+    const own = this.#assessOwnFindings(fact.body.id, node);
+    // Clients reach tasks in host and bridge mode at the node's address, without the tunnel.
+    const path = fact.body.mode === "container" ? this.assessPath(node) : OK;
+    if (own === OK) return path;
     // A finding names no port, so the task's other ports may still work.
     const hasSeveralPorts = new Set(fact.body.ports.map(({ container, host }) => container ?? host)).size > 1;
     const isUncertain = own.condition === "failing" && hasSeveralPorts;
-    return combine(this.#assessPathToTask(fact), isUncertain ? { ...own, condition: "degraded" } : own);
-  }
-
-  /** Clients reach tasks in host and bridge mode at the node's address, without the tunnel. */
-  #assessPathToTask(fact: RegisteredTask): Assessment {
-    return fact.body.mode === "container" ? this.assessPath(findTaskNode(fact, this.#nodes)) : OK;
+    return combine(path, isUncertain ? { ...own, condition: "degraded" } : own);
   }
 
   /** Rules out most peers without allocating, because lists assess every peer on every refresh. */

@@ -9,11 +9,11 @@ import { nodesView, nodeView } from "./nodes.ts";
 import { frame, overviewView } from "./overview.ts";
 import { searchView } from "./search.ts";
 import type { HistoryView, Views } from "./shape.ts";
-import { taskView } from "./task.ts";
-import { releaseUnusedTaskIndex } from "./task-index.ts";
-import { tasksView } from "./tasks.ts";
 import { vipsView, vipView } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
+import { workloadView } from "./workload.ts";
+import { releaseUnusedWorkloadIndex } from "./workload-index.ts";
+import { workloadsView } from "./workloads.ts";
 
 type View<T> = (state: ApiState, query: URLSearchParams) => T | Promise<T>;
 
@@ -23,8 +23,8 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   now: overviewView,
   nodes: nodesView,
   node: nodeView,
-  tasks: tasksView,
-  task: taskView,
+  tasks: workloadsView,
+  task: workloadView,
   networks: networksView,
   network: networkView,
   vips: vipsView,
@@ -39,7 +39,7 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
 
 /** Rejects with a NetError `not-found` if the view does not exist. */
 export async function buildViewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
-  releaseUnusedTaskIndex(state);
+  releaseUnusedWorkloadIndex(state);
   if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query);
   const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
   throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });

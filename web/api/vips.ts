@@ -14,11 +14,10 @@ import { memoLast, memoWeak } from "../../lib/collections/memo.ts";
 import { buildLink } from "./link.ts";
 import { toProblems } from "./problems.ts";
 import type { BackendRow, Condition, Hop, VipRowView, VipsView, VipView } from "./shape.ts";
-import { findTaskNode } from "./task-node.ts";
-import { assessReportedState } from "./tasks.ts";
 import { type Assessment, assessAs, assessBackends, combine, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
 import { assessServingMembers, countTasks, type ListedVip, listLocalVips } from "./vip-list.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { assessReportedState } from "./workloads.ts";
 
 /** Returns the connection counters of a service, keyed by backend. */
 type CounterLookup = (service: string) => ReadonlyMap<string, BackendCounters>;
@@ -166,7 +165,7 @@ function toVipRow(vip: ListedVip, verdicts: Verdicts, counters: CounterLookup): 
 function assessEndpoint({ members: [member], weight }: VipBackend, verdicts: Verdicts): Assessment {
   if (member === undefined) return assessAs("unknown", "unknown");
   const { fact, drain } = member;
-  if (!isReachable(fact)) return verdicts.assessUnreachableTask(fact);
+  if (!isReachable(fact)) return verdicts.assessUnreachable(verdicts.findNode(fact));
   if (drain !== undefined)
     return assessAs(drain.cause === "unhealthy" ? "failing" : "degraded", `${drain.cause}, no new connections`);
   const own = weight > 0 ? assessReportedState(fact.body) : assessAs("degraded", "no new connections");
@@ -188,7 +187,7 @@ function toBackendRow(
     ...toVerdict(assessEndpoint(backend, verdicts)),
     ...(connections !== undefined && { connections }),
     tasks: backend.members.map(({ fact }) => {
-      const node = findTaskNode(fact, snapshot.nodes);
+      const node = snapshot.inventory.ofTask(fact).node;
       return {
         key: fact.key,
         name: fact.body.name,

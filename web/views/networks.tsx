@@ -45,11 +45,11 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
     meaning: "The number of nodes with a subnet, out of the maximum that the subnets and the tunnel endpoints allow.",
   },
   {
-    head: "Tasks",
+    head: "Workloads",
     sort: "tasks",
     cell: ({ tasks }) => tasks.toLocaleString(),
     kind: "number",
-    meaning: "The number of tasks with an address in this network.",
+    meaning: "The number of workloads with an address in this network.",
   },
   {
     head: "Isolated",
@@ -77,7 +77,7 @@ function ListBody({ address, answers }: ViewProps) {
         factOf={({ fact }) => fact}
         commandOf={COMMANDS.overlay}
         linkOf={({ name }) => linkTo(["networks", name])}
-        empty="No overlay subnets have been allocated, and no task uses another network."
+        empty="No overlay subnets have been allocated, and no workload uses another network."
       />
     </>
   );
@@ -116,7 +116,7 @@ function Body({ address, answers }: ViewProps) {
           </span>
         )}
         <a href={linkTo(["tasks"], { network: name })}>
-          {(network?.tasks ?? 0).toLocaleString()} tasks in this network
+          {(network?.tasks ?? 0).toLocaleString()} workloads in this network
         </a>
       </p>
       {network?.kind === "overlay" && (

@@ -12,16 +12,16 @@ import { TrafficSection } from "../traffic/section.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 import { ENCRYPTION_MEANING, Encryption } from "./nodes.tsx";
-import { TaskTable } from "./tasks.tsx";
+import { WorkloadTable } from "./workloads.tsx";
 
 const nodeIdParameter = ({ parts: [id = ""] }: Address): string => id;
 const watchNode = (address: Address) => createSubscription("node", { id: nodeIdParameter(address) });
-const watchTasks = (address: Address) =>
+const watchWorkloads = (address: Address) =>
   createSubscription("tasks", { node: nodeIdParameter(address), ...listQuery(address.query) });
 
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(watchNode(address));
-  const tasks = answers.of(watchTasks(address));
+  const workloads = answers.of(watchWorkloads(address));
   if (view === undefined) return null;
   if (view.node === undefined)
     return (
@@ -54,10 +54,10 @@ function Body({ address, answers }: ViewProps) {
         linkOf={({ name }) => linkTo(["networks", name])}
         empty="This node has no overlay subnets."
       />
-      {tasks !== undefined && (
+      {workloads !== undefined && (
         <>
-          <Pager rows={tasks} path={["nodes", nodeIdParameter(address)]} query={address.query} noun="tasks" />
-          <TaskTable address={address} tasks={tasks} caption="Tasks on this node" without="Node" />
+          <Pager rows={workloads} path={["nodes", nodeIdParameter(address)]} query={address.query} noun="workloads" />
+          <WorkloadTable address={address} workloads={workloads} caption="Workloads on this node" without="Node" />
         </>
       )}
     </>
@@ -158,6 +158,6 @@ function NodeSummary({ node, addresses, versions, findings }: NodeView) {
 
 export const NODE: View = {
   title: "Node",
-  subscriptions: (address) => [watchNode(address), watchTasks(address)],
+  subscriptions: (address) => [watchNode(address), watchWorkloads(address)],
   Body,
 };

@@ -60,12 +60,12 @@ const COLUMNS: readonly Column<NodeRow>[] = [
     fact: ({ assignment }) => assignment,
   },
   {
-    head: "Tasks",
+    head: "Workloads",
     sort: "tasks",
     cell: ({ tasks }) => tasks.toLocaleString(),
     kind: "number",
-    meaning: "The number of tasks on the node, from all sources.",
-    command: ({ id }) => COMMANDS.tasksOfNode(id),
+    meaning: "The number of workloads on the node, from all runtimes.",
+    command: ({ id }) => COMMANDS.workloadsOfNode(id),
   },
   {
     head: "Tunnel",

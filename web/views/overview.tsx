@@ -82,7 +82,7 @@ const KIND: Readonly<Record<AttentionItem["kind"], string>> = {
   network: "Network",
   vip: "Virtual IP",
   hostname: "Layer 7",
-  task: "Task",
+  task: "Workload",
 };
 
 function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
@@ -122,7 +122,7 @@ function Totals({ nodes, tasks, vips, dns, networks, sources, failingNodes }: Ov
         <ProblemCount is="unknown" number={nodes.remembered} word="not contacted yet" />
         <ProblemCount is="unknown" number={nodes.left} word="left" />
       </Tile>
-      <Tile label="Tasks" link={["tasks"]} number={tasks.ok} word="ok">
+      <Tile label="Workloads" link={["tasks"]} number={tasks.ok} word="ok">
         <ProblemCount is="failing" number={tasks.failing} word="failing" />
         <ProblemCount is="degraded" number={tasks.degraded} word="degraded" />
         <ProblemCount is="unknown" number={tasks.unknown} word="unreachable" />

@@ -9,8 +9,8 @@ import { listQuery } from "./list.ts";
 
 const KIND: Readonly<Record<SearchResult["kind"], string>> = {
   node: "Node",
-  task: "Task",
-  ended: "Ended task",
+  task: "Workload",
+  ended: "Ended workload",
   vip: "Virtual IP",
   hostname: "Hostname",
   dns: "DNS",
@@ -22,7 +22,7 @@ const watchSearch = ({ query }: Address) => createSubscription("search", listQue
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(watchSearch(address));
   const text = address.query.get("search") ?? "";
-  if (text.trim() === "") return <h1>Search for an address, hostname, task, node or virtual IP</h1>;
+  if (text.trim() === "") return <h1>Search for an address, hostname, workload, node or virtual IP</h1>;
   if (view === undefined) return null;
   const { found, total } = view;
   const name = text.trim();

@@ -21,13 +21,13 @@ export async function describeServices(pairs: readonly Pair[], inventory: Invent
   const parties = pairs.flatMap(({ client, server }) => [client, server]);
   const wanted = new Set(parties.filter(({ kind }) => kind === "service").map(({ name }) => name));
   const services = new Map<string, TrafficService>();
-  await forEachSliced(wanted.size === 0 ? [] : inventory.values(), (workload) => {
-    const { legacy, labels, service, group } = workload;
+  await forEachSliced(wanted.size === 0 ? [] : inventory.names(), (workload) => {
+    const { id, legacy, service, group } = workload;
     if (legacy === undefined) return;
     const name = formatPartyName(legacy);
     if (!wanted.has(name)) return;
-    const [project, qualifiedName] = [labels[COMPOSE_PROJECT], formatService(workload)];
-    const known = services.get(name);
+    const [known, qualifiedName] = [services.get(name), formatService(workload)];
+    const project = known === undefined ? inventory.get(id)?.labels[COMPOSE_PROJECT] : undefined;
     const recorded = { name, framework: legacy.framework, ...(project && { project }) };
     if (known === undefined)
       services.set(

@@ -21,7 +21,11 @@ describe("the published result of an overlay pass", () => {
   it("has the error once for all closed networks, and reports it for every overlay", () => {
     const view = new FactView();
     const history = new History(() => 0);
-    view.subscribe((delta, snapshot) => history.recordDelta(delta, snapshot));
+    let previous = view.snapshot().inventory;
+    view.subscribe((delta, snapshot) => {
+      history.recordDelta(delta, snapshot, previous);
+      previous = snapshot.inventory;
+    });
     let written = 0;
     const publisher = new Publisher({
       owner: id,

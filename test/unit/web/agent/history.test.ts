@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { FactView } from "../../../../facts/view.ts";
 import { History } from "../../../../web/agent/history.ts";
+import { endpointFact } from "../../../support/cluster/endpoints.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 const MINUTE = 60_000;
@@ -19,7 +20,11 @@ describe("the change history", () => {
       { type: "put", fact: nodeFact("n1", { agents: ["n1"] }) },
       { type: "put", fact: nodeFact("n2", { agents: ["n2"] }) },
     ]);
-    view.subscribe((delta, snapshot) => history.recordDelta(delta, snapshot));
+    let previous = view.snapshot().inventory;
+    view.subscribe((delta, snapshot) => {
+      history.recordDelta(delta, snapshot, previous);
+      previous = snapshot.inventory;
+    });
   });
 
   const reported = (until?: number) =>
@@ -35,6 +40,18 @@ describe("the change history", () => {
     view.apply([{ type: "remove", owner: "n1", name: "task/F-0000/app.1" }]);
     const changes = ["ended", "healthy again", "unhealthy", "started"];
     expect(reported()).to.deep.equal(changes.map((change) => `app ${change} n1.example`));
+  });
+
+  it("records a container once, whether or not it has a task", () => {
+    const id = "ab".repeat(32);
+    const short = id.slice(0, 12);
+    const task = taskFact("n1", sampleTask({ id, name: "web", framework: { id: "docker.n1.docker", name: "docker" } }));
+    const [web, db] = [endpointFact("n1", short), endpointFact("n1", "db")];
+    for (const fact of [{ ...web, body: { ...web.body, name: "web" } }, task, db]) view.apply([{ type: "put", fact }]);
+    for (const { kind, key } of [task, web, db]) view.apply([{ type: "remove", owner: "n1", name: `${kind}/${key}` }]);
+    const changes = ["db ended", "web ended", "db started", "web started"];
+    expect(reported()).to.deep.equal(changes.map((change) => `${change} n1.example`));
+    expect(history.endedWorkloads().map(({ key }) => key)).to.deep.equal([db.key, task.key]);
   });
 
   it("distinguishes ended tasks from unreachable ones", () => {
@@ -114,8 +131,8 @@ describe("the change history", () => {
     expect(minutes).to.have.lengthOf(60);
     expect(total).to.be.at.most(4000 + 60);
     expect(total + omitted).to.equal(150 * 40 + 1);
-    expect(history.endedTasks()).to.have.lengthOf(2000);
-    expect(history.endedTasks()[0]).to.include({ id: "149.19", where: "n1.example" });
+    expect(history.endedWorkloads()).to.have.lengthOf(2000);
+    expect(history.endedWorkloads()[0]).to.include({ id: "149.19", where: "n1.example" });
     // Routine changes must not displace notable ones.
     expect(entries.filter(({ kind }) => kind === "node").map(({ text }) => text)).to.deep.equal(["unreachable"]);
   });

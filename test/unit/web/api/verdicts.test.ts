@@ -8,8 +8,8 @@ import { networkView } from "../../../../web/api/networks.ts";
 import { nodesView } from "../../../../web/api/nodes.ts";
 import { overviewView } from "../../../../web/api/overview.ts";
 import { listPools } from "../../../../web/api/pools.ts";
-import { tasksView } from "../../../../web/api/tasks.ts";
 import { assessAs, assessBackends, OK } from "../../../../web/api/verdicts.ts";
+import { workloadsView } from "../../../../web/api/workloads.ts";
 import { PageCluster } from "../../../support/web/page-cluster.ts";
 
 const query = (text = ""): URLSearchParams => new URLSearchParams(text);
@@ -32,7 +32,7 @@ describe("the states in the web UI", () => {
   }
 
   const listImpairedTasks = (state: ApiState): string[] =>
-    tasksView(state, query()).rows.flatMap(({ condition, nodeId, finding: key }) =>
+    workloadsView(state, query()).rows.flatMap(({ condition, nodeId, finding: key }) =>
       condition === "ok" ? [] : `${nodeId} ${condition} ${key}`,
     );
 

@@ -1,5 +1,5 @@
 import { type Address, linkTo } from "../address.ts";
-import type { Rows, TaskRow } from "../api/shape.ts";
+import type { Rows, WorkloadRow } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { stateColumn } from "../findings.tsx";
 import { TruncatedList, UserText } from "../state.tsx";
@@ -8,22 +8,29 @@ import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
-const COLUMNS: readonly Column<TaskRow>[] = [
+const COLUMNS: readonly Column<WorkloadRow>[] = [
   {
-    head: "Task",
+    head: "Service",
     cell: ({ name }) => <UserText text={name} />,
     sort: "name",
-    meaning: "The task name assigned by the framework.",
+    meaning: "The name that all replicas share: the Compose service, the container name or the task name.",
+  },
+  {
+    head: "Group",
+    sort: "group",
+    cell: ({ group }) => <UserText text={group} />,
+    kind: "extra",
+    meaning: "The Compose project, Mesos framework or namespace. By default, the name of the runtime.",
   },
   stateColumn(
-    "The state reported by the runtime and the health check, and the findings about the task or the path to it. A task on an unreachable node may still be running.",
+    "The state reported by the runtime and the health check, and the findings about the workload or the path to it. A workload on an unreachable node may still be running.",
   ),
   {
     head: "Node",
     sort: "node",
     cell: ({ node }) => <UserText text={node} />,
     link: ({ nodeId }) => linkTo(["nodes", nodeId]),
-    meaning: "The node that runs the task.",
+    meaning: "The node that runs the workload.",
   },
   {
     head: "Addresses",
@@ -35,9 +42,9 @@ const COLUMNS: readonly Column<TaskRow>[] = [
         <TruncatedList texts={addresses} maxItems={2} />
       ),
     kind: "code",
-    meaning: "The container addresses reported by the runtime. A task without addresses uses the host network.",
-    command: ({ addresses: [address], name }) =>
-      address === undefined ? COMMANDS.tasks(name) : COMMANDS.address(address),
+    meaning: "The container addresses reported by the runtime. A workload without addresses uses the host network.",
+    command: ({ addresses: [address], instance, node }) =>
+      address === undefined ? COMMANDS.workload(instance, node) : COMMANDS.address(address),
   },
   {
     head: "Ports",
@@ -50,26 +57,25 @@ const COLUMNS: readonly Column<TaskRow>[] = [
     head: "Virtual IPs",
     cell: ({ vips }) => <TruncatedList texts={vips} maxItems={2} />,
     kind: "extra code",
-    meaning: "The virtual IP labels that register the task as a backend.",
+    meaning: "The virtual IP labels that register the workload as a backend.",
     command: COMMANDS.vips,
   },
   {
-    head: "Framework",
-    sort: "framework",
-    cell: ({ framework }) => <UserText text={framework} />,
+    head: "Runtime",
+    cell: ({ runtime }) => <UserText text={runtime} />,
     kind: "extra",
-    meaning: "The framework that started the task.",
+    meaning: "The container runtime or other source that reports the workload.",
   },
 ];
 
 /** `without` names a column to hide because all rows have the same value. */
-export function TaskTable({
-  tasks,
+export function WorkloadTable({
+  workloads,
   caption,
   without,
   address,
 }: {
-  readonly tasks: Rows<TaskRow>;
+  readonly workloads: Rows<WorkloadRow>;
   readonly caption: string;
   readonly without?: string;
   readonly address: Address;
@@ -77,14 +83,14 @@ export function TaskTable({
   return (
     <Table
       caption={caption}
-      rows={tasks.rows}
+      rows={workloads.rows}
       columns={COLUMNS.filter(({ head }) => head !== without)}
       keyOf={({ key }) => key}
       nameOf={({ name }) => name}
       factOf={({ fact }) => fact}
-      commandOf={({ name }) => COMMANDS.tasks(name)}
+      commandOf={({ instance, node }) => COMMANDS.workload(instance, node)}
       linkOf={({ key }) => linkTo(["tasks", key])}
-      empty="No tasks."
+      empty="No workloads."
       sorting={address}
     />
   );
@@ -92,21 +98,21 @@ export function TaskTable({
 
 const readNetwork = ({ query }: Address): string | undefined => query.get("network") ?? undefined;
 
-const watchTasks = (address: Address) =>
+const watchWorkloads = (address: Address) =>
   createSubscription("tasks", { ...listQuery(address.query), network: readNetwork(address) });
 
 function Body({ address, answers }: ViewProps) {
-  const tasks = answers.of(watchTasks(address));
-  if (tasks === undefined) return null;
+  const workloads = answers.of(watchWorkloads(address));
+  if (workloads === undefined) return null;
   const network = readNetwork(address);
   const scope = network === undefined ? "in the cluster" : `in network ${network}`;
   return (
     <>
-      <h1>Tasks</h1>
-      <Pager rows={tasks} path={["tasks"]} query={address.query} noun="tasks" />
-      <TaskTable tasks={tasks} address={address} caption={`Tasks ${scope}`} />
+      <h1>Workloads</h1>
+      <Pager rows={workloads} path={["tasks"]} query={address.query} noun="workloads" />
+      <WorkloadTable workloads={workloads} address={address} caption={`Workloads ${scope}`} />
     </>
   );
 }
 
-export const TASKS: View = { title: "Tasks", subscriptions: (address) => [watchTasks(address)], Body };
+export const WORKLOADS: View = { title: "Workloads", subscriptions: (address) => [watchWorkloads(address)], Body };

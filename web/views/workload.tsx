@@ -1,5 +1,5 @@
 import { type Address, linkTo } from "../address.ts";
-import type { EndedTask, TaskView } from "../api/shape.ts";
+import type { EndedWorkload, WorkloadView } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command } from "../explain.tsx";
 import { Findings, VerdictText } from "../findings.tsx";
@@ -11,16 +11,16 @@ import { Changes } from "./history.tsx";
 
 const MAX_LISTED = 50;
 
-const watchTask = ({ parts: [key = ""] }: Address) => createSubscription("task", { key });
+const watchWorkload = ({ parts: [key = ""] }: Address) => createSubscription("task", { key });
 
 function Body({ address, answers }: ViewProps) {
-  const view = answers.of(watchTask(address));
+  const view = answers.of(watchWorkload(address));
   if (view === undefined) return null;
   const { task, ended, changes } = view;
   if (task === undefined && ended === undefined)
     return (
       <p class="empty">
-        This task has ended or has not been reported yet. <a href={linkTo(["history"])}>Recent changes</a>
+        This workload has ended or has not been reported yet. <a href={linkTo(["history"])}>Recent changes</a>
       </p>
     );
   return (
@@ -35,22 +35,35 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-function Details({ task }: { readonly task: NonNullable<TaskView["task"]> }) {
-  const { name, id, framework, node, nodeId, mode, addresses, networks, ports, services, names, labels } = task;
+function Details({ task }: { readonly task: NonNullable<WorkloadView["task"]> }) {
+  const { name, id, instance, node, nodeId, mode, addresses, networks, ports, services, names, labels } = task;
   return (
     <>
       <h1>
         <UserText text={name} /> <VerdictText condition={task.condition} state={task.state} />
+        <a href={linkTo(["traffic"], { service: task.qualifiedName })}>Show traffic</a>
       </h1>
       <Findings all={task.findings} />
-      <dl class="facts" aria-label="Task details">
+      <dl class="facts" aria-label="Workload details">
         <dt>ID</dt>
         <dd class="code">
           <UserText text={id} />
         </dd>
-        <dt>Framework</dt>
+        <dt>Group</dt>
         <dd>
-          <UserText text={framework} />
+          <UserText text={task.group} />
+        </dd>
+        {instance !== id && (
+          <>
+            <dt>Instance</dt>
+            <dd>
+              <UserText text={instance} />
+            </dd>
+          </>
+        )}
+        <dt>Runtime</dt>
+        <dd>
+          <UserText text={task.runtime} />
         </dd>
         <dt>Node</dt>
         <dd>
@@ -83,10 +96,18 @@ function Details({ task }: { readonly task: NonNullable<TaskView["task"]> }) {
             </State>
           ))}
         </dd>
-        <dt>DNS names</dt>
+        <dt>Task names</dt>
         <dd class="code lines">
           <LinkList links={names.map((text) => ({ text, link: `names?${new URLSearchParams({ name: text })}` }))} />
         </dd>
+        {task.shortNames.length > 0 && (
+          <>
+            <dt>Short names</dt>
+            <dd class="code lines">
+              <TruncatedList texts={task.shortNames} maxItems={MAX_LISTED} />
+            </dd>
+          </>
+        )}
         <dt>Labels</dt>
         <dd class="code lines">
           <TruncatedList texts={labels} maxItems={MAX_LISTED} />
@@ -99,19 +120,23 @@ function Details({ task }: { readonly task: NonNullable<TaskView["task"]> }) {
             </dd>
           </>
         )}
-        <dt>Last update</dt>
-        <dd>
-          <Age at={task.fact.at} /> ago, from <UserText text={task.fact.ownerName} />
-        </dd>
+        {task.fact !== undefined && (
+          <>
+            <dt>Last update</dt>
+            <dd>
+              <Age at={task.fact.at} /> ago, from <UserText text={task.fact.ownerName} />
+            </dd>
+          </>
+        )}
       </dl>
       <p>
-        <Command text={COMMANDS.tasks(name)} />
+        <Command text={COMMANDS.workload(instance, node)} />
       </p>
     </>
   );
 }
 
-function Ended({ task: { name, id, addresses, where, at } }: { readonly task: EndedTask }) {
+function Ended({ task: { name, id, addresses, where, at } }: { readonly task: EndedWorkload }) {
   return (
     <>
       <h1>
@@ -135,4 +160,4 @@ function Ended({ task: { name, id, addresses, where, at } }: { readonly task: En
   );
 }
 
-export const TASK: View = { title: "Task", subscriptions: (address) => [watchTask(address)], Body };
+export const WORKLOAD: View = { title: "Workload", subscriptions: (address) => [watchWorkload(address)], Body };

@@ -1,0 +1,107 @@
+import { memoByObject } from "../../agent/http/page.ts";
+import { readQuery } from "../../agent/http/query.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import type { DrainFact } from "../../facts/fact.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { matchWorkloads } from "../../inventory/find.ts";
+import type { TaskPort } from "../../inventory/task.ts";
+import type { Workload } from "../../inventory/workload.ts";
+import type { Rows, WorkloadRow } from "./shape.ts";
+import { type Assessment, assessAs, combine, OK, toVerdict, Verdicts } from "./verdicts.ts";
+import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { getWorkloadIndex, type IndexedWorkload, SORT_RANK, summarizeWorkload } from "./workload-index.ts";
+
+/** Returns all workloads, most urgent first, with conditions that include the findings. */
+export function listWorkloads(state: ApiState, verdicts: Verdicts): readonly IndexedWorkload[] {
+  const { sorted } = getWorkloadIndex(state);
+  if (!verdicts.mayAffectWorkloads) return sorted;
+  const assessed = sorted.map((entry) => {
+    if (entry.isReachable && verdicts.assessWorkload(entry) === OK) return entry;
+    return { ...entry, condition: assessIndexedWorkload(entry, verdicts).condition };
+  });
+  return assessed.sort((a, b) => SORT_RANK[a.condition] - SORT_RANK[b.condition]);
+}
+
+export function assessIndexedWorkload(entry: IndexedWorkload, verdicts: Verdicts): Assessment {
+  if (!entry.isReachable) return verdicts.assessUnreachable(entry.node, "unknown");
+  return combine(assessReportedState(entry), verdicts.assessWorkload(entry));
+}
+
+/** Assesses the state that the runtime and the health check report. */
+export function assessReportedState({ state, health }: Pick<Workload, "state" | "health">): Assessment {
+  if (health === "unhealthy") return assessAs("failing", "unhealthy");
+  if (state === "running") return assessAs("ok", health === "unknown" ? "running" : health);
+  return assessAs("degraded", state === "killing" ? "stopping" : "starting");
+}
+
+/** Returns the IDs of the workloads that a command would select for the search text. */
+export function findNamedIds({ inventory }: Snapshot, search = ""): Set<string> {
+  const word = search.trim();
+  return new Set(word === "" ? [] : matchWorkloads(inventory, word).map(({ id }) => id));
+}
+
+/** Lists workloads, most urgent first. Supports the filters `node` (ID) and `network` (name). */
+export function workloadsView(state: ApiState, query: URLSearchParams): Rows<WorkloadRow> {
+  const params = readQuery(query, [...WINDOW_KEYS, "node", "network"]);
+  const window = readWindow(params);
+  const snapshot = state.facts();
+  const { network, node } = params;
+  const verdicts = new Verdicts(state);
+  const index = getWorkloadIndex(state);
+  const all = listWorkloads(state, verdicts);
+  const named = findNamedIds(snapshot, params.search);
+  const matchesFilters = (entry: IndexedWorkload): boolean =>
+    (node === undefined || entry.node === node) &&
+    (network === undefined || entry.networks.includes(network)) &&
+    (window.words.length === 0 || named.has(entry.id) || hasWords(window.words, [index.readSearchText(entry)]));
+  const isUnfiltered = node === undefined && network === undefined && window.words.length === 0;
+  const sorted = sortRows(isUnfiltered ? all : all.filter(matchesFilters), window, {
+    name: ({ service }) => service,
+    state: ({ condition }) => SORT_RANK[condition],
+    node: (entry) => snapshot.nodes.get(entry.node)?.fact.body.name ?? "",
+    address: ({ address = "" }) => address,
+    group: ({ group }) => group,
+    // Links from earlier releases sort by this name.
+    framework: ({ group }) => group,
+  });
+  const page = paginateRows(sorted, window, ({ id }) => snapshot.inventory.get(id));
+  return { ...page, rows: page.rows.flatMap((each) => (each ? toWorkloadRow(each, snapshot, verdicts) : [])) };
+}
+
+export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: Verdicts): WorkloadRow {
+  const { service, group, instance, runtime, node, nodeName, addresses, ports, tasks, legacy } = workload;
+  const entry = summarizeWorkload(workload);
+  const drained = findDrain(`task/${entry.key}`, snapshot) ?? findDrain(`node/${node}`, snapshot);
+  return {
+    key: entry.key,
+    name: service,
+    group,
+    instance,
+    runtime,
+    framework: legacy?.framework ?? group,
+    ...toVerdict(assessIndexedWorkload(entry, verdicts)),
+    node: nodeName,
+    nodeId: node,
+    addresses: addresses.map(({ address }) => address),
+    networks: entry.networks,
+    ports: ports.map(formatPort),
+    vips: [...new Set(ports.flatMap(({ vips }) => vips))],
+    ...(drained && { drained: drained.body.since }),
+    ...(tasks[0] && { fact: toFactSource(tasks[0], snapshot) }),
+  };
+}
+
+/** Indexes drains by target: `node/<id>` or `task/<key>`. */
+const drainsByTarget = memoByObject(
+  (drains: Snapshot["drains"]): ReadonlyMap<string, DrainFact> => new Map([...drains.values()].map((d) => [d.key, d])),
+);
+
+export function findDrain(target: string, { drains }: Snapshot): DrainFact | undefined {
+  return drainsByTarget(drains).get(target);
+}
+
+/** Formats the host port, container port, protocol and name, as in `8080→80/tcp http`. */
+function formatPort({ protocol, host, container, name }: TaskPort): string {
+  const numbers = [host, container].filter((number) => number !== undefined).join("→");
+  return `${numbers}/${protocol}${name === undefined ? "" : ` ${name}`}`;
+}
