@@ -20,6 +20,12 @@ export type FlowEnds = Pick<Flow, "source" | "destination">;
 /** The original destination of a flow. */
 export type FlowDestination = Pick<Flow, "protocol" | "destination" | "destinationPort">;
 
+/** The source address of one direction of a flow. */
+export interface FlowSource {
+  readonly direction: "original" | "reply";
+  readonly source: Ip;
+}
+
 /** The number of open connections to one destination that were translated to one backend. */
 export interface OpenFlows extends Omit<Flow, "source" | "sourcePort"> {
   readonly count: number;
@@ -39,7 +45,7 @@ export interface Conntrack {
    * Deletes matching flows and returns the count, ignoring flows that have already ended. `only` is an optimization
    * that lets Linux 5.8 and later filter the dump; `match` still applies.
    */
-  delete(family: 4 | 6, match: (flow: Flow) => boolean, only?: FlowDestination): number;
+  delete(family: 4 | 6, match: (flow: Flow) => boolean, only?: FlowDestination | FlowSource): number;
   /**
    * Like {@link delete}, but does not block. The kernel scans its entire hash table, which takes 10 ms or more even
    * with few flows.

@@ -12,7 +12,7 @@ import {
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "../netlink/netlink.ts";
 import { FAMILY_HEADER } from "../nft/message.ts";
 import { AF } from "../routing/address.ts";
-import type { Conntrack, Flow, FlowDestination, FlowEnds } from "./conntrack.ts";
+import type { Conntrack, Flow, FlowDestination, FlowEnds, FlowSource } from "./conntrack.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
 const SUBSYSTEM = 1 << 8;
@@ -37,6 +37,7 @@ const CTA_FILTER = 25;
 const CTA_FILTER_ORIG_FLAGS = 1;
 const CTA_FILTER_REPLY_FLAGS = 2;
 /** Selects the tuple fields that a filter compares (CTA_FILTER_FLAG in net/netfilter/nf_conntrack_netlink.c). */
+const FILTER_IP_SRC = 1 << 0;
 const FILTER_IP_DST = 1 << 1;
 const FILTER_PROTO_NUM = 1 << 3;
 const FILTER_PROTO_DST_PORT = 1 << 5;
@@ -132,10 +133,11 @@ export function isOpenAndTranslated(attributes: Attributes): boolean {
   return tcp === undefined || readAttributes(tcp).get(CTA_PROTOINFO_TCP_STATE)?.[0] === TCP_CONNTRACK_ESTABLISHED;
 }
 
-/** Builds a dump request, optionally filtered by protocol or destination. */
-export function buildDumpRequest(family: 4 | 6, only?: DumpFilter): Request {
+/** Builds a dump request, optionally filtered by protocol, destination or source. */
+export function buildDumpRequest(family: 4 | 6, only?: DumpFilter | FlowSource): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
-  if (only !== undefined) writeFilter(writer, family, only);
+  if (only !== undefined && "direction" in only) writeSourceFilter(writer, only);
+  else if (only !== undefined) writeFilter(writer, family, only);
   return { message: writer.finish(), tried: () => `list tracked IPv${family} connections` };
 }
 
@@ -170,6 +172,19 @@ function writeFilter(writer: MessageWriter, family: 4 | 6, only: DumpFilter): vo
     const destination = (family === 4 ? FILTER_IP_DST : 0) | FILTER_PROTO_DST_PORT;
     filter.attributeU32(CTA_FILTER_ORIG_FLAGS, FILTER_PROTO_NUM | (to ? destination : 0));
     filter.attributeU32(CTA_FILTER_REPLY_FLAGS, 0);
+  });
+}
+
+/** Does nothing for IPv6, whose address comparison is inverted (see {@link writeFilter}). */
+function writeSourceFilter(writer: MessageWriter, { direction, source }: FlowSource): void {
+  if (source.family === 6) return;
+  const isReply = direction === "reply";
+  writer.nest((isReply ? CTA_TUPLE_REPLY : CTA_TUPLE_ORIG) | NESTED, (tuple) => {
+    tuple.nest(CTA_TUPLE_IP | NESTED, (ip) => void ip.attribute(CTA_IP_V4_SRC, ipBytes(source)));
+  });
+  writer.nest(CTA_FILTER | NESTED, (filter) => {
+    filter.attributeU32(CTA_FILTER_ORIG_FLAGS, isReply ? 0 : FILTER_IP_SRC);
+    filter.attributeU32(CTA_FILTER_REPLY_FLAGS, isReply ? FILTER_IP_SRC : 0);
   });
 }
 

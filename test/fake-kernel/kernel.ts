@@ -1,4 +1,4 @@
-import type { Conntrack, Flow, FlowDestination } from "../../kernel/conntrack/conntrack.ts";
+import type { Conntrack, Flow, FlowDestination, FlowSource } from "../../kernel/conntrack/conntrack.ts";
 import type { Ipvs } from "../../kernel/ipvs/ipvs.ts";
 import { describeIpvs } from "../../kernel/ipvs/message.ts";
 import type {
@@ -123,7 +123,7 @@ export class FakeKernel implements Kernel {
       this.failures.perform(
         "conntrack",
         () => "delete tracked connections",
-        () => this.forgetFlows(family, (flow) => (only === undefined || isSentTo(flow, only)) && match(flow)),
+        () => this.forgetFlows(family, (flow) => (only === undefined || passesFilter(flow, only)) && match(flow)),
       );
     this.conntrack = {
       list: (family) => stack.flows.filter((flow) => flow.source.family === family),
@@ -398,7 +398,9 @@ function endIfUnused(stack: FakeStack): void {
   for (const link of [...stack.links]) if (link.kind !== undefined) destroyLink(link);
 }
 
-function isSentTo({ protocol, destination, destinationPort }: Flow, only: FlowDestination): boolean {
+function passesFilter(flow: Flow, only: FlowDestination | FlowSource): boolean {
+  if ("direction" in only) return equalIp(only.direction === "reply" ? flow.replySource : flow.source, only.source);
+  const { protocol, destination, destinationPort } = flow;
   return (
     protocol === only.protocol && destinationPort === only.destinationPort && equalIp(destination, only.destination)
   );
