@@ -17,6 +17,7 @@ import { composeFeature } from "../containers/compose/agent/feature.ts";
 import { dockerFeature } from "../containers/docker/feature.ts";
 import { containerFirewallFeature } from "../containers/firewall/feature.ts";
 import { mesosTaskDnsFeature } from "../containers/mesos-task-dns/feature.ts";
+import { reclaimFeature } from "../containers/reclaim/feature.ts";
 import { shortNamesFeature } from "../containers/short-names/feature.ts";
 import { dcosClusterFeature } from "../dcos/agent/cluster/feature.ts";
 import { cniPluginsFeature } from "../dcos/agent/cni-plugins/feature.ts";
@@ -96,6 +97,7 @@ export const FEATURES: readonly Feature[] = [
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,
+  reclaimFeature,
   dcosUnitsFeature,
   evidenceFeature,
   trafficFeature,

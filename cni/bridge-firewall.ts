@@ -1,17 +1,18 @@
 import { buildBindingEntry } from "../firewall/address-binding.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
-import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../firewall/firewall.ts";
+import { addFirewall, checkFirewall } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
+import { Holders } from "../firewall/holder.ts";
 import { allowLoopback } from "../firewall/host-ports.ts";
 import { buildMacSpoofEntry } from "../firewall/macspoof.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
-import { SHARED_TABLES } from "../firewall/tables.ts";
+import { release } from "../firewall/release.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import { gatewayLinkName } from "./bridge-vlan.ts";
 import type { NetworkAttachment } from "./container-link.ts";
-import type { Call, Host } from "./protocol.ts";
+import type { Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
 /** The inputs that determine an attachment's firewall entries. */
@@ -28,7 +29,16 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
   const entries = buildFirewallEntries(request);
   if (entries.length === 0) return;
   const kernel = host.kernel();
-  addFirewall(kernel, host.files, entries);
+  const replaced = addFirewall(kernel, host.files, entries);
+  if (replaced.length > 0) {
+    // A previous holder of the address or of a host port can have further entries, and flows.
+    const holders = new Holders(kernel);
+    release(kernel, host.files, {
+      isOwner: ({ comment = "" }) => replaced.includes(comment) && holders.linkIndex(comment) === undefined,
+      usesFirewall: true,
+      listAddresses: () => request.result.ips.map(({ address }) => address.ip),
+    });
+  }
   flushUdpFlows(kernel, { added: entries.flatMap(({ elements }) => elements) });
   if (!entries.some(({ table }) => table === HOST_PORTS[4])) return;
   const device = gatewayLinkName(request.config);
@@ -36,27 +46,9 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
   if (request.config.vlan === 0 || kernel.link(device) !== undefined) allowLoopback(kernel, device);
 }
 
-/**
- * Removes the attachment's firewall entries. Each entry records its owner, so removal needs neither the configuration
- * nor the container's namespace.
- */
-export function removeAttachmentFirewall(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
-  const kernel = host.kernel();
-  flushUdpFlows(kernel, {
-    removed: removeFirewall(kernel, host.files, SHARED_TABLES, { network, containerId, ifname }),
-  });
-}
-
 /** Throws an error that identifies the first missing entry. */
 export function checkAttachmentFirewall(host: Host, request: FirewallRequest): void {
   checkFirewall(host.kernel(), buildFirewallEntries(request));
-}
-
-/** Removes the network's entries that have no valid attachment. */
-export function gcAttachmentFirewall(host: Host, { network, attachments }: Call): void {
-  if (attachments === undefined) return;
-  const kernel = host.kernel();
-  flushUdpFlows(kernel, { removed: gcFirewall(kernel, host.files, SHARED_TABLES, network, attachments) });
 }
 
 function buildFirewallEntries({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {

@@ -1,33 +1,47 @@
+import { staleOwnerFilter } from "../firewall/commands.ts";
+import { selectUnlisted } from "../ipam/gc.ts";
 import type { Link } from "../kernel/kernel.ts";
-import { hasErrno } from "../lib/error.ts";
+import { hasErrno, throwAll } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { isAttachmentIdle } from "./attachment-lock.ts";
+import { AttachmentRecords } from "./attachment-records.ts";
 import { readBridgeConfig } from "./bridge-config.ts";
-import { gcAttachmentFirewall } from "./bridge-firewall.ts";
 import { attachmentAlias, networkAlias, parseUnaliasedVethNumber } from "./container-link.ts";
-import { ipamGc } from "./ipam.ts";
+import { delegate } from "./delegate.ts";
+import { findDataDir } from "./ipam.ts";
+import { openLeaseStore } from "./lease-store.ts";
 import type { Call, Host } from "./protocol.ts";
+import { releaseAttachments } from "./release.ts";
 import { readRuntimeRequest } from "./request.ts";
-import { runAllSteps } from "./run-all-steps.ts";
 
-/**
- * Implements GC for the bridge plugins. Removes the network's links, firewall entries and leases that have no valid
- * attachment. If a link or an entry cannot be removed, the leases stay, because their addresses may be in use.
- */
+/** Implements GC for the bridge plugins. Releases all of the network's resources that have no valid attachment. */
 export function gcBridge(call: Call, host: Host): void {
   const { ipam } = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
-  runAllSteps([() => deleteStaleLinks(call, host), () => gcAttachmentFirewall(host, call)]);
-  if (ipam !== undefined) ipamGc(call, host, ipam.type);
+  const { network, attachments } = call;
+  if (attachments === undefined) return;
+  const valid = new Set(attachments.map((attachment) => attachmentAlias({ network, ...attachment })));
+  const records = new AttachmentRecords(host.kernel(), host.files);
+  const stale = records
+    .keys()
+    .flatMap((key) => records.read(key) ?? [])
+    .filter((record) => record.network === network && !valid.has(attachmentAlias(record)));
+  const dataDir = findDataDir(call, ipam?.type);
+  const store = dataDir === undefined ? undefined : openLeaseStore(host.files, dataDir, network);
+  const owners = attachments.map(({ containerId, ifname }) => ({ id: containerId, ifname }));
+  const result = releaseAttachments(host, stale, {
+    detach: [() => deleteStaleLinks(host, network, valid)],
+    isOrphan: staleOwnerFilter(network, attachments),
+    leases: store && { store, list: () => selectUnlisted(store.lockedIfPresent((all) => all.all()) ?? [], owners) },
+  });
+  throwAll(result.failures);
+  if (ipam !== undefined && store === undefined) delegate("GC", call, host, ipam.type);
 }
 
 /**
  * Deletes the network's stale host-side veths, and veths whose ADD was killed before it set an alias. The kernel also
  * deletes the peer of each veth, regardless of the peer's namespace.
  */
-function deleteStaleLinks(call: Call, host: Host): void {
-  const { network, attachments } = call;
-  if (attachments === undefined) return;
-  const valid = new Set(attachments.map((attachment) => attachmentAlias({ network, ...attachment })));
+function deleteStaleLinks(host: Host, network: string, valid: ReadonlySet<string>): void {
   const stale = host
     .kernel()
     .links()

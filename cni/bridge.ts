@@ -1,11 +1,11 @@
-import { wasFirewallUsed } from "../firewall/lock.ts";
 import { LOCK_DIRECTORY } from "../firewall/lock-directory.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { type Family, type Ip, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
-import { messageOf } from "../lib/error.ts";
-import { asAbsolutePath, asObject, type ConfigObject, child, optional } from "../lib/formats/go-json.ts";
+import { type Family, formatIp, type Ip, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
+import { messageOf, runAllSteps } from "../lib/error.ts";
+import { asAbsolutePath, asObject, type ConfigObject, child, optional, required } from "../lib/formats/go-json.ts";
 import { recordDirectory } from "../lib/host/container-records.ts";
 import { lockAttachment } from "./attachment-lock.ts";
+import { type AttachmentRecord, AttachmentRecords, recordKey } from "./attachment-records.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { ensureBridge, ensureGateways } from "./bridge-device.ts";
 import type { FirewallRequest } from "./bridge-firewall.ts";
@@ -20,12 +20,12 @@ import {
   mayPredateMigration,
   notifyNeighbors,
 } from "./container-link.ts";
-import { ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
+import { clearLeasedAddresses } from "./host-local.ts";
+import { findDataDir, ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
 import type { NamedContainer } from "./named-container.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo, readRuntimeRequest } from "./request.ts";
 import { checkConvertible, EMPTY_RESULT, type Result } from "./result.ts";
-import { runAllSteps } from "./run-all-steps.ts";
 import { requireNetns } from "./sandbox.ts";
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
@@ -69,7 +69,6 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
     applyBandwidthLimit?.(host.kernel(), container, result);
     const request: FirewallRequest = { attachment: call, config, ports, result };
     if (ports.length > 0 || config.ipMasq || config.macspoofchk || config.guard?.bindAddresses) {
-      undo.push(() => loadRare().removeAttachmentFirewall(host, call));
       loadRare().addAttachmentFirewall(host, request);
     }
     named?.register(result, result.interfaces[HOST_INTERFACE]?.name ?? "");
@@ -101,8 +100,14 @@ function attach(
   named: NamedContainer | undefined,
 ): Result {
   const kernel = host.kernel();
+  const records = new AttachmentRecords(kernel, host.files);
+  const record = describeAttachment(call, config);
+  const predecessor = records.read(recordKey(call));
+  if (predecessor !== undefined) loadRare().reclaimPredecessor(host, predecessor);
   const allocate = () => {
     const leased = withGateways(allocateAddresses(call, host, config, undo, named?.previousAddresses()), config);
+    writeRecord(call, records, { ...record, addresses: leased.ips.map(({ address }) => formatIp(address.ip)) }, undo);
+    clearLeasedAddresses(call, host, leased, config.ipMasq);
     return named?.withDns(leased) ?? leased;
   };
   const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
@@ -112,12 +117,9 @@ function attach(
   if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
-  // An address that was allocated before the link stays leased for as long as the link exists.
-  const releaseSteps = undo.splice(0);
-  undo.push(() => {
-    deleteVethPair(host, container, call);
-    rollBack(releaseSteps, call);
-  });
+  // From here on, the rollback is a release, which keeps the leases for as long as the link exists.
+  undo.length = 0;
+  undo.push(() => loadRare().releaseAttachment(host, record, [() => deleteVethPair(host, container, call)]));
   joinBridge(kernel, pair.name, call, bridge, config);
   const allocation = earlyAllocation ?? allocate();
   if (allocatesAfterLink) configureGateway(call, kernel, config, allocation);
@@ -136,6 +138,25 @@ function attach(
     routes: allocation.routes,
     dns: config.dns ?? allocation.dns,
   };
+}
+
+function describeAttachment(call: Call, { ipam }: BridgeConfig): AttachmentRecord {
+  const { network, containerId, ifname } = call;
+  const names = readNameSettings(call);
+  const namesDirectory = names && required(names, "directory", asAbsolutePath);
+  const taskFile = optional(child(call.config, "dcosNet"), "taskFile", asAbsolutePath);
+  return { network, containerId, ifname, dataDir: findDataDir(call, ipam?.type), namesDirectory, taskFile };
+}
+
+/** Without a record, the container still runs, but only DEL or GC releases it. A duplicate ADD keeps the record. */
+function writeRecord(call: Call, records: AttachmentRecords, record: AttachmentRecord, undo: RollbackSteps): void {
+  if (records.read(recordKey(record)) !== undefined) return;
+  try {
+    records.write(record);
+    undo.unshift(() => records.remove(record));
+  } catch (error) {
+    call.note(`cannot record the attachment: ${messageOf(error)}`);
+  }
 }
 
 /** A failed allocation leaves no state, so the rollback step is registered only on success. */
@@ -170,7 +191,6 @@ function readConfig(call: Call): BridgeConfig {
   return readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
 }
 
-/** Only the configuration lists that the agent writes for overlays have these settings. */
 /** A `dcos` network that the agent has not configured is a single-host network, whose containers are recorded too. */
 function readNameSettings({ config, args }: Call): ConfigObject | undefined {
   const own = child(config, "dcosNet");
@@ -222,33 +242,25 @@ function rollBack(undo: RollbackSteps, call: Call): void {
   }
 }
 
-/**
- * Removes the interface and firewall entries before releasing built-in IPAM leases, so that an address is never
- * reallocated while in use. If a step fails, the others still run, but the leases stay until DEL is repeated.
- */
 function del(call: Call, host: Host, isAllInOne: boolean): void {
   const config = readConfig(call);
+  const record = describeAttachment(call, config);
   const lock = lockAttachment(host.files, call);
   const container = call.netns && host.kernel().within(call.netns);
   const { ipam } = config;
-  const names = readNameSettings(call);
-  const release = () => (ipam === undefined ? undefined : ipamDel(call, host, ipam.type));
-  const releasesBeforeLink = ipam !== undefined && isExternalIpam(ipam.type);
   try {
-    runAllSteps([
-      () => names && loadRare().releaseNames(call, host.files, names),
+    loadRare().releaseAttachment(host, record, [
       () => (isAllInOne && mayPredateMigration(call, host) ? removeMesosHostPorts(call, host, config) : undefined),
-      ...(releasesBeforeLink ? [release] : []),
+      // An external IPAM plugin, such as DHCP, can need the interface.
+      () => (ipam !== undefined && isExternalIpam(ipam.type) ? ipamDel(call, host, ipam.type) : undefined),
       () => {
         // After a refused ADD, the container's interface of that name can be Docker's, so only the host end counts.
         const isDockers = container && findDockerInterface(call, host, container, config) !== undefined;
         deleteVethPair(host, isDockers ? undefined : container, call);
       },
-      () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
       // If the reference plugin connected this container, remove the iptables rules that it created.
       () => (config.ipMasq ? loadRare().removeLegacyMasquerade(host.kernel(), call) : undefined),
     ]);
-    if (!releasesBeforeLink) release();
   } finally {
     container?.close();
     lock.release();

@@ -31,9 +31,14 @@ export function networkAlias(network: string): string {
   return `dcos-net ${network} `;
 }
 
-/** Returns an unsigned 32-bit hash of the attachment. */
-export function attachmentNumber({ network, containerId, ifname }: NetworkAttachment): number {
-  return Number(Bun.hash.wyhash(`${network}\0${containerId}\0${ifname}`) & 0xffffffffn);
+/** Returns an unsigned 64-bit hash of the attachment. */
+export function attachmentHash({ network, containerId, ifname }: NetworkAttachment): bigint {
+  return Bun.hash.wyhash(`${network}\0${containerId}\0${ifname}`);
+}
+
+/** Returns the lower 32 bits of the {@link attachmentHash}. */
+export function attachmentNumber(attachment: NetworkAttachment): number {
+  return Number(attachmentHash(attachment) & 0xffffffffn);
 }
 
 /**
@@ -276,7 +281,11 @@ export function awaitForwarding(host: Kernel, dev: string): void {
  * Deletes the container interface, or the host-side veth if the namespace is gone. Succeeds if neither exists, because
  * DEL may be repeated or arrive without an ADD.
  */
-export function deleteVethPair(host: Host, container: Kernel | undefined, attachment: NetworkAttachment): void {
+export function deleteVethPair(
+  host: Pick<Host, "kernel" | "deleteLink">,
+  container: Kernel | undefined,
+  attachment: NetworkAttachment,
+): void {
   const kernel = container ?? host.kernel();
   const dev = container === undefined ? findHostVeth(kernel, attachment) : attachment.ifname;
   if (dev === undefined) return;

@@ -3,8 +3,8 @@ import {
   checkAddresses,
   checkPoolCapacity,
   leaseAddresses,
+  readLeaseDirectory,
   releaseAddresses,
-  releaseStaleAddresses,
 } from "./host-local.ts";
 import { readHostLocalConfig } from "./host-local-config.ts";
 import type { Call, Host } from "./protocol.ts";
@@ -16,6 +16,11 @@ const IN_PROCESS = ["host-local", "dcos-ipam"];
 /** Returns true for external IPAM plugins. Some of them, such as DHCP, need the container interface to exist. */
 export function isExternalIpam(type: string): boolean {
   return !IN_PROCESS.includes(type);
+}
+
+/** Returns the lease directory if `type` is a built-in IPAM plugin. */
+export function findDataDir(call: Call, type: string | undefined): string | undefined {
+  return type === undefined || isExternalIpam(type) ? undefined : readLeaseDirectory(call);
 }
 
 const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
@@ -40,11 +45,6 @@ export function ipamDel(call: Call, host: Host, type: string): void {
 export function ipamCheck(call: Call, host: Host, type: string): void {
   if (IN_PROCESS.includes(type)) checkAddresses(call, host);
   else loadRare().delegate("CHECK", call, host, type);
-}
-
-export function ipamGc(call: Call, host: Host, type: string): void {
-  if (IN_PROCESS.includes(type)) releaseStaleAddresses(call, host);
-  else loadRare().delegate("GC", call, host, type);
 }
 
 export function ipamStatus(call: Call, host: Host, type: string): void {

@@ -1,6 +1,6 @@
 import type { Kernel, LinkSpec } from "../kernel/kernel.ts";
 import { VIP_DEVICE, VIP_DEVICE_ALIAS } from "../lib/dcos/names.ts";
-import { hasErrno, messageOf } from "../lib/error.ts";
+import { hasErrno, messageOf, runAllSteps } from "../lib/error.ts";
 import {
   asFlag,
   asObject,
@@ -17,7 +17,6 @@ import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
-import { runAllSteps } from "./run-all-steps.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
 import { addDnsLink, checkDnsLink, readDnsLinkSettings, removeDnsLink } from "./spartan.ts";
 

@@ -38,11 +38,10 @@ export function findNamedContainer(call: Call, files: Files, settings: ConfigObj
 }
 
 /** Withdraws the attachment's names, if it has any. */
-export function releaseNames(call: Call, files: Files, settings: ConfigObject): void {
-  const directory = required(settings, "directory", asAbsolutePath);
+export function releaseNames(attachment: NetworkAttachment, files: Files, directory: string): void {
   // No later ADD needs such a record, and a host without an agent would never prune it.
-  files.remove(locateRecord(call, directory, "record").active);
-  const { active, released } = locateRecord(call, directory, "json");
+  files.remove(locateRecord(attachment, directory, "record").active);
+  const { active, released } = locateRecord(attachment, directory, "json");
   if (files.stat(active) === undefined) return;
   files.makeDirectory(releasedDirectory(directory));
   // The agent releases the record if the link disappears first.

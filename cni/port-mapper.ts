@@ -3,7 +3,7 @@ import { checkFirewall } from "../firewall/firewall.ts";
 import { closeHostPorts, gcHostPorts, openHostPorts } from "../firewall/host-ports.ts";
 import type { Owner } from "../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
-import { messageOf } from "../lib/error.ts";
+import { messageOf, runAllSteps } from "../lib/error.ts";
 import { asText, field, readList, required, unexpectedValueError } from "../lib/formats/go-json.ts";
 import type { Parser } from "../lib/formats/shape.ts";
 import { mayPredateMigration } from "./container-link.ts";
@@ -15,7 +15,6 @@ import type { Call, Host, Plugin } from "./protocol.ts";
 import { readMesosNetworkInfo } from "./request.ts";
 import type { Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
-import { runAllSteps } from "./run-all-steps.ts";
 
 /**
  * Error codes of the Mesos port mapper (port_mapper.hpp). Codes 100 (stdin) and 104 (command) are unused because the

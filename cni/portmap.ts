@@ -4,6 +4,7 @@ import { closeHostPorts, gcHostPorts, openHostPorts } from "../firewall/host-por
 import { removeLegacyHostPorts } from "../firewall/legacy-rules.ts";
 import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import type { Prefix } from "../lib/address.ts";
+import { runAllSteps } from "../lib/error.ts";
 import {
   arrayOf,
   asFlag,
@@ -21,7 +22,6 @@ import type { Call, Plugin } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
 import { checkConvertible, type Result } from "./result.ts";
 import { readPrevResult } from "./result-reader.ts";
-import { runAllSteps } from "./run-all-steps.ts";
 
 /** The portmap options (cni.dev, "portmap"). */
 type Settings = Pick<HostPortsRequest, "snat" | "masqAll" | "conditions">;

@@ -4,11 +4,12 @@
  */
 export { ensureBridgeOptions } from "../firewall/guard.ts";
 export { removeLegacyMasquerade } from "../firewall/legacy-rules.ts";
+export { clearAddresses } from "../firewall/release.ts";
 export { collectGarbage } from "../ipam/gc.ts";
 export { computeUsage } from "../ipam/usage.ts";
 export { readBandwidth } from "./bandwidth.ts";
 export { checkBridge } from "./bridge-check.ts";
-export { addAttachmentFirewall, removeAttachmentFirewall } from "./bridge-firewall.ts";
+export { addAttachmentFirewall } from "./bridge-firewall.ts";
 export { gcBridge } from "./bridge-gc.ts";
 export { ensureVlanGateway } from "./bridge-vlan.ts";
 export { delegate, delegateAdd } from "./delegate.ts";
@@ -18,7 +19,9 @@ export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";
 export { removeIptablesMappings, removeNftMappings } from "./mesos-host-ports.ts";
 export { withMesosTaskDns } from "./mesos-task-dns.ts";
-export { findNamedContainer, releaseNames } from "./named-container.ts";
+export { findNamedContainer } from "./named-container.ts";
 export { createPortMapperPlugin } from "./port-mapper.ts";
 export { createPortmapPlugin } from "./portmap.ts";
+export { reclaimAttachments, reclaimPredecessor } from "./reclaim.ts";
+export { releaseAttachment } from "./release.ts";
 export { avoidStaleIdentity } from "./stale-identity.ts";

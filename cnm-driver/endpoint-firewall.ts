@@ -1,15 +1,17 @@
 import { ADDRESS_BINDING, buildBindingEntry } from "../firewall/address-binding.ts";
-import type { FirewallEntry } from "../firewall/commands.ts";
+import { belongsTo, type FirewallEntry } from "../firewall/commands.ts";
 import { buildDockerPortsEntry, DOCKER_PORTS } from "../firewall/docker-gateway.ts";
 import { addFirewall, checkFirewall, removeFirewall, type TableCache } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
 import { allowLoopback } from "../firewall/host-ports.ts";
+import { wasFirewallUsed } from "../firewall/lock.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
 import type { Owner } from "../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
+import { clearAddresses, type Release, release } from "../firewall/release.ts";
 import { leaseNetwork } from "../ipam/docker-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { formatIp, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { formatIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { hostVethName } from "./endpoint-link.ts";
@@ -59,9 +61,24 @@ export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec, 
   }
 }
 
-/** Removes the endpoint's masquerading, host ports and address binding. */
-export function removeEndpointFirewall(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  flushUdpFlows(kernel, { removed: removeFirewall(kernel, files, TABLES, firewallOwner(overlay, endpoint)) });
+/** Runs the release operation for an endpoint. */
+export function releaseEndpoint(
+  kernel: Kernel,
+  files: Files,
+  overlay: string,
+  endpoint: string,
+  resources: Omit<Release, "isOwner">,
+): void {
+  release(kernel, files, { ...resources, isOwner: belongsTo(firewallOwner(overlay, endpoint)) });
+}
+
+/** Removes the firewall entries that a previous holder has left for a new endpoint's addresses. */
+export function clearEndpointAddresses(kernel: Kernel, files: Files, overlay: string, endpoint: EndpointRecord): void {
+  if (wasFirewallUsed(files)) clearAddresses(kernel, files, leaseNetwork(overlay, 4), listEndpointIps(endpoint));
+}
+
+export function listEndpointIps({ addresses }: EndpointRecord): Ip[] {
+  return addresses.map((address) => parsePrefix(address).ip);
 }
 
 /** Removes the host ports only. */
@@ -80,8 +97,7 @@ function buildFirewallEntries(spec: EndpointFirewallSpec): FirewallEntry[] {
   const entries = network.internal ? [] : buildNatEntries(spec);
   if (bindsAddresses !== true) return entries;
   const owner = firewallOwner(network.overlay, endpoint.id);
-  const addresses = endpoint.addresses.map((address) => parsePrefix(address).ip);
-  return [...entries, buildBindingEntry(owner, hostVethName(endpoint.id), endpoint.mac, addresses)];
+  return [...entries, buildBindingEntry(owner, hostVethName(endpoint.id), endpoint.mac, listEndpointIps(endpoint))];
 }
 
 function buildNatEntries({ network, endpoint, overlayRanges }: EndpointFirewallSpec): FirewallEntry[] {

@@ -13,7 +13,14 @@ import {
   toFlatField,
 } from "./binding.ts";
 import { ensureBridge, removeBridge, removeGateways } from "./bridge.ts";
-import { addEndpointFirewall, buildFirewallSpec, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
+import {
+  addEndpointFirewall,
+  buildFirewallSpec,
+  clearEndpointAddresses,
+  closePorts,
+  listEndpointIps,
+  releaseEndpoint,
+} from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
 import type { GatewayTakeover } from "./gateway/takeover.ts";
@@ -174,7 +181,7 @@ export class NetworkDriver {
   }
 
   async createEndpoint(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
-    const { store } = this.#dependencies;
+    const { store, kernel, files } = this.#dependencies;
     const request = readCreateEndpoint(body);
     const { overlay: name, isBound } = this.#requireNetwork(request);
     if (isBound === true) await this.rebind(name, overlays);
@@ -191,6 +198,7 @@ export class NetworkDriver {
       // Record the lease before the endpoint. Otherwise the endpoint record would make an abandoned lease for the same
       // address appear to be in use.
       this.#recordLeases(network, record);
+      if (existing === undefined) clearEndpointAddresses(kernel, files, network.overlay, record);
       store.putEndpoint(record);
       this.#connect(record, network, mtu);
     } catch (error) {
@@ -277,8 +285,10 @@ export class NetworkDriver {
     const { store, kernel, files } = this.#dependencies;
     const { network, endpoint } = readEndpointRequest(body);
     const overlay = store.network(network)?.overlay;
-    if (overlay !== undefined) removeEndpointFirewall(kernel, files, overlay, endpoint);
     const existing = store.endpoint(endpoint);
+    // The link and the leases stay until Docker deletes the endpoint.
+    const listAddresses = (): Ip[] => (existing === undefined ? [] : listEndpointIps(existing));
+    if (overlay !== undefined) releaseEndpoint(kernel, files, overlay, endpoint, { usesFirewall: true, listAddresses });
     if (existing === undefined) return {};
     const { sandbox: _sandbox, routes: _routes, gateway: _gateway, ...rest } = existing;
     store.putEndpoint({ ...rest, joined: false, ports: [] });
@@ -320,11 +330,14 @@ export class NetworkDriver {
   /** Removes an endpoint and all its resources. */
   destroyEndpoint(endpoint: EndpointRecord): void {
     const { store, kernel, files } = this.#dependencies;
-    removePair(kernel, endpoint.id);
-    const overlay = store.network(endpoint.network)?.overlay;
-    // Docker's Leave call has already removed the firewall entries of an endpoint that is not joined.
-    if (overlay !== undefined && endpoint.joined) removeEndpointFirewall(kernel, files, overlay, endpoint.id);
-    this.#releaseLeases(store.network(endpoint.network), endpoint);
+    const network = store.network(endpoint.network);
+    // Docker may have reallocated the addresses, so only those in the endpoint's own firewall entries lose their flows.
+    releaseEndpoint(kernel, files, network?.overlay ?? "", endpoint.id, {
+      detach: [() => removePair(kernel, endpoint.id)],
+      // Docker's Leave call has already removed the firewall entries of an endpoint that is not joined.
+      usesFirewall: network !== undefined && endpoint.joined,
+      releaseLeases: () => this.#releaseLeases(network, endpoint),
+    });
     store.removeEndpoint(endpoint.id);
     if (endpoint.joined) this.#handleLeft(endpoint);
   }

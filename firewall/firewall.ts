@@ -36,11 +36,11 @@ import { restoreTable } from "./restore.ts";
  * Adds the entries, at most one per table, in a single transaction. If another container holds one of the keys, throws
  * `conflict` and changes nothing. Replaces stale elements left by the same owner, by a previous holder of its
  * addresses, or by a container that disappeared without DEL. Records the entries, so that they can be restored after a
- * ruleset flush.
+ * ruleset flush. Returns the comments of the other owners whose elements were replaced.
  */
-export function addFirewall(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): void {
-  if (entries.length === 0) return;
-  withFirewallLock(files, () => {
+export function addFirewall(kernel: Kernel, files: Files, entries: readonly FirewallEntry[]): string[] {
+  if (entries.length === 0) return [];
+  return withFirewallLock(files, () => {
     const nft = kernel.nftables;
     const records = new FirewallRecords(kernel, files);
     const planAddition = (entry: FirewallEntry): Addition => {
@@ -51,13 +51,13 @@ export function addFirewall(kernel: Kernel, files: Files, entries: readonly Fire
       return { entry, existingChains, commands: buildAddCommands(entry, existingChains), replacedOwners: [] };
     };
     try {
-      commit(nft, records, entries.map(planAddition));
+      return commit(nft, records, entries.map(planAddition));
     } catch (error) {
       const isDamaged = hasErrno(error, "ENOENT");
       if (!isDamaged && !hasErrno(error, "EEXIST")) throw error;
       const replan = (entry: FirewallEntry) =>
         isDamaged ? planAfterRestore(kernel, records, entry) : planReplacement(kernel, entry);
-      commit(nft, records, entries.map(replan));
+      return commit(nft, records, entries.map(replan));
     }
   });
 }
@@ -76,7 +76,7 @@ interface Addition {
  * Applies the additions to the kernel, and then writes the records. If the process is killed between these steps, the
  * agent later creates the missing records from the kernel's rules.
  */
-function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): void {
+function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): string[] {
   nft.run(additions.flatMap(({ commands }) => commands));
   for (const { entry, existingChains, replacedOwners } of additions) {
     for (const owner of replacedOwners) records.remove(entry.table, owner);
@@ -86,6 +86,9 @@ function commit(nft: Nftables, records: FirewallRecords, additions: readonly Add
     }
     if (entry.elements.length > 0) records.write(entry.table, ownerComment(entry.owner), entry);
   }
+  return additions.flatMap(({ entry, replacedOwners }) =>
+    replacedOwners.filter((owner) => owner !== ownerComment(entry.owner)),
+  );
 }
 
 /**

@@ -78,7 +78,7 @@ function createUnknownHolderCheck(kernel: Kernel, links: readonly Link[]): (ip: 
 }
 
 /** Extracts the container's address from a map value, or from the key of a verdict map. */
-function elementAddresses({ key, data }: FirewallElement): Ip[] {
+export function elementAddresses({ key, data }: FirewallElement): Ip[] {
   const [address] = [data[0], ...key].flatMap((field) => (field && tryParseIp(field)) || []);
   return address === undefined ? [] : [address];
 }

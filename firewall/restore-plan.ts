@@ -85,7 +85,7 @@ export function planRestore(state: TableState): RestorePlan {
 
 /**
  * Selects the records that still apply. If a container disappeared without DEL, its record applies only while its rules
- * are intact. Its rules therefore stay until a DEL or GC removes them, but are not restored after a flush.
+ * are intact. Its rules therefore stay until the container is released, but are not restored after a flush.
  */
 function selectCurrentRecords(
   { records, holders }: TableState,

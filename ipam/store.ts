@@ -83,6 +83,11 @@ export class LeaseStore {
     return this.#directory.exists() ? this.locked(action) : undefined;
   }
 
+  /** Releases the previous boot's leases now, instead of at the next operation. */
+  releasePreviousBoot(): void {
+    if (isFromEarlierBoot(this.#files, this.#indexPath, this.#options.bootId)) this.lockedIfPresent(() => {});
+  }
+
   /**
    * Removes the network's directory and index unless it has leases. This also removes the lock file, so the caller must
    * be the only process that allocates addresses on the network.

@@ -90,6 +90,24 @@ export function tryOr<T, F = T>(action: () => T, fallback: F): T | F {
   }
 }
 
+/** Runs every step even if some fail, then throws an AggregateError with all failures. */
+export function runAllSteps(steps: readonly (() => unknown)[]): void {
+  const failures: unknown[] = [];
+  for (const step of steps) {
+    try {
+      step();
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  throwAll(failures);
+}
+
+/** Throws an AggregateError unless `failures` is empty. */
+export function throwAll(failures: readonly unknown[]): void {
+  if (failures.length > 0) throw new AggregateError(failures, failures.map(messageOf).join("; "));
+}
+
 /** Returns the result of a synchronous `action`, or undefined if the action fails with one of the errno names. */
 export function ignoreErrno<T>(errnos: readonly string[], action: () => T): T | undefined {
   try {

@@ -1,12 +1,16 @@
+import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
 import { formatCount, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
+import { listReclaimableLeases, reclaimAttachments } from "../../cni/reclaim.ts";
+import type { ReleaseHost } from "../../cni/release.ts";
+import { podmanFilePath } from "../../inventory/adapters/file/podman-files.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
-import { collectGarbage, releaseSelected } from "../../ipam/gc.ts";
+import { selectUnlisted } from "../../ipam/gc.ts";
 import { formatHolders, type HolderCount } from "../../ipam/holders.ts";
-import { leasesForInterface, type Owner } from "../../ipam/lease.ts";
+import type { Owner } from "../../ipam/lease.ts";
 import { type RangeSet, rangeFor } from "../../ipam/range.ts";
 import { type LeaseStore, openStore } from "../../ipam/store.ts";
 import { computeUsage, listNetworks, type Usage } from "../../ipam/usage.ts";
@@ -18,8 +22,10 @@ import { readTextFile } from "../../lib/storage/text-file.ts";
 import { findLeakedLeases } from "../leaked-leases.ts";
 import { readConfiguredNetworks } from "./cni-networks.ts";
 import { readDockerHolderNames, readDockerRanges } from "./docker-leases.ts";
+import { type LeasePool, releaseLeaseHolders } from "./release-leases.ts";
 
 const LOCK_WAIT_MS = 10_000;
+const PODMAN_ID = /^[0-9a-f]{64}$/;
 
 interface Options {
   readonly dataDir?: string;
@@ -53,7 +59,8 @@ export function addIpam(program: Command, app: App): void {
       `
 The --valid file is a JSON list in the CNI format cni.dev/valid-attachments:
   [{"containerID": "…", "ifname": "eth0"}]
-Without --valid or --leaked, the command releases only empty lease files and leases from earlier boots.`,
+Releasing an address also removes its link, host ports and names. Without --valid or --leaked,
+the command never releases the address of a running container.`,
     )
     .action((options: GcOptions) => runGarbageCollection(app, options));
 }
@@ -216,7 +223,7 @@ interface GcOptions extends Options {
 }
 
 function runGarbageCollection(app: App, options: GcOptions): void {
-  const dataDir = options.dataDir ?? app.settings().config.data_dir;
+  const dataDir = resolve(options.dataDir ?? app.settings().config.data_dir);
   const store = openLeaseStore(app, dataDir, options.network);
   const survey = store.survey();
   if (survey === undefined) {
@@ -227,22 +234,31 @@ function runGarbageCollection(app: App, options: GcOptions): void {
     });
   }
   const valid = options.valid === undefined ? undefined : readValidAttachments(options.valid);
-  const fromEarlierBoot = new Set(survey.earlierBoot);
-  const findLeaked =
-    options.leaked === true ? (leases: readonly HeldLease[]) => requireLeaked(app, store, leases) : undefined;
-  const current = survey.held.filter((lease) => !fromEarlierBoot.has(lease));
-  const unwanted = findLeaked?.(current) ?? current.filter((lease) => valid !== undefined && !isValid(lease, valid));
+  const select = (leases: readonly HeldLease[]): readonly HeldLease[] => {
+    if (options.leaked === true) return requireLeaked(app, store, leases);
+    return valid === undefined ? [] : selectUnlisted(leases, valid);
+  };
+  const host: ReleaseHost = { kernel: () => app.kernel, files: app.files };
   const stale = listStaleAddresses(survey);
+  // This call also rejects --leaked before anything changes.
+  const unwanted = select(survey.held.filter((lease) => !survey.earlierBoot.includes(lease)));
+  const listCandidates = (): string[] =>
+    [...listReclaimableLeases(host, dataDir, store), ...unwanted].map(({ ip }) => formatIp(ip));
   const { addresses, failures } =
     options.dryRun === true
-      ? { addresses: [...stale, ...unwanted.map(({ ip }) => formatIp(ip))], failures: [] }
-      : releaseLeases(store, stale, valid, findLeaked);
+      ? { addresses: [...new Set([...stale, ...listCandidates()])], failures: [] }
+      : releaseGarbage(host, { dataDir, store, findTaskFile: (id) => findTaskFile(app, id) }, stale, select);
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
     ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
     ...failures.map((failure) => `failed: ${failure}`),
     `${formatCount(addresses.length, "address")} in ${options.network}`,
   ]);
   if (failures.length > 0) app.exitCode = EXIT.bad;
+}
+
+function findTaskFile(app: App, containerId: string): string | undefined {
+  if (!PODMAN_ID.test(containerId)) return undefined;
+  return podmanFilePath(app.inspectSettings().config.task_dir, bootId(), containerId);
 }
 
 function requireLeaked({ kernel }: App, store: LeaseStore, leases: readonly HeldLease[]): HeldLease[] {
@@ -261,27 +277,28 @@ function listStaleAddresses(survey: ReturnType<LeaseStore["survey"]>): string[] 
 }
 
 /**
- * Opening the store releases the `stale` addresses. If `valid` is given, the leases of all other attachments are
- * released too, and so are the leases that `findLeaked` selects. Returns only the addresses that were released.
+ * Releases the attachments that are provably gone, and the holders of the leases that `select` returns. Opening the
+ * store releases the `stale` addresses. Returns only the addresses that were released.
  */
-function releaseLeases(
-  store: LeaseStore,
+function releaseGarbage(
+  host: ReleaseHost,
+  pool: LeasePool,
   stale: readonly string[],
-  valid: readonly Owner[] | undefined,
-  findLeaked: (leases: readonly HeldLease[]) => readonly HeldLease[] = () => [],
+  select: (leases: readonly HeldLease[]) => readonly HeldLease[],
 ): { addresses: string[]; failures: string[] } {
-  const { released, failures } =
-    valid === undefined ? releaseSelected(store, findLeaked) : collectGarbage(store, valid);
+  const { dataDir, store } = pool;
+  const results = [
+    reclaimAttachments(host, { pool: { dataDir, network: store.network }, waitMs: LOCK_WAIT_MS }),
+    releaseLeaseHolders(host, pool, select),
+  ];
+  const released = results.flatMap((result) => result.released);
+  const failures = results.flatMap((result) => result.failures);
   const remaining = new Set(listStaleAddresses(store.survey()));
   const kept = stale.filter((address) => remaining.has(address));
   return {
     addresses: [...new Set([...stale.filter((address) => !remaining.has(address)), ...released.map(formatIp)])],
     failures: [...failures.map(messageOf), ...kept.map((address) => `the lease of ${address} was not removed`)],
   };
-}
-
-function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {
-  return valid.some(({ id, ifname }) => id === lease.holder.id && leasesForInterface([lease], ifname).length > 0);
 }
 
 function readValidAttachments(path: string): Owner[] {

@@ -1,5 +1,7 @@
+import { bootId } from "../../agent/host/process.ts";
 import type { Host } from "../../cni/protocol.ts";
 import { serve } from "../../cni/serve.ts";
+import { podmanFilePath } from "../../inventory/adapters/file/podman-files.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/formats/object.ts";
@@ -66,9 +68,10 @@ function callPlugin(
   const { container_id: container, network, network_options: options } = attachment;
   const cni = buildCniConfig(network, app.files, config.cni_dir);
   const dcosNet = isObject(cni["dcosNet"]) ? cni["dcosNet"] : {};
+  const taskFile = podmanFilePath(config.task_dir, bootId(), container);
   const input = {
     ...cni,
-    dcosNet: { ...dcosNet, names: buildNameSettings(app, config, network, dcosNet["names"]) },
+    dcosNet: { ...dcosNet, names: buildNameSettings(app, config, network, dcosNet["names"]), taskFile },
     runtimeConfig: {
       portMappings: (attachment.port_mappings ?? []).flatMap(expandPortMapping),
       ips: options.static_ips ?? [],

@@ -1,4 +1,5 @@
 import { bootId } from "../../agent/host/process.ts";
+import { withdrawTaskAddresses } from "../../cni/task-file.ts";
 import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../inventory/adapters/file/podman-files.ts";
 import { contains, formatIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { readArray, readString } from "../../lib/formats/lenient-json.ts";
@@ -32,12 +33,9 @@ export class ContainerNames {
   }
 
   /** Removes the container's addresses on one network from its task file. */
-  remove({ container_id: id, container_name: name, network_options, network }: Attachment): void {
+  remove({ container_id: id, network }: Attachment): void {
     if (this.#directory === "") return;
-    const remaining = this.#readAddresses(id).filter((address) => !isOnNetwork(network, address));
-    const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
-    if (remaining.length === 0) this.#files.remove(this.#path(id));
-    else this.#write(id, [...new Set([name, ...aliases])], remaining);
+    withdrawTaskAddresses(this.#files, this.#path(id), (address) => isOnNetwork(network, address));
   }
 
   /** Returns a container's registered names, with its own name first, and its addresses on one network. */

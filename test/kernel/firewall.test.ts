@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { expect } from "chai";
 import type { FirewallEntry } from "../../firewall/commands.ts";
+import { belongsTo } from "../../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import { flushUdpFlows } from "../../firewall/flows.ts";
 import { allowLoopback, openHostPorts } from "../../firewall/host-ports.ts";
@@ -8,6 +9,8 @@ import { buildMacSpoofEntry, MAC_SPOOF } from "../../firewall/macspoof.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../../firewall/masquerade.ts";
 import type { Owner } from "../../firewall/owner.ts";
 import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../../firewall/portmap-rules.ts";
+import { release } from "../../firewall/release.ts";
+import type { Flow, FlowSource } from "../../kernel/conntrack/conntrack.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { eventuallyEquals } from "../support/lab/lab.ts";
@@ -280,6 +283,24 @@ describe("firewall on the real kernel", () => {
     } finally {
       client.close();
     }
+  });
+
+  it("selects a container's flows by their source, and deletes them with its release", async () => {
+    add(ports(WEB, [mapping("udp", 5353, 80)]));
+    add(buildMasqueradeEntries({ owner: JOB, addresses: JOB_ADDRESSES, excludes: [] }));
+    expect(await requestUdp(net.outside, "192.0.2.1", 5353)).to.equal("web sees 192.0.2.2");
+    expect(await requestUdp(net.job, "192.0.2.2", 99)).to.equal("outside sees 192.0.2.1");
+    const [inbound, outbound] = net.host.conntrack.list(4).sort((a, b) => b.destinationPort - a.destinationPort);
+    if (inbound === undefined || outbound === undefined) throw new Error("expected two flows");
+    const select = (only: FlowSource): Flow[] => {
+      const seen: Flow[] = [];
+      net.host.conntrack.delete(4, (flow) => seen.push(flow) < 0, only);
+      return seen;
+    };
+    expect(select({ direction: "reply", source: inbound.replySource })).to.deep.equal([inbound]);
+    expect(select({ direction: "original", source: outbound.source })).to.deep.equal([outbound]);
+    release(net.host, net.files, { isOwner: belongsTo(WEB), usesFirewall: true });
+    expect(net.host.conntrack.list(4)).to.deep.equal([outbound]);
   });
 
   it("preserves flows to the same port on other machines", async () => {

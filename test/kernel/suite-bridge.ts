@@ -33,9 +33,14 @@ const PROGRAM = { name: "dcos", load: () => ({ plugin, answer: executeCall }) };
 export class BridgeBench {
   readonly directory = mkdtempSync(join(tmpdir(), "dcos-net-bridge-"));
   readonly container: ReturnType<Fixture["another"]>;
-  /** The real file system, with locks private to this test. */
+  /** The real file system, with locks and records private to this test. */
   readonly files: Files = {
     ...linuxFiles,
+    read: (path, limit) => linuxFiles.read(this.#own(path), limit),
+    write: (path, content, mode) => linuxFiles.write(this.#own(path), content, mode),
+    remove: (path) => linuxFiles.remove(this.#own(path)),
+    list: (path) => linuxFiles.list(this.#own(path)),
+    makeDirectory: (path, mode) => linuxFiles.makeDirectory(this.#own(path), mode),
     stat: (path) => linuxFiles.stat(this.#own(path)),
     lock: (path, waitMs) => linuxFiles.lock(this.#own(path), waitMs),
     lockByte: (path, offset, waitMs) => linuxFiles.lockByte(this.#own(path), offset, waitMs),
@@ -47,7 +52,7 @@ export class BridgeBench {
   }
 
   #own(path: string): string {
-    return path.startsWith("/run/") ? join(this.directory, path.slice(path.lastIndexOf("/"))) : path;
+    return path.replace(/^\/run\/dcos-net(?=\/|$)/, this.directory);
   }
 
   /** Returns a configuration with one IPv4 range and the given overrides. */

@@ -8,6 +8,11 @@ export function podmanFileName(bootId: string, containerId: string): string {
   return `${filePrefix(bootId)}${containerId.slice(0, 12)}.json`;
 }
 
+/** Returns undefined if task files are disabled. */
+export function podmanFilePath(taskDir: string, bootId: string, containerId: string): string | undefined {
+  return taskDir === "" ? undefined : `${taskDir}/${podmanFileName(bootId, containerId)}`;
+}
+
 /** Returns true if the file describes a Podman container that a reboot has ended. */
 export function isPreviousBootFile(name: string, bootId: string): boolean {
   return PODMAN_FILE.test(name) && !name.startsWith(filePrefix(bootId));

@@ -8,6 +8,7 @@ import { openPluginSocket, type PluginSocket } from "../../../cnm-driver/socket.
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
+import type { Files } from "../../../lib/storage/files.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
@@ -105,21 +106,25 @@ export class DockerPlugin {
     this.#socket = openPluginSocket(this.path, (method, text) => this.#driver.answer(method, text));
   }
 
-  #newDriver(): DockerDriver {
+  get files(): Files {
     // The machine's own lock directory is writable only by root.
     const redirect = (path: string): string => path.replace(/^\/run\/dcos-net/, join(this.directory, ".dcos-net"));
+    return {
+      ...linuxFiles,
+      makeDirectory: (path, mode) => linuxFiles.makeDirectory(redirect(path), mode),
+      lock: (path, waitMs) => linuxFiles.lock(redirect(path), waitMs),
+      list: (path) => linuxFiles.list(redirect(path)),
+      read: (path, limit) => linuxFiles.read(redirect(path), limit),
+      write: (path, content, mode) => linuxFiles.write(redirect(path), content, mode),
+      remove: (path) => linuxFiles.remove(redirect(path)),
+      stat: (path) => linuxFiles.stat(redirect(path)),
+    };
+  }
+
+  #newDriver(): DockerDriver {
     return new DockerDriver({
       kernel: this.kernel,
-      files: {
-        ...linuxFiles,
-        makeDirectory: (path, mode) => linuxFiles.makeDirectory(redirect(path), mode),
-        lock: (path, waitMs) => linuxFiles.lock(redirect(path), waitMs),
-        list: (path) => linuxFiles.list(redirect(path)),
-        read: (path, limit) => linuxFiles.read(redirect(path), limit),
-        write: (path, content, mode) => linuxFiles.write(redirect(path), content, mode),
-        remove: (path) => linuxFiles.remove(redirect(path)),
-        stat: (path) => linuxFiles.stat(redirect(path)),
-      },
+      files: this.files,
       clock: systemClock,
       log: QUIET,
       stateDir: join(this.directory, "state"),

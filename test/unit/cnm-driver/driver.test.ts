@@ -1,4 +1,7 @@
 import { expect } from "chai";
+import { openHostPorts } from "../../../firewall/host-ports.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../../firewall/portmap-rules.ts";
+import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import {
   BOTH,
   createEndpointCall,
@@ -197,6 +200,24 @@ describe("the Docker drivers on their socket", () => {
     await plugin.call("IpamDriver.ReleaseAddress", { PoolID: POOL4, Address: "9.0.1.254" });
     expect(plugin.driver.store.endpoints()).to.deep.equal([]);
     expect(names()).to.deep.equal(["lo", "d-dcos"]);
+    expect(tableNames()).to.deep.equal([]);
+  });
+
+  it("delete a leaving container's flows", async () => {
+    await live(BEFORE_LEAVE);
+    const ends = { source: parseIp("9.0.1.254"), destination: parseIp("192.0.2.1"), replySource: parseIp("192.0.2.1") };
+    plugin.kernel.addFlow({ protocol: 6, ...ends, sourcePort: 40_000, destinationPort: 80, replySourcePort: 80 });
+    await plugin.call("NetworkDriver.Leave", { NetworkID: NETWORK, EndpointID: ENDPOINT });
+    expect(plugin.kernel.conntrack.list(4)).to.deep.equal([]);
+  });
+
+  it("clear a host port that leads to a new endpoint's address", async () => {
+    const owner = { network: "dcos.docker", containerId: "gone", ifname: "docker" };
+    const mappings = [{ hostPort: 8080, containerPort: 80, protocol: "tcp" }] as const;
+    const request = { owner, addresses: [parsePrefix("9.0.1.254/25")], mappings, ...DEFAULT_NAT_OPTIONS };
+    openHostPorts(plugin.kernel, plugin.files, buildHostPortEntries(request));
+    expect(tableNames()).to.deep.equal(["dcos_host_ports"]);
+    await live(BEFORE_JOIN);
     expect(tableNames()).to.deep.equal([]);
   });
 
