@@ -39,6 +39,7 @@ import {
   type TestEnd,
 } from "./model.ts";
 import { formatProbedPort, readPortRule, readProbedPort } from "./port.ts";
+import { isServiceValue } from "./service-selector.ts";
 
 const POLICY_KEYS = ["name", "description", "mode", "tasks", "ingress", "egress", "tests"];
 const POLICY_HINTS = {
@@ -47,11 +48,12 @@ const POLICY_HINTS = {
   podSelector: 'select tasks with "tasks: { labels: { KEY: VALUE } }"',
   policyTypes: 'a policy affects a direction if it has the key "ingress" or "egress"',
 };
-const SELECTOR_KEYS = ["framework", "name", "network", "group", "labels"];
+const SELECTOR_KEYS = ["service", "framework", "name", "network", "group", "labels"];
 const SELECTOR_HINTS = {
   podSelector: 'write "labels: { KEY: VALUE }"',
   matchLabels: 'write "labels: { KEY: VALUE }"',
-  namespaceSelector: 'write "framework: NAME"',
+  namespaceSelector: 'write service: "*.GROUP"',
+  project: 'write service: "*.PROJECT"',
   ipBlock: 'write "addresses: PREFIX", optionally with "except"',
   cidr: 'write "addresses: PREFIX"',
   nodes: 'to select the nodes, write the word "nodes" as a list entry, without a colon',
@@ -129,6 +131,9 @@ function readSelector(value: unknown, path: Path): Selector {
     if (match.values.includes("")) throw new PolicyError([...path, key], "empty; specify a value or remove the key");
     const invalid = key === "group" ? match.values.find((group) => !isSelectableWord(group)) : undefined;
     if (invalid !== undefined) throw new PolicyError([...path, key], `no task can have the group ${quote(invalid)}`);
+    const malformed = key === "service" ? match.values.find((each) => !isServiceValue(each)) : undefined;
+    if (malformed !== undefined)
+      throw new PolicyError([...path, key], `${quote(malformed)} is not SERVICE, SERVICE.GROUP or "*.GROUP"`);
     return [[key, match] as const];
   });
   const labels = rawLabels === undefined ? [] : readLabels(rawLabels, [...path, "labels"]);

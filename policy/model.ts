@@ -30,6 +30,8 @@ export interface Match {
 
 /** All conditions must match. An empty selector matches every workload, but no node and no external address. */
 export interface Selector {
+  /** See service-selector.ts. */
+  readonly service?: Match;
   readonly framework?: Match;
   readonly name?: Match;
   readonly network?: Match;

@@ -1,11 +1,15 @@
 import { formatService } from "../inventory/workload.ts";
 import { formatInline } from "./format.ts";
 import type { Identity, Match, Selector } from "./model.ts";
+import { formatServiceValue, matchesService, parseService } from "./service-selector.ts";
 
 const MAX_EXAMPLES = 64;
 
 export function selects(selector: Selector, identity: Identity): boolean {
-  const { framework, name, network, group, labels } = selector;
+  const { service, framework, name, network, group, labels } = selector;
+  if (service !== undefined && service.values.some((each) => matchesService(each, identity)) === service.negated) {
+    return false;
+  }
   if (!matches(framework, identity.framework) || !matches(name, identity.name)) return false;
   if (!matches(network, identity.network)) return false;
   if (group !== undefined && identity.groups.some((each) => group.values.includes(each)) === group.negated) {
@@ -43,7 +47,7 @@ export function listExamples({ labels = {}, ...fields }: Selector): Identity[] |
     Object.entries(fields).every(([key, match]) =>
       expand(match, (identity, value) => ({
         ...identity,
-        ...(key === "group" ? { groups: [value] } : { [key]: value }),
+        ...(key === "service" ? parseService(value) : key === "group" ? { groups: [value] } : { [key]: value }),
       })),
     ) &&
     Object.entries(labels).every(([key, match]) =>
@@ -53,8 +57,10 @@ export function listExamples({ labels = {}, ...fields }: Selector): Identity[] |
 }
 
 /** Formats an identity like a selector. */
-export function formatIdentity({ framework, name, network, groups, labels }: Identity): string {
-  const values = { framework, name, network, group: groups[0], labels: Object.keys(labels).length > 0 && labels };
+export function formatIdentity(identity: Identity): string {
+  const { framework, name, network, groups, labels } = identity;
+  const [service, group] = [formatServiceValue(identity), groups[0]];
+  const values = { service, framework, name, network, group, labels: Object.keys(labels).length > 0 && labels };
   return formatInline(Object.fromEntries(Object.entries(values).filter(([, value]) => value)));
 }
 

@@ -1,5 +1,6 @@
 import { EXECUTOR_REMEDY } from "../lib/dcos/mesos-agent-port.ts";
 import { formatList } from "../lib/log.ts";
+import { findClosestMatch } from "../lib/text/nearest.ts";
 import { evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
 import type { Path } from "./fields.ts";
@@ -44,6 +45,8 @@ export interface Executors {
 interface TaskFinder extends Omit<RunningTasks, "workloads"> {
   select(selector: Selector): readonly Subject[];
   readonly names: ReadonlySet<string>;
+  /** Each `SERVICE.GROUP`, with its service. */
+  readonly services: ReadonlyMap<string, string | undefined>;
 }
 
 /**
@@ -103,13 +106,17 @@ function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder
   });
   const select = (selector: Selector): Subject[] =>
     (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => selects(selector, workload));
-  return { ...rest, select, names: new Set(workloads.flatMap(({ name }) => name ?? [])) };
+  const services = new Map(workloads.map((workload) => [formatSubject(workload), workload.service]));
+  return { ...rest, select, services, names: new Set(workloads.flatMap(({ name }) => name ?? [])) };
 }
 
 /** Keeps one of the workloads that no selector or port name can distinguish. */
 function withoutReplicas(workloads: readonly Subject[]): Subject[] {
-  const keyOf = ({ framework, name, network, groups, labels, ports }: Subject): string =>
-    JSON.stringify([framework, name, network, groups, labels, ports.map(({ host: _, ...port }) => port)]);
+  const keyOf = (subject: Subject): string => {
+    const { framework, name, network, groups, labels } = subject;
+    const ports = subject.ports.map(({ host: _, ...port }) => port);
+    return JSON.stringify([formatSubject(subject), framework, name, network, groups, labels, ports]);
+  };
   return [...new Map(workloads.map((workload) => [keyOf(workload), workload])).values()];
 }
 
@@ -123,11 +130,12 @@ function listPeerSelectors(policy: Policy): { path: Path; selector: Selector }[]
   );
 }
 
-function* reviewSubject(selector: Selector, { select, names, hostMode, overlays }: TaskFinder): Generator<string> {
+function* reviewSubject(selector: Selector, tasks: TaskFinder): Generator<string> {
+  const { select, hostMode, overlays } = tasks;
   const selected = select(selector);
   const onHost = hostMode.filter((task) => selects(selector, task));
   const offOverlay = selected.filter(({ network }) => !overlays.has(network ?? ""));
-  if (selected.length + onHost.length === 0) yield describeUnmatched(selector, names);
+  if (selected.length + onHost.length === 0) yield describeUnmatched(selector, tasks);
   if (onHost.length > 0) yield `the policy has no effect on tasks in host mode: ${listNames(onHost)}`;
   if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
 }
@@ -178,26 +186,36 @@ function* reviewExecutors(
 
 function reviewLabels(selector: Selector): string | undefined {
   const isBound = [selector.framework, selector.network].some((match) => match !== undefined && !match.negated);
-  if (isBound || selector.labels === undefined) return undefined;
-  return `any task can give itself the labels in ${formatSelector(selector)}; add "framework" or "network" to this peer`;
+  const hasGroup = selector.service?.negated === false && selector.service.values.every((each) => each.includes("."));
+  if (isBound || hasGroup || selector.labels === undefined) return undefined;
+  return `any task can give itself the labels in ${formatSelector(selector)}; add "framework", "network" or a "service" with its group to this peer`;
 }
 
-function reviewPeer(selector: Selector, { select, names, hostMode }: TaskFinder): string | undefined {
+function reviewPeer(selector: Selector, tasks: TaskFinder): string | undefined {
+  const { select, hostMode } = tasks;
   const isEveryTask = Object.keys(selector).length === 0;
   const onHost = isEveryTask ? [] : hostMode.filter((task) => selects(selector, task));
   if (onHost.length > 0) {
     return `tasks in host mode count as their node, so only the peer "nodes" matches them: ${listNames(onHost)}`;
   }
   if (isEveryTask || select(selector).length > 0) return undefined;
-  return describeUnmatched(selector, names);
+  return describeUnmatched(selector, tasks);
 }
 
 /** A policy uses a task's discovery name, which frameworks derive from the task's name with other delimiters. */
-function describeUnmatched(selector: Selector, names: ReadonlySet<string>): string {
+function describeUnmatched(selector: Selector, { names, services }: TaskFinder): string {
+  const unmatched = `${formatSelector(selector)} matches no running task`;
+  const [wanted] = selector.service?.negated === false ? selector.service.values : [];
+  if (wanted !== undefined && !services.has(wanted)) {
+    // A service whose name has a dot matches only together with its group.
+    const dotted = wanted.includes(".") ? services.entries().find(([, service]) => service === wanted)?.[0] : undefined;
+    const closest = dotted ?? findClosestMatch(wanted, new Set(services.keys()));
+    if (closest !== undefined) return `${unmatched}; did you mean the service ${closest}?`;
+  }
   const toWords = (name: string): string => name.replaceAll(/[^a-z\d]+/gi, " ").trim();
   const unknown = (selector.name?.values ?? []).filter((name) => !names.has(name)).map(toWords);
   const similar = unknown.length === 0 ? undefined : names.values().find((name) => unknown.includes(toWords(name)));
-  return `${formatSelector(selector)} matches no running task${similar ? `; did you mean the name ${similar}?` : ""}`;
+  return similar ? `${unmatched}; did you mean the name ${similar}?` : unmatched;
 }
 
 /** Repeats a test with running tasks, which can have more labels and named ports than the test mentions. */

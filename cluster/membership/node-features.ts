@@ -1,4 +1,4 @@
-import { POLICY_FEATURE } from "../definition/kinds/policy.ts";
+import { POLICY_FEATURE, POLICY_SERVICE_FEATURE } from "../definition/kinds/policy.ts";
 import { DEFINITION_FEATURE } from "../definition/support.ts";
 import { listEncryptionFeatures } from "../encryption/support.ts";
 import { NAT_FEATURE } from "../nat/support.ts";
@@ -17,5 +17,11 @@ export function listNodeFeatures(config: { readonly migration_mode: string }): s
   // The DC/OS mode does not use nftables.
   const optional =
     config.migration_mode === "dcos" ? [] : [POLICY_FEATURE, CANARY_FEATURE, NAT_FEATURE, UDP_FLOWS_FEATURE];
-  return [DEFINITION_FEATURE, ISOLATION_FEATURE, ...listEncryptionFeatures(config), ...optional];
+  return [
+    DEFINITION_FEATURE,
+    ISOLATION_FEATURE,
+    POLICY_SERVICE_FEATURE,
+    ...listEncryptionFeatures(config),
+    ...optional,
+  ];
 }

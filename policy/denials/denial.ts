@@ -1,5 +1,6 @@
 import { evaluate } from "../evaluate.ts";
 import type { Connection, ConnectionEnd, Decision, Direction, Identity, Policy } from "../model.ts";
+import { formatSubject } from "../selector.ts";
 
 /** One end of a denied connection. The replicas of a service are one party. */
 export type Party =
@@ -10,6 +11,7 @@ export type Party =
   /** An overlay address that no known container held. */
   | { readonly kind: "unknown"; readonly address: string };
 
+/** The records of older releases have no `service` and no `serviceGroup`. */
 export interface WorkloadParty extends Identity {
   readonly kind: "task" | "container" | "attachment";
   readonly framework: string;
@@ -44,7 +46,7 @@ export type DenialTraffic = Omit<Denial, "policies" | "count" | "lastSeen">;
 export interface DenialFilter {
   readonly outcome?: Denial["outcome"] | undefined;
   readonly policy?: string | undefined;
-  /** A name, `NAME.FRAMEWORK`, a framework or an address of either end. */
+  /** A service, a group, `SERVICE.GROUP`, their legacy counterparts, or an address of either end. */
   readonly task?: string | undefined;
   /** `tcp/80`, `80` or `tcp`. */
   readonly port?: string | undefined;
@@ -74,9 +76,9 @@ export function addDenials(a: Denial | undefined, b: Denial): Denial {
   return { ...(b.lastSeen >= a.lastSeen ? b : a), count: a.count + b.count };
 }
 
-/** A workload is formatted as `NAME.FRAMEWORK`, which `policy check` accepts. */
+/** A workload is formatted as `SERVICE.GROUP`, which `policy check` accepts. */
 export function formatParty(party: Party): string {
-  if ("labels" in party) return `${party.name}.${party.framework}`;
+  if ("labels" in party) return formatSubject(party);
   if (party.kind === "node") return `node ${party.name}`;
   return party.kind === "external" ? party.address : `unknown ${party.address}`;
 }
@@ -92,8 +94,6 @@ export function hasPorts(protocol: string): protocol is "tcp" | "udp" | "sctp" {
 
 export function matchesFilter(denial: Denial, filter: DenialFilter, now: number): boolean {
   const { outcome, policy, task, port, maxAgeMs } = filter;
-  const listNames = (party: Party): string[] =>
-    "labels" in party ? [party.framework, party.name, formatParty(party)] : "name" in party ? [party.name] : [];
   const { client, server, clientAddress, serverAddress, protocol } = denial;
   return (
     (outcome === undefined || outcome === denial.outcome) &&
@@ -102,6 +102,12 @@ export function matchesFilter(denial: Denial, filter: DenialFilter, now: number)
     (port === undefined || [protocol, `${denial.port}`, formatDeniedPort(denial)].includes(port)) &&
     (task === undefined || [...listNames(client), ...listNames(server), clientAddress, serverAddress].includes(task))
   );
+}
+
+function listNames(party: Party): string[] {
+  if (!("labels" in party)) return "name" in party ? [party.name] : [];
+  const { framework, name, service = name, serviceGroup = framework } = party;
+  return [service, serviceGroup, formatParty(party), name, framework, `${name}.${framework}`];
 }
 
 /** Judges recorded traffic in its direction, with the identities that its ends had at the time. */
@@ -124,7 +130,8 @@ function toConnection({
     if (party.kind === "node") return { kind: "node", node: party.node, address };
     if (!("labels" in party)) return { kind: "external", address };
     // The kernel records no exempt traffic, so the workload's node is irrelevant.
-    return { kind: "workload", address, workload: { ...party, id, node: "", addresses: [address], ports } };
+    const names = { service: party.name, serviceGroup: party.framework };
+    return { kind: "workload", address, workload: { ...names, ...party, id, node: "", addresses: [address], ports } };
   };
   return {
     client: toConnectionEnd(client, "client", clientAddress),

@@ -28,8 +28,10 @@ const HISTORY_MS = 600_000;
 const MAX_HISTORY = 20_000;
 
 const toParty = memoWeak(
-  ({ kind, framework, name, network, groups, labels }: IndexedSubject): Party => ({
+  ({ kind, service, serviceGroup, framework, name, network, groups, labels }: IndexedSubject): Party => ({
     kind,
+    service,
+    serviceGroup,
     framework,
     name,
     ...(network !== undefined && { network }),

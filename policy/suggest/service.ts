@@ -1,7 +1,9 @@
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../inventory/identity.ts";
+import { formatService } from "../../inventory/workload.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import type { WorkloadParty } from "../denials/denial.ts";
 import type { Match, Selector } from "../model.ts";
+import { isServiceValue } from "../service-selector.ts";
 
 /** The replicas that a suggested rule treats alike. */
 export interface Service {
@@ -22,7 +24,11 @@ export function exactly(value: string): Match {
 }
 
 /** Returns undefined if the workload is known only by a name that the next instance will not have. */
-export function identifyService({ kind, framework, name, labels }: WorkloadParty): Service | undefined {
+export function identifyService(party: WorkloadParty, hasServiceKey = true): Service | undefined {
+  const { kind, framework, name, labels } = party;
+  const byService = hasServiceKey ? selectByService(party) : undefined;
+  // The runtime has named the service itself.
+  if (byService !== undefined && party.service !== name) return byService;
   const byLabels = (keys: readonly string[], prefix: readonly string[]): Service => ({
     selector: {
       framework: exactly(framework),
@@ -32,14 +38,23 @@ export function identifyService({ kind, framework, name, labels }: WorkloadParty
   });
   const isNamed = labels["dcos.task"] !== undefined;
   if (!isNamed && labels[COMPOSE_PROJECT] && labels[COMPOSE_SERVICE])
-    return byLabels([COMPOSE_PROJECT, COMPOSE_SERVICE], []);
+    return byService ?? byLabels([COMPOSE_PROJECT, COMPOSE_SERVICE], []);
   // Docker invents a name for a container that was started without one.
   const mayVary =
     NUMBERED.test(name) || GENERATED.test(name) || (!isNamed && (kind !== "task" || framework === "docker"));
   const label = mayVary ? SERVICE_LABELS.find((key) => labels[key]) : undefined;
   if (label !== undefined) return byLabels([label], [framework]);
   if (GENERATED.test(name) || name === "") return undefined;
-  return { selector: { framework: exactly(framework), name: exactly(name) }, title: `${framework}-${name}` };
+  const selector = { framework: exactly(framework), name: exactly(name) };
+  return byService ?? { selector, title: `${framework}-${name}` };
+}
+
+/** Returns undefined for the record of an older release, and for a name that would be read as a wildcard. */
+function selectByService({ service, serviceGroup: group }: WorkloadParty): Service | undefined {
+  if (service === undefined || group === undefined || service.includes("*") || GENERATED.test(service))
+    return undefined;
+  const value = formatService({ service, group });
+  return isServiceValue(value) ? { selector: { service: exactly(value) }, title: `${group}-${service}` } : undefined;
 }
 
 /**
@@ -47,9 +62,10 @@ export function identifyService({ kind, framework, name, labels }: WorkloadParty
  * that `scope` selects is known to have, so they can replace the conditions of `scope`.
  */
 export function narrowSelector(scope: Selector, service: Selector): Selector {
-  const { framework, name, network, group } = { ...scope, ...service };
+  const { service: named, framework, name, network, group } = { ...scope, ...service };
   const labels = Object.entries({ ...scope.labels, ...service.labels }).sort(([a], [b]) => compareText(a, b));
   return {
+    ...(named && { service: named }),
     ...(framework && { framework }),
     ...(name && { name }),
     ...(network && { network }),

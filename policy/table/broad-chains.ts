@@ -1,5 +1,6 @@
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Policy } from "../model.ts";
+import { listRequiredServices } from "../service-selector.ts";
 import type { Chain, Statement, TableRule } from "./objects.ts";
 import { defineSelectorSets, KNOWN, NOT_REMOTE } from "./sets.ts";
 import { accept, goto, inSet, jump, notInSet, SERVER } from "./statements.ts";
@@ -18,8 +19,10 @@ export interface BroadChains {
   readonly steps: readonly Chain[];
 }
 
-/** Returns true if a policy selects by neither a name nor a label value. */
-export function isBroad({ tasks: { name, labels = {} } }: Policy): boolean {
+/** Returns true if a policy selects by no service, name or label value. */
+export function isBroad({ tasks }: Policy): boolean {
+  const { name, labels = {} } = tasks;
+  if (listRequiredServices(tasks) !== undefined) return false;
   return name?.negated !== false && Object.values(labels).every(({ negated }) => negated);
 }
 

@@ -28,7 +28,7 @@ export interface CompilerInput {
   readonly proxiedPorts?: readonly ProxiedPort[];
 }
 
-interface CompiledWorkload {
+interface CompiledSubject {
   readonly member: Member;
   /**
    * The policies that affect the workload, sorted by name. For a remote workload, a policy can be an older version that
@@ -45,7 +45,7 @@ interface CompiledWorkload {
 export class TableCompiler {
   readonly #contents = new TableContents();
   readonly #entries: Readonly<Record<Family, WorkloadEntries>>;
-  readonly #workloads = new Map<Subject, CompiledWorkload>();
+  readonly #workloads = new Map<Subject, CompiledSubject>();
   #input: CompilerInput = { policies: [], workloads: [], nodes: new Map() };
   /** The current policies by the terms of their selectors. */
   readonly #policies = new IndexedKeys<Policy>();
@@ -126,7 +126,7 @@ export class TableCompiler {
 
   #updateProxyEntries(): void {
     const { proxiedPorts = [], policies } = this.#input;
-    const local = new Map<string, CompiledWorkload>();
+    const local = new Map<string, CompiledSubject>();
     for (const [{ addresses }, compiled] of this.#workloads)
       if (compiled.member.isLocal) for (const address of addresses) local.set(address, compiled);
     const verdicts = buildVerdictChains(this.#site, "ingress");
@@ -162,7 +162,7 @@ export class TableCompiler {
     for (const workload of workloads) {
       if (this.#workloads.has(workload)) continue;
       const member = resolveMember(this.#site, workload, nodes.get(workload.node));
-      const compiled: CompiledWorkload = { member, policies: this.#listSelecting(member), entries: [] };
+      const compiled: CompiledSubject = { member, policies: this.#listSelecting(member), entries: [] };
       this.#workloads.set(workload, compiled);
       this.#contents.addMember(member);
       this.#compile(compiled);
@@ -172,7 +172,7 @@ export class TableCompiler {
 
   *#updatePolicies(before: readonly Policy[], after: readonly Policy[]): Generator<void, void> {
     const [previous, current] = [new Set(before), new Set(after)];
-    const affected = new Set<CompiledWorkload>();
+    const affected = new Set<CompiledSubject>();
     // The old version of a policy must leave the lists before the new version enters them.
     const changed = [...previous.difference(current), ...current.difference(previous)];
     const versions = Map.groupBy(changed, ({ name }) => name);
@@ -206,7 +206,7 @@ export class TableCompiler {
   #listSelected(policy: Policy, isLocalOnly: boolean): CompiledSubject[] {
     const { tasks } = policy;
     const needsHostPort = isBroad(policy);
-    const selected: CompiledWorkload[] = [];
+    const selected: CompiledSubject[] = [];
     for (const term of listSelectorTerms(tasks)) {
       for (const { isLocal, workload, hostPorts } of this.#contents.listMembers(term)) {
         if (!isLocal && (isLocalOnly || (needsHostPort && hostPorts.length === 0))) continue;
@@ -225,7 +225,7 @@ export class TableCompiler {
     return this.#share(sortByName(selecting));
   }
 
-  #compile(compiled: CompiledWorkload): void {
+  #compile(compiled: CompiledSubject): void {
     const { member, policies } = compiled;
     const entries = this.#entries[4].compile(member, policies).concat(this.#entries[6].compile(member, policies));
     this.#contents.replaceEntries(compiled.entries, entries);

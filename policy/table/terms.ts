@@ -1,4 +1,5 @@
 import type { Identity, Match, Selector } from "../model.ts";
+import { listRequiredServices } from "../service-selector.ts";
 
 // Terms index workloads and selectors, so that the compiler does not compare each selector with each workload. A
 // selector can match a workload only if they share a term, and they never share more than one.
@@ -9,13 +10,16 @@ export const ANY_TERM = "";
 /** The term of the workloads that have a host port on another node. */
 export const HOST_PORT_TERM = "host port";
 
-export function listIdentityTerms({ name, framework, labels }: Identity): string[] {
+export function listIdentityTerms({ service = "", name, framework, labels }: Identity): string[] {
   const labelTerms = Object.entries(labels).map(([key, value]) => `${JSON.stringify(key)}=${value}`);
-  return [ANY_TERM, `name=${name}`, `framework=${framework}`, ...labelTerms];
+  return [ANY_TERM, toServiceTerm(service), `name=${name}`, `framework=${framework}`, ...labelTerms];
 }
 
 /** Uses the condition that probably matches the fewest workloads. */
-export function listSelectorTerms({ name, framework, labels = {} }: Selector): string[] {
+export function listSelectorTerms(selector: Selector): string[] {
+  const services = listRequiredServices(selector);
+  if (services !== undefined) return [...new Set(services.map(toServiceTerm))];
+  const { name, framework, labels = {} } = selector;
   const conditions: (readonly [string, Match | undefined])[] = [
     ["name", name],
     ...Object.entries(labels).map(([key, match]) => [JSON.stringify(key), match] as const),
@@ -23,4 +27,9 @@ export function listSelectorTerms({ name, framework, labels = {} }: Selector): s
   ];
   const [field, match] = conditions.find(([, each]) => each?.negated === false) ?? [];
   return match === undefined ? [ANY_TERM] : [...new Set(match.values)].map((value) => `${field}=${value}`);
+}
+
+/** Uses the text before the first dot, which a service shares with every value that matches it. */
+function toServiceTerm(text: string): string {
+  return `service=${text.split(".", 1)[0]}`;
 }

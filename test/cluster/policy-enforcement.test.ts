@@ -6,6 +6,7 @@ import { TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { policyPidPath } from "../../policy/agent/guards.ts";
 import type { EnforcementBody } from "../../policy/api/policies.ts";
+import type { CheckBody } from "../../policy/api/policy-check.ts";
 import type { Subject } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { hasProtectedTables } from "../support/kernel/release.ts";
@@ -240,6 +241,20 @@ describeLab("network policy with real agents", function () {
     await enforcePolicies(lab, [CLOSED]);
     await retry(() => expectCarried(open, false));
     await enforcePolicies(lab, [FROM_A]);
+  });
+
+  it("selects a container by its service at an address that another CNI call has added", async () => {
+    const into = container("x/a");
+    const second = await attachContainer(lab, into.node, [], { into });
+    try {
+      await enforcePolicies(lab, [{ ...CLOSED, tasks: { service: "a.x" } }]);
+      await retry(async () => {
+        const { paths } = await lab.api<CheckBody>(2, `/v1/policy/check?from=b.x&to=${second.addresses[0]}&port=80`);
+        expect(paths.map(({ server, allowed }) => [server.service, allowed])).to.deep.equal([["a.x", false]]);
+      });
+    } finally {
+      await second.detach();
+    }
   });
 
   it("keeps idle connections to a host port through a flush of conntrack if their clients send first", async () => {

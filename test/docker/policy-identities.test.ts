@@ -76,9 +76,17 @@ atFullLevel(() => {
         const { denials }: DenialsBody = JSON.parse(await lab.command(2, "policy", "denied", "--json"));
         const container = { kind: "container", framework: "docker", network: "dcos", groups: [] };
         expect(denials.map(({ client }) => client)).to.have.deep.members([
-          { ...container, name: "bare", labels: {} },
-          { ...container, name: "shop-web-1", labels: COMPOSE },
-          { ...container, kind: "task", framework: "ops", name: "backup", labels: CLIENTS["registered"] },
+          { ...container, name: "bare", service: "bare", serviceGroup: "docker", labels: {} },
+          { ...container, name: "shop-web-1", service: "web", serviceGroup: "shop", labels: COMPOSE },
+          {
+            ...container,
+            kind: "task",
+            framework: "ops",
+            name: "backup",
+            service: "backup",
+            serviceGroup: "ops",
+            labels: CLIENTS["registered"],
+          },
         ]);
         expect(await lab.command(2, "facts", "--json")).not.to.contain("not-replicated");
       });
@@ -122,7 +130,7 @@ atFullLevel(() => {
       });
 
       it("select a new replica of a Compose service, and no other container", async () => {
-        await apply({ ingress: [{ from: [{ framework: "docker", labels: COMPOSE }] }] });
+        await apply({ ingress: [{ from: [{ service: "web.shop", framework: "docker", labels: COMPOSE }] }] });
         await run(1, "shop-web-2", COMPOSE);
         await retry(async () => expect(await connects("shop-web-2")).to.equal(true));
         expect(await connects("bare")).to.equal(false);

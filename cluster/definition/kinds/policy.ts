@@ -8,6 +8,9 @@ export const MAX_POLICY_BYTES = 65_536;
 /** A node lists this feature in its node fact if it can enforce network policies. */
 export const POLICY_FEATURE = "policy";
 
+/** A node lists this feature if it can read the selector key `service`. */
+export const POLICY_SERVICE_FEATURE = "policy-service";
+
 export interface StoredPolicies {
   /** Unix time of the write in milliseconds, increased if necessary so that it exceeds every earlier write. */
   readonly at: number;

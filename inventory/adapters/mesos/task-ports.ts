@@ -1,6 +1,6 @@
 import { asList, integerInRange, readMember, stringOrUndefined } from "../../../lib/formats/lenient-json.ts";
 import { LIMIT } from "../../limit.ts";
-import { type Protocol, readBalanceLabels, type Task, type TaskPort } from "../../task.ts";
+import { type Protocol, readBalanceLabels, type TaskPort } from "../../task.ts";
 import { readLabels } from "./task-json.ts";
 
 /** A port from a mapping, a task label or discovery information. */

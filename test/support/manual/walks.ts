@@ -178,7 +178,6 @@ const GUIDES: readonly Walk[] = [
   {
     page: "docs/guides/policy.md",
     on: ["a"],
-    replace: COMPOSE_1,
     steps: {
       "dcos-net policy apply db.yaml --dry-run": { prints: /would create policy hello-db/ },
       "dcos-net policy apply": { verify: REQUEST_HELLO },

@@ -18,6 +18,12 @@ export interface LabContainer extends Host {
   detach(): Promise<void>;
 }
 
+interface AttachOptions {
+  readonly overlay?: string;
+  readonly capabilities?: object;
+  readonly into?: LabContainer;
+}
+
 const containerIds = new LabState(() => ({ next: 0 }));
 
 /** Returns the address of a host's CNI bridge with the length of its subnet. */
@@ -32,22 +38,23 @@ export function findGateway(lab: ClusterLab, number: number): Prefix {
 
 /**
  * Attaches a new namespace with the CNI plugin, so that this process can open the container's sockets. `capabilities`
- * are additional entries of the plugin's `runtimeConfig`, such as `portMappings`.
+ * are additional entries of the plugin's `runtimeConfig`, such as `portMappings`. `into` adds a second interface to that
+ * container, under another container ID.
  */
 export async function attachContainer(
   lab: ClusterLab,
   node: number,
   ips: readonly string[] = [],
-  { overlay = "dcos", capabilities = {} }: { readonly overlay?: string; readonly capabilities?: object } = {},
+  { overlay = "dcos", capabilities = {}, into }: AttachOptions = {},
 ): Promise<LabContainer> {
   const containerId = `c${containerIds.get(lab).next++}`;
-  const { kernel, path } = lab.createNamespace(containerId);
+  const { kernel, path } = into ? { kernel: into.kernel, path: into.netns } : lab.createNamespace(containerId);
   const file = lab.path(node, `cni/${conflistFileName(overlay)}`);
   const plugins = buildPluginConfigs(readFileSync(file, "utf8"), file, [], lab.path(node, "cni.log")).map((plugin) => ({
     ...plugin,
     runtimeConfig: { ips, ...capabilities },
   }));
-  const attachment: RuntimeRecord = { containerId, netns: path, ifname: "eth0", plugins };
+  const attachment: RuntimeRecord = { containerId, netns: path, ifname: into ? "eth1" : "eth0", plugins };
   const host = { kernel: lab.host(node), bin: join(lab.labs.root, "lab", "bin") };
   const result = await attach(host, attachment);
   const addresses = (result.ips ?? []).map(({ address }) => address.replace(/\/\d+$/, ""));

@@ -18,6 +18,7 @@ const PORT_RULES = [
 ];
 const FRAMEWORKS = ["shop", "blog"];
 const NAMES = ["web", "db", "cache"];
+const SERVICES = ["db", ...FRAMEWORKS.flatMap((group) => [`db.${group}`, `*.${group}`])];
 const ROLES = ["front", "back"];
 const GROUPS = ["red", "green"];
 
@@ -38,6 +39,8 @@ export class PolicyGenerator {
     const named = (protocol: "tcp" | "udp", name: string) =>
       this.random() < 0.6 ? [{ protocol, name, container: this.pick(GENERATED_PORTS) }] : [];
     return {
+      service: this.pick(NAMES),
+      serviceGroup: this.pick(FRAMEWORKS),
       framework: this.pick(FRAMEWORKS),
       name: this.pick(NAMES),
       groups: GROUPS.filter(() => this.random() < 0.4),
@@ -65,6 +68,7 @@ export class PolicyGenerator {
     const match = (values: readonly string[]) =>
       this.pick([this.pick(values), this.pick(values), values.slice(0, 2), { not: [this.pick(values)] }]);
     return {
+      ...this.#maybe(0.2, { service: match(SERVICES) }),
       ...this.#maybe(0.3, { framework: match(FRAMEWORKS) }),
       ...this.#maybe(0.3, { name: match(NAMES) }),
       ...this.#maybe(0.2, { network: match(this.networks) }),

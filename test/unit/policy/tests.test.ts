@@ -33,6 +33,13 @@ describe("the tests in policies", () => {
     expect(results[4]).to.include("is allowed: ingress rule 1 of policy db matches");
   });
 
+  it("can name services", async () => {
+    const tests = [allowed({ service: "web.shop" }), refused({ service: "web.blog" }), refused({ service: "*.shop" })];
+    const results = await run({ ...DB, tasks: { service: "db" }, ingress: [{ from: { service: "*.shop" } }], tests });
+    expect(results.slice(0, 2)).to.deep.equal(["ok", "ok"]);
+    expect(results[2]).to.include('from a task { service: "*.shop" } to a task { service: db } is allowed');
+  });
+
   it("must hold for every listed value, on both ends", async () => {
     const [fromList] = await run({ ...DB, tests: [allowed({ framework: "shop", name: ["web", "blog"] })] });
     expect(fromList).to.include("name: blog");

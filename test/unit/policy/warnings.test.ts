@@ -8,7 +8,17 @@ import { fakeClock } from "../../support/fake-clock.ts";
 
 function task(name: string, host: number, fields: Partial<Subject> = {}): Subject {
   const place = { id: name, node: "n1", network: "dcos", addresses: [`9.0.1.${host}`] };
-  return { ...place, name, framework: "shop", groups: [], labels: {}, ports: [], ...fields };
+  return {
+    ...place,
+    name,
+    service: name,
+    serviceGroup: "shop",
+    framework: "shop",
+    groups: [],
+    labels: {},
+    ports: [],
+    ...fields,
+  };
 }
 
 const RUNNING = {
@@ -55,6 +65,8 @@ describe("policy warnings", () => {
   for (const [title, fields, expected] of [
     ["a subject without tasks", { tasks: { name: "dbb" } }, "tasks: { name: dbb } matches no running task"],
     ["a name with other delimiters", { tasks: { name: "/db" } }, "no running task; did you mean the name db?"],
+    ["a misspelled service", { tasks: { service: "db.shpo" } }, "no running task; did you mean the service db.shop?"],
+    ["a service in host mode", { tasks: { service: "proxy" } }, "in host mode: proxy.shop"],
     ["a peer without tasks", { egress: [{ to: [{ name: "x" }] }] }, "egress[0].to[0]: { name: x } matches no"],
     ["a peer chosen by labels", { ingress: [{ from: [{ labels: { role: "web" } }] }] }, "any task can give itself"],
     ["a subject in host mode", { tasks: { name: "proxy" } }, "no effect on tasks in host mode: proxy.shop"],

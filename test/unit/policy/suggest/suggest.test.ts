@@ -6,6 +6,7 @@ import { type Denial, decideDenial, type Party } from "../../../../policy/denial
 import { parsePolicy } from "../../../../policy/document.ts";
 import { formatPolicy, toDocument } from "../../../../policy/format.ts";
 import type { Policy } from "../../../../policy/model.ts";
+import { usesServiceKey } from "../../../../policy/service-selector.ts";
 import { suggestPolicies } from "../../../../policy/suggest/suggest.ts";
 import { runTests } from "../../../../policy/tests.ts";
 import { denial, party } from "../../../support/policy/denials.ts";
@@ -86,6 +87,23 @@ describe("policy suggestions", () => {
         ports: ["tcp/5432"],
       },
     ]);
+  });
+
+  it("selects by service, unless a node cannot read that key or the name is a wildcard", () => {
+    const named = (name: string, service = name) => party(name, { service, serviceGroup: "shop" });
+    const clients = [named("shop-web-1", "web"), named("shop-web-2", "web"), named("*")];
+    const denials = clients.map((client) => denial({ client, server: named("db") }));
+    const stored = [{ ...AUDIT, tasks: { service: "*.shop" } }];
+    const { documents, applied } = suggest(denials, stored);
+    expect(documents).to.have.length(1);
+    expect(documents[0]).to.deep.include({
+      name: "shop-db",
+      tasks: { service: "db.shop" },
+      ingress: [{ from: [{ framework: "shop", name: "*" }, { service: "web.shop" }], ports: ["tcp/5432"] }],
+    });
+    expect(denials.map((each) => decideDenial(applied, each).outcome)).to.deep.equal(["allowed", "allowed", "allowed"]);
+    const input = { policies: [parsePolicy(AUDIT)], denials, enforce: false, topology, hasOlderNodes: true };
+    expect(finish(suggestPolicies(input)).policies.map(usesServiceKey)).to.deep.equal([false]);
   });
 
   it("never selects tasks that were not audited", () => {

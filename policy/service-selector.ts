@@ -1,0 +1,46 @@
+import { formatService } from "../inventory/workload.ts";
+import { DIRECTIONS, type Identity, type Policy, type Selector } from "./model.ts";
+
+// The values of the selector key `service`: `db` in any group, `db.hello`, or `*.hello` for a whole group.
+
+const WILDCARD = "*";
+
+export function isServiceValue(value: string): boolean {
+  return /^(?:\*\.)?[^*.](?:[^*]*[^*.])?$/.test(value);
+}
+
+/** A value with a dot always names a group, so that a container named `db.hello` cannot pass for that service. */
+export function matchesService(value: string, { service, serviceGroup: group }: Identity): boolean {
+  if (!value.includes(".")) return value === service;
+  if (group === undefined) return false;
+  return [WILDCARD, service].some((each) => each !== undefined && value === formatService({ service: each, group }));
+}
+
+/** Returns the smallest identity that a value matches. */
+export function parseService(value: string): Pick<Identity, "service" | "serviceGroup"> {
+  if (isWholeGroup(value)) return { serviceGroup: value.slice(`${WILDCARD}.`.length) };
+  const dot = value.lastIndexOf(".");
+  return dot < 0 ? { service: value } : { service: value.slice(0, dot), serviceGroup: value.slice(dot + 1) };
+}
+
+/** The inverse of {@link parseService}. */
+export function formatServiceValue({ service, serviceGroup: group }: Identity): string | undefined {
+  return group === undefined ? service : formatService({ service: service ?? WILDCARD, group });
+}
+
+/** Returns the values if a selector requires one of a list of services. */
+export function listRequiredServices({ service }: Selector): readonly string[] | undefined {
+  return service === undefined || service.negated || service.values.some(isWholeGroup) ? undefined : service.values;
+}
+
+/** Older releases cannot read such a policy. */
+export function usesServiceKey(policy: Policy): boolean {
+  const peers = DIRECTIONS.flatMap((direction) => policy[direction] ?? []).flatMap((rule) => rule.peers ?? []);
+  const ends = [...peers, ...policy.tests.flatMap(({ from, to }) => [from, to])];
+  const selectors = ends.flatMap((end) => (end !== undefined && "selector" in end ? end.selector : []));
+  return [policy.tasks, ...selectors].some(({ service }) => service !== undefined);
+}
+
+function isWholeGroup(value: string): boolean {
+  return value.startsWith(`${WILDCARD}.`);
+}
