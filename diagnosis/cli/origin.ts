@@ -104,14 +104,14 @@ async function findLocalReplica(app: App, from: string, replicas: readonly Found
   );
 }
 
+/** Prefers the addresses, because Docker's process IDs are wrong if the engine has its own PID namespace. */
 async function findNetns(app: App, workload: FoundWorkload): Promise<string | undefined> {
-  const { runtime, runtimeId, usesHostNetwork, addresses } = workload;
+  const { runtime, runtimeId, usesHostNetwork } = workload;
+  const addresses = workload.addresses.map(({ address }) => address);
+  const attached = await findByAddress(app, addresses);
+  if (attached !== undefined) return attached;
   const docker = runtime === "docker" ? await findInDocker(app, runtimeId) : undefined;
-  if (docker !== undefined || usesHostNetwork) return docker?.netns ?? OWN_NETNS;
-  return findByAddress(
-    app,
-    addresses.map(({ address }) => address),
-  );
+  return docker?.netns ?? (usesHostNetwork ? OWN_NETNS : undefined);
 }
 
 async function findByAddress({ kernel }: App, wanted: readonly string[]): Promise<string | undefined> {
@@ -126,7 +126,8 @@ async function findInDocker(app: App, word: string): Promise<(Container & { read
   if (!DOCKER_NAME.test(word) || app.files.stat(socket) === undefined) return undefined;
   try {
     const found = await createDockerEngine(socket, DOCKER_TIMEOUT_MS).inspect(word);
-    return found?.State.Pid ? { netns: `/proc/${found.State.Pid}/ns/net`, name: containerName(found) } : undefined;
+    const netns = `/proc/${found?.State.Pid ?? 0}/ns/net`;
+    return found && existsSync(netns) ? { netns, name: containerName(found) } : undefined;
   } catch (error) {
     if (!(error instanceof NetError)) throw error;
     app.out.note(`note: ${error.message}`);
