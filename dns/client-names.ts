@@ -10,12 +10,12 @@ import type { DnsClient, ShortNames } from "./short-names.ts";
 const SUFFIX = `.${SHORT_NAME_DOMAIN}`;
 
 /**
- * Answers a query according to the client's canonical address. Returns `pending` if an answer may soon be available, and
- * undefined to leave the query to the zones or the upstream servers.
+ * Answers a query according to the client's canonical address. Returns `pending` if an answer may soon be available,
+ * and undefined to leave the query to the zones or the upstream servers.
  */
 export type ClientNames = (query: Query, address: () => string) => Reply | "pending" | undefined;
 
-/** For a query that has been denied, waits for the record of a starting container. Returns undefined if none can come. */
+/** After a denial, waits for the record of a starting container. Returns undefined if none can come. */
 export type ClientWait = (query: Query, address: () => string) => Promise<void> | undefined;
 
 type Lookups = Pick<ShortNames, "hasClients" | "clientAt" | "lookup" | "reverse">;

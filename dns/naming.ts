@@ -267,8 +267,8 @@ function serviceLabel(label: string): string {
 }
 
 /**
- * Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. If other
- * tasks share the task's name, only its instance name leads back to it.
+ * Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. If
+ * other tasks share the task's name, only its instance name leads back to it.
  */
 export function buildContainerPtrRecords(task: Task, hasReplicas = false): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];

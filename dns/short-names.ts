@@ -19,7 +19,7 @@ export interface NamedContainer extends Flagged {
 
 /** The container that sent a query. */
 export interface DnsClient {
-  /** Overlay names, or their stand-ins, in order of precedence. The first network that has a name answers for that name. */
+  /** Overlay names, or their stand-ins, in order of precedence. The first network that has a name answers. */
   readonly networks: readonly string[];
   /** The container's own addresses in canonical text. They select its links. */
   readonly addresses: readonly string[];
@@ -151,7 +151,7 @@ export class ShortNames {
     return undefined;
   }
 
-  /** A program may pass the name to its peers, so it must not depend on the precedence of local or reachable replicas. */
+  /** A program may pass the name to its peers, so it must not rely on a preference for local or reachable replicas. */
   #nameUniquely(scopes: readonly Scope[], scope: Scope, { container }: NetworkMember): string | undefined {
     const { id, name } = container.body;
     const isHolder = ({ container: { owner, body } }: NetworkMember) => owner === container.owner && body.id === id;

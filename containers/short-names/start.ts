@@ -23,7 +23,7 @@ export interface ShortNamesDependencies
   readonly docker: DockerService | undefined;
 }
 
-/** Sends the cluster's named containers and the local Docker containers to the DNS process, which resolves short names. */
+/** Sends the cluster's short names and the local Docker containers to the DNS process, which resolves the names. */
 export class RunningShortNames implements RunningFeature {
   readonly #dependencies: ShortNamesDependencies;
   readonly #containers = createTable<SandboxEndpoint>((endpointId) =>
