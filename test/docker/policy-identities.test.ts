@@ -112,7 +112,8 @@ atFullLevel(() => {
           expect(await lab.command(1, "trace", "--from", "web", destination)).to.include(
             `${server}:80 accepted a connection from container web`,
           );
-        expect(await lab.command(1, "ping", "--from", "web.shop", "db:80", "--count", "1")).to.include("1 of 1");
+        // The container has an address in each family.
+        expect(await lab.command(1, "ping", "--from", "web.shop", "db:80", "--count", "1")).to.include("2 of 2");
         expect((await lab.tryCommand(2, "trace", "--from", "web", server)).stderr).to.include("on its node, n1");
       });
 
