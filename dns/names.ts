@@ -10,6 +10,7 @@ import {
   LOCAL_ZONES,
   type NamedNode,
   type NamedVip,
+  type ReverseName,
   type Subject,
 } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
@@ -32,6 +33,7 @@ export interface NamesOptions extends ClusterAddressOptions {
   readonly forwarded: readonly Name[];
   /** Zones to serve in addition to the DC/OS zones. */
   readonly zones: readonly Zone[];
+  readonly reverseName?: ReverseName | undefined;
 }
 
 /** The origin of a task's records in {@link Zones} is this prefix followed by the task key. */
@@ -56,7 +58,11 @@ export class Names {
     this.#options = options;
     this.zones = new Zones([...LOCAL_ZONES.map(createDcosZone), ...options.zones]);
     this.#reverse = new ReverseNames(this.zones, options.forwarded);
-    this.#taskRecords = new TaskRecords(this.zones, (key, records) => this.#putTaskRecords(key, records));
+    this.#taskRecords = new TaskRecords(
+      this.zones,
+      (key, records) => this.#putTaskRecords(key, records),
+      options.reverseName,
+    );
     this.ranges(options.ranges);
     this.finishRanges();
     this.zones.put("fixed", generateRecords({ kind: "fixed" }));
@@ -71,7 +77,7 @@ export class Names {
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
     });
     for (const origin of staleOrigins) this.zones.put(origin, []);
-    this.#taskRecords.begin(snapshot.tasks);
+    this.#taskRecords.begin(snapshot.tasks.values());
     this.#updateClusterRecords([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
@@ -105,9 +111,7 @@ export class Names {
       // The task may have changed or ended since the first step.
       const fact = this.#tasks?.get(key);
       const all =
-        fact !== undefined && isReachable(fact)
-          ? buildContainerPtrRecords(fact.body, this.#taskRecords.hasReplicas(fact))
-          : [];
+        fact !== undefined && isReachable(fact) ? buildContainerPtrRecords(fact.body, this.#options.reverseName) : [];
       const records = all.filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${TASK_ORIGIN}${key}`, records);
       yield;
@@ -118,7 +122,7 @@ export class Names {
   /** Applies a delta. `snapshot` is the view after the delta. */
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
     this.#tasks = snapshot.tasks;
-    this.#taskRecords.change(tasks, snapshot.tasks);
+    this.#taskRecords.change(tasks);
     const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
     if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);
   }
@@ -150,8 +154,8 @@ export class Names {
   *sources(snapshot: Snapshot): Generator<RecordSource> {
     yield { subject: { kind: "fixed" }, fact: undefined };
     yield* this.#clusterSources(snapshot);
-    for (const fact of snapshot.tasks.values())
-      yield { subject: { kind: "task", task: fact.body, hasReplicas: this.#taskRecords.hasReplicas(fact) }, fact };
+    const { reverseName } = this.#options;
+    for (const fact of snapshot.tasks.values()) yield { subject: { kind: "task", task: fact.body, reverseName }, fact };
     for (const vip of this.#vips.values()) yield { subject: { kind: "vip", vip }, fact: undefined };
     for (const subjects of this.#mesos.values()) for (const subject of subjects) yield { subject, fact: undefined };
     for (const alias of this.#options.custom) yield { subject: { kind: "custom", alias }, fact: undefined };

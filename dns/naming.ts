@@ -49,12 +49,15 @@ export interface CustomAlias {
   readonly target: Name;
 }
 
+/** The name that a reverse lookup of a task returns: the one that its replicas share, or its own. */
+export type ReverseName = "service" | "instance";
+
 /** The input to a naming rule. */
 export type Subject =
   | { readonly kind: "fixed" }
   | { readonly kind: "cluster"; readonly cluster: Cluster }
   | { readonly kind: "node"; readonly node: NamedNode }
-  | { readonly kind: "task"; readonly task: Task; readonly hasReplicas?: boolean }
+  | { readonly kind: "task"; readonly task: Task; readonly reverseName?: ReverseName | undefined }
   | { readonly kind: "vip"; readonly vip: NamedVip }
   | { readonly kind: "mesos"; readonly record: DnsRecord; readonly domain: Name }
   | { readonly kind: "custom"; readonly alias: CustomAlias };
@@ -116,8 +119,8 @@ export const NAMING_RULES: readonly NamingRule[] = [
     buildNodeRecords(node).flatMap(({ name, data }) => ("address" in data ? [buildPtrRecord(data.address, name)] : [])),
   ),
   ...(["agentip", "containerip", "autoip"] as const).flatMap(buildTaskRules),
-  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task, hasReplicas }) =>
-    buildContainerPtrRecords(task, hasReplicas),
+  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task, reverseName }) =>
+    buildContainerPtrRecords(task, reverseName),
   ),
   defineRule("vip", "vip", `<name>.<framework>.${VIP_ZONE}`, ({ vip }) =>
     buildAddressRecords(vipName(vip), vip.addresses),
@@ -225,11 +228,6 @@ export function listSharedNames(task: Task): Name[] {
   return Object.keys(KINDS).map((kind) => `${shared}.${framework}.${kind}.${DCOS}`);
 }
 
-/** Returns `<task>.<framework>`, with which the shared names of a task begin. */
-export function formatSharedPrefix(task: Task): string {
-  return `${dcosLabel(discoveryName(task))}.${dcosLabel(task.framework.name)}`;
-}
-
 /** Returns true if a name of a task belongs to that instance alone. */
 export function isInstanceName(task: Task, name: Name): boolean {
   return name.split(".", 2).includes(labelsOf(task).instance);
@@ -266,14 +264,11 @@ function serviceLabel(label: string): string {
   return `_${label.slice(0, LABEL_BYTES - 1)}`;
 }
 
-/**
- * Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. If
- * other tasks share the task's name, only its instance name leads back to it.
- */
-export function buildContainerPtrRecords(task: Task, hasReplicas = false): DnsRecord[] {
+/** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
+export function buildContainerPtrRecords(task: Task, reverseName: ReverseName = "service"): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
   const { shared, instance, framework } = labelsOf(task);
-  const name = `${hasReplicas ? instance : shared}.${framework}.containerip.${DCOS}`;
+  const name = `${reverseName === "instance" ? instance : shared}.${framework}.containerip.${DCOS}`;
   return task.addresses.flatMap(({ address, path }) => (path === "conflict" ? [] : buildPtrRecord(address, name)));
 }
 

@@ -1,10 +1,8 @@
 import { isReachable } from "../inventory/reachable.ts";
 import type { RegisteredTask } from "../inventory/task.ts";
 import type { Changes } from "../lib/collections/delta.ts";
-import type { TrieMap } from "../lib/collections/trie.ts";
-import { generateRecords, isInstanceName, listSharedNames } from "./naming.ts";
+import { generateRecords, isInstanceName, listSharedNames, type ReverseName } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
-import { ReplicaIndex } from "./replica-index.ts";
 import type { ZoneLookup } from "./zones.ts";
 
 /** The running, unreachable tasks that share a name. */
@@ -16,26 +14,27 @@ interface Group {
 
 /**
  * Decides which records each task has. A name lists its reachable tasks, or all of its tasks if none is reachable. Only
- * unreachable tasks are grouped: the zones show whether a name has others.
+ * unreachable tasks are indexed: the zones show whether a name has others.
  */
 export class TaskRecords {
   readonly #zones: Pick<ZoneLookup, "get">;
   readonly #put: (key: string, records: readonly DnsRecord[]) => void;
+  readonly #reverseName: ReverseName | undefined;
   readonly #groups = new Map<string, Group>();
-  #replicas = new ReplicaIndex();
 
-  constructor(zones: Pick<ZoneLookup, "get">, put: (key: string, records: readonly DnsRecord[]) => void) {
+  constructor(
+    zones: Pick<ZoneLookup, "get">,
+    put: (key: string, records: readonly DnsRecord[]) => void,
+    reverseName?: ReverseName,
+  ) {
+    this.#reverseName = reverseName;
     this.#zones = zones;
     this.#put = put;
   }
 
-  hasReplicas({ body }: RegisteredTask): boolean {
-    return this.#replicas.isShared(body);
-  }
-
   /** Returns the records that a task currently has. */
   list(fact: RegisteredTask): DnsRecord[] {
-    const records = generateRecords({ kind: "task", task: fact.body, hasReplicas: this.hasReplicas(fact) });
+    const records = generateRecords({ kind: "task", task: fact.body, reverseName: this.#reverseName });
     if (isReachable(fact)) return records;
     const isUsed = this.#groups.get(groupName(fact))?.isUsed === true;
     // The address of an unreachable task may belong to another task by now, so it has no reverse name.
@@ -43,19 +42,14 @@ export class TaskRecords {
   }
 
   /** Writes the records of all tasks. The caller must first remove the records of any other tasks. */
-  begin(tasks: TrieMap<RegisteredTask>): void {
-    this.#replicas = new ReplicaIndex();
-    for (const fact of tasks.values()) this.#replicas.add(fact);
+  begin(tasks: Iterable<RegisteredTask>): void {
     this.#groups.clear();
     const affected = new Set<string>();
-    for (const fact of tasks.values()) this.#add(fact, affected);
+    for (const fact of tasks) this.#add(fact, affected);
     for (const name of this.#groups.keys()) this.#settle(name);
   }
 
-  /** `tasks` is the table after the changes. */
-  change(changes: Changes<RegisteredTask>, tasks: TrieMap<RegisteredTask>): void {
-    const { added, changed, removed } = changes;
-    const renamed = this.#replicas.change(changes);
+  change({ added, changed, removed }: Changes<RegisteredTask>): void {
     const affected = new Set<string>();
     for (const { value } of added) this.#add(value, affected);
     for (const { before, after } of changed) {
@@ -69,10 +63,6 @@ export class TaskRecords {
       this.#put(key, []);
     }
     for (const name of affected) this.#settle(name);
-    for (const key of renamed) {
-      const fact = tasks.get(key);
-      if (fact !== undefined) this.#put(key, this.list(fact));
-    }
   }
 
   #add(fact: RegisteredTask, affected: Set<string>): void {

@@ -87,6 +87,8 @@ export interface Inventory {
   ofTask(task: RegisteredTask): Workload;
   /** Returns the IDs of the workloads that may differ. The cost is proportional to the changes. */
   since(before: Inventory): Set<string>;
+  /** Like `since`, but omits most workloads that have no `container`, without building them. */
+  containersSince(before: Inventory): string[];
   /** Returns the overlay whose range contains a canonical address. */
   overlayOf(address: string): string | undefined;
   /** Adds the host ports that a node forwards to these addresses. `Workload.ports` covers all of its addresses. */

@@ -14,6 +14,7 @@ const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
   ["docker_tasks", SWITCH],
   ["lan_access", /^closed$/],
   ["dns_resolv_conf", /^\/etc\/resolv\.conf$/],
+  ["dns_reverse_name", /^instance$/],
   ["l7_application_ids", /^marathon$/],
   ["l7_application_port", /^0$/],
   ["l7_forwarded_headers", /^trusted$/],

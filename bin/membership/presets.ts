@@ -10,7 +10,13 @@ export interface Preset {
   readonly everyNode: Settings;
 }
 
-const COMMON = { docker: "on", docker_tasks: "on", lan_access: "closed", l7_forwarded_headers: "trusted" } as const;
+const COMMON = {
+  docker: "on",
+  docker_tasks: "on",
+  dns_reverse_name: "instance",
+  lan_access: "closed",
+  l7_forwarded_headers: "trusted",
+} as const;
 
 /** The values of `init --preset`. A preset only writes ordinary settings, and its name is not stored. */
 export const PRESETS = {

@@ -111,10 +111,10 @@ export class RunningShortNames implements RunningFeature {
     const { feed } = this.#process;
     const named = createTable<NamedContainer>((id) => feed.mark("endpoints", id));
     let known = facts.view.snapshot().inventory;
-    for (const workload of known.values()) named.set(workload.id, toNamedContainer(workload, self.id));
+    for (const workload of known.containers()) named.set(workload.id, toNamedContainer(workload, self.id));
     feed.provide("endpoints", named);
     return facts.view.subscribe((_delta, { inventory }) => {
-      for (const id of inventory.since(known)) named.set(id, toNamedContainer(inventory.get(id), self.id));
+      for (const id of inventory.containersSince(known)) named.set(id, toNamedContainer(inventory.get(id), self.id));
       known = inventory;
     });
   }

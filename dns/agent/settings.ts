@@ -94,6 +94,13 @@ export const DNS_SETTINGS = {
       },
     }),
   }),
+  ...since("0.5.0", {
+    dns_reverse_name: choice(
+      ["service", "instance"],
+      "service",
+      "The name that a reverse lookup of a task returns: the one that its replicas share, or its own.",
+    ),
+  }),
 };
 
 declare module "../../agent/config/schema.ts" {

@@ -47,7 +47,7 @@ export interface ShortNamePage {
 /** All network members by page key, sorted. */
 const indexByKey = memoByObject((inventory: Inventory) =>
   memoLast((self: string): ReadonlyMap<string, NetworkMember> => {
-    const members = inventory.values().flatMap((workload) => {
+    const members = inventory.containers().flatMap((workload) => {
       const container = toNamedContainer(workload, self);
       return container === undefined ? [] : listMembers(workload.id, container);
     });

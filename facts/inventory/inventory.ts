@@ -125,6 +125,14 @@ export class FactInventory implements Inventory {
     ]);
   }
 
+  containersSince(before: Inventory): string[] {
+    if (before instanceof FactInventory && !before.#hasContainers && !this.#hasContainers) return [];
+    // A task without a container ID can only get a container by absorbing one.
+    const mayHaveContainer = (id: string): boolean =>
+      !isTaskKey(id) || [before, this].some((each) => each instanceof FactInventory && each.#sharesAddress(id));
+    return [...this.since(before)].filter(mayHaveContainer);
+  }
+
   overlayOf(address: string): string | undefined {
     return findOverlay(this.#site, address);
   }
@@ -191,7 +199,7 @@ export class FactInventory implements Inventory {
 
   #readReports(id: string): Reports | undefined {
     const { tasks, endpoints, localEndpoints, attachments } = this.#tables;
-    if (id.includes("/")) {
+    if (isTaskKey(id)) {
       const task = tasks.get(id);
       return task && idOfTask(task) === id ? { tasks: [task], containers: [], attachments: [] } : undefined;
     }
@@ -201,6 +209,15 @@ export class FactInventory implements Inventory {
     const containers = [endpoints.get(id), localEndpoints.get(id)].filter((fact) => fact !== undefined);
     if (keys.length + containers.length === 0) return undefined;
     return { tasks: keys.flatMap((key) => tasks.get(key) ?? []), containers, attachments: [] };
+  }
+
+  get #hasContainers(): boolean {
+    return this.#tables.endpoints.size + this.#tables.localEndpoints.size > 0;
+  }
+
+  #sharesAddress(key: string): boolean {
+    const task = this.#tables.tasks.get(key);
+    return task !== undefined && listReported(task).some((address) => this.#indexes.addresses.get(address).length > 1);
   }
 
   get #mayAbsorb(): boolean {
@@ -251,6 +268,10 @@ function reindex({ tasks, addresses }: Indexes, fact: WorkloadFact, operation: "
     tasks: fact.kind === "task" && id !== fact.key ? tasks[operation](id, fact.key) : tasks,
     addresses: listReported(fact).reduce((index, address) => index[operation](address, id), addresses),
   };
+}
+
+function isTaskKey(id: string): boolean {
+  return id.includes("/");
 }
 
 function idOf(fact: WorkloadFact): string {

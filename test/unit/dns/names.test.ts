@@ -16,8 +16,8 @@ class Reported {
   readonly names: Names;
   #version = 0;
 
-  constructor(ranges: readonly string[] = [], forwarded: readonly string[] = []) {
-    const nothing = { publicAddresses: [], custom: [], zones: [] };
+  constructor(ranges: readonly string[] = [], forwarded: readonly string[] = [], reverseName?: "instance") {
+    const nothing = { publicAddresses: [], custom: [], zones: [], reverseName };
     this.names = new Names({ node: "n0", ranges: ranges.map(parsePrefix), forwarded, ...nothing });
     this.names.begin(this.view.snapshot());
     this.view.subscribe((delta, snapshot) => this.names.change(delta, snapshot));
@@ -75,17 +75,19 @@ class Reported {
 const containerName = (number: number) => `app-${number}.marathon.containerip.dcos.thisdcos.directory.`;
 
 describe("reverse lookups", () => {
-  it("return a name that leads back to one task, and the shared name while the task has no replica", () => {
-    const reported = new Reported(["10.128.0.0/16"]);
-    const leadsTo = (address: string) =>
-      reported.content().filter((line) => line.startsWith(`${reported.nameOf(address)?.[0]?.slice(0, -1)} A `));
-    reported.task(1, "10.128.0.1");
-    reported.task(2, "10.128.0.2", "app-1");
-    for (const address of ["10.128.0.1", "10.128.0.2"])
-      expect(leadsTo(address).map((line) => line.split(" ")[2])).to.deep.equal([address]);
-    reported.gone("t2");
-    expect(reported.nameOf("10.128.0.1")).to.deep.equal([containerName(1)]);
-  });
+  for (const [reverseName, expected] of [
+    [undefined, ["10.128.0.1", "10.128.0.2"]],
+    ["instance", ["10.128.0.2"]],
+  ] as const) {
+    it(`of a replica lead to ${expected.join(" and ")} with the ${reverseName ?? "default"} name`, () => {
+      const reported = new Reported(["10.128.0.0/16"], [], reverseName);
+      reported.task(1, "10.128.0.1");
+      reported.task(2, "10.128.0.2", "app-1");
+      const name = reported.nameOf("10.128.0.2")?.[0]?.slice(0, -1);
+      const records = reported.content().filter((line) => line.startsWith(`${name} A `));
+      expect(records.map((line) => line.split(" ")[2])).to.have.members([...expected]);
+    });
+  }
 
   it("are answered only within the overlay and virtual IP ranges", () => {
     const reported = new Reported();

@@ -197,6 +197,8 @@ describe("the inventory", () => {
           for (const address of [FIRST, SECOND]) expect(inventory.at(address)).to.deep.equal(fresh.at(address));
           const differing = [...old.keys(), ...now.keys()].filter((id) => !Bun.deepEquals(old.get(id), now.get(id)));
           expect([...inventory.since(before)]).to.include.members(differing);
+          const named = differing.filter((id) => (old.get(id)?.container ?? now.get(id)?.container) !== undefined);
+          expect(inventory.containersSince(before)).to.include.members(named);
         }
       }),
     );
