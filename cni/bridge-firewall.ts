@@ -2,13 +2,12 @@ import { buildBindingEntry } from "../firewall/address-binding.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
-import { Holders } from "../firewall/holder.ts";
 import { allowLoopback } from "../firewall/host-ports.ts";
 import { buildMacSpoofEntry } from "../firewall/macspoof.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
-import { release } from "../firewall/release.ts";
+import { releasePreviousHolders } from "../firewall/release.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import { gatewayLinkName } from "./bridge-vlan.ts";
 import type { NetworkAttachment } from "./container-link.ts";
@@ -30,15 +29,8 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
   if (entries.length === 0) return;
   const kernel = host.kernel();
   const replaced = addFirewall(kernel, host.files, entries);
-  if (replaced.length > 0) {
-    // A previous holder of the address or of a host port can have further entries, and flows.
-    const holders = new Holders(kernel);
-    release(kernel, host.files, {
-      isOwner: ({ comment = "" }) => replaced.includes(comment) && holders.linkIndex(comment) === undefined,
-      usesFirewall: true,
-      listAddresses: () => request.result.ips.map(({ address }) => address.ip),
-    });
-  }
+  const addresses = request.result.ips.map(({ address }) => address.ip);
+  releasePreviousHolders(kernel, host.files, request.attachment.network, addresses, replaced);
   flushUdpFlows(kernel, { added: entries.flatMap(({ elements }) => elements) });
   if (!entries.some(({ table }) => table === HOST_PORTS[4])) return;
   const device = gatewayLinkName(request.config);

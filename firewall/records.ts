@@ -44,6 +44,13 @@ export class FirewallRecords {
     return this.#parseOwners(table, this.#files.list(this.#directory)).sort();
   }
 
+  /** Returns true if each owner with a record for `table` also has one for `other`. */
+  isCoveredBy(table: FirewallTable, other: FirewallTable): boolean {
+    const fileNames = this.#files.list(this.#directory);
+    const owners = this.#parseOwners(table, fileNames);
+    return owners.length === 0 || new Set(owners).isSubsetOf(new Set(this.#parseOwners(other, fileNames)));
+  }
+
   /** Returns undefined if the record is missing or invalid, for example because its writer was killed. */
   read(table: FirewallTable, owner: string): FirewallRecord | undefined {
     const bytes = this.#files.read(this.#path(table, owner), MAX_RECORD_BYTES);

@@ -1,15 +1,17 @@
 import type { Kernel } from "../kernel/kernel.ts";
+import type { NftElement } from "../kernel/nft/nftables.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
 import { runAllSteps } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
-import type { OwnedElement, OwnerFilter } from "./commands.ts";
+import type { FirewallTable, OwnedElement, OwnerFilter } from "./commands.ts";
 import { DOCKER_PORTS } from "./docker-gateway.ts";
 import { removeFirewallWhere } from "./firewall.ts";
 import { flushAddressFlows } from "./flows.ts";
 import { elementAddresses, Holders } from "./holder.ts";
 import { MASQUERADE } from "./masquerade.ts";
-import { isOwnerComment, networkComment } from "./owner.ts";
+import { isCanaryOwner, isOwnerComment, networkComment } from "./owner.ts";
 import { HOST_PORTS } from "./portmap-rules.ts";
+import { FirewallRecords } from "./records.ts";
 import { SHARED_TABLES } from "./tables.ts";
 
 const TABLES = [...SHARED_TABLES, DOCKER_PORTS];
@@ -46,9 +48,11 @@ export function release(kernel: Kernel, files: Files, resources: Release): void 
 }
 
 /**
- * Releases the firewall entries of all previous holders of `addresses`, which are being reallocated on `network`. A
- * running container on another network keeps its entries, because separate networks can use the same subnet.
- * If the new holder `isMasqueraded`, the masquerade table is not read, because its own entry replaces a stale one.
+ * Releases the firewall entries of all previous holders of `addresses`, which are being reallocated on `network`.
+ *
+ * If the new holder `isMasqueraded`, its masquerade entry reveals any masqueraded predecessor, and the caller must pass
+ * the result of `addFirewall` to {@link releasePreviousHolders}. The tables are then read only if some host port has no
+ * such entry, so that a normal ADD does not slow down with the number of ports.
  */
 export function clearAddresses(
   kernel: Kernel,
@@ -58,23 +62,47 @@ export function clearAddresses(
   isMasqueraded = false,
 ): void {
   const texts = new Set(addresses.map(formatIp));
-  const holders = new Holders(kernel);
-  const isStale = (comment: string): boolean =>
-    comment.startsWith(networkComment(network)) || holders.linkIndex(comment) === undefined;
-  const owners = new Set<string | undefined>();
-  for (const family of new Set(addresses.map((ip) => ip.family))) {
+  const records = new FirewallRecords(kernel, files);
+  const read = ({ family, name }: FirewallTable, set: string): NftElement[] =>
+    kernel.nftables.elements(family, name, set) ?? [];
+  const elements = [...new Set(addresses.map(({ family }) => family))].flatMap((family) => {
     const [ports, masquerade] = [HOST_PORTS[family], MASQUERADE[family]];
-    const elements = [
-      ...PORT_SETS.flatMap((set) => kernel.nftables.elements(ports.family, ports.name, set) ?? []),
-      ...(isMasqueraded ? [] : (kernel.nftables.elements(masquerade.family, masquerade.name, MASQUERADE_SET) ?? [])),
+    if (isMasqueraded && records.isCoveredBy(ports, masquerade)) return [];
+    return [
+      ...PORT_SETS.flatMap((set) => read(ports, set)).filter(({ data }) => texts.has(data[0] ?? "")),
+      ...read(masquerade, MASQUERADE_SET).filter(({ key }) => texts.has(key[0] ?? "")),
     ];
-    for (const { key, data, comment } of elements) {
-      // A port's value is an address and a port number. A masquerade element has the address as its key.
-      const address = (data.length > 1 ? data[0] : key[0]) ?? "";
-      if (texts.has(address) && isOwnerComment(comment) && isStale(comment)) owners.add(comment);
-    }
-  }
-  if (owners.size > 0) release(kernel, files, { isOwner: ({ comment }) => owners.has(comment), usesFirewall: true });
+  });
+  releasePreviousHolders(
+    kernel,
+    files,
+    network,
+    addresses,
+    elements.map(({ comment }) => comment),
+  );
+}
+
+/**
+ * Releases the remaining entries of the `owners` that have lost `addresses` or a host port to a container on `network`.
+ * A running container on another network keeps its entries, because separate networks can use the same subnet.
+ */
+export function releasePreviousHolders(
+  kernel: Kernel,
+  files: Files,
+  network: string,
+  addresses: readonly Ip[],
+  owners: readonly (string | undefined)[],
+): void {
+  const holders = new Holders(kernel);
+  const isStale = (owner: string): boolean =>
+    !isCanaryOwner(owner) && (owner.startsWith(networkComment(network)) || holders.linkIndex(owner) === undefined);
+  const stale = new Set<string | undefined>(owners.filter(isOwnerComment).filter(isStale));
+  if (stale.size === 0) return;
+  release(kernel, files, {
+    isOwner: ({ comment }) => stale.has(comment),
+    usesFirewall: true,
+    listAddresses: () => addresses,
+  });
 }
 
 function isTranslation({ set }: OwnedElement): boolean {

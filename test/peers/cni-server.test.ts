@@ -96,6 +96,12 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     expect(await machine.script("stat -c '%a %U' /run/dcos-net/cni.sock")).to.equal("600 root\n");
   });
 
+  it("leaves a container that ends without DEL to the agent, which releases it", async () => {
+    await via("ADD", { ...CONFIG, runtimeConfig: { portMappings: [{ hostPort: 8080, containerPort: 80 }] } });
+    await machine.script("ip netns delete box; ip netns add box");
+    expect(await leftovers(machine, ["box"])).to.deep.equal([]);
+  });
+
   it("reads a configuration in many chunks and leaves an oversized one to the plugin process", async () => {
     expect(await via("ADD", { ...CONFIG, padding: "x".repeat(900_000) })).to.equal("server");
     const { code, stdout } = await call("ADD", { ...CONFIG, padding: "x".repeat(1_100_000) });

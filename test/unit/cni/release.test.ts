@@ -91,6 +91,7 @@ describe("a reallocated address", () => {
   for (const [title, before, after, plugin] of [
     ["host port", publish(8080), {}, undefined],
     ["host port without masquerading", { ...publish(8080), ipMasq: false }, { ipMasq: false }, undefined],
+    ["host port that had no masquerading", { ...publish(8080), ipMasq: false }, {}, undefined],
     ["host port under another main plugin", publish(8080), {}, hostLocal],
     ["masquerading", {}, { ipMasq: false }, undefined],
     ["spoofing protection", { macspoofchk: true }, {}, undefined],
@@ -106,6 +107,20 @@ describe("a reallocated address", () => {
       expect(node.flowTargets()).to.deep.equal([]);
     });
   }
+
+  it("is cleared without reading the host ports of masqueraded containers", () => {
+    const node = new AttachmentHost();
+    node.succeed("ADD", "other", publish(8080));
+    const { nftables } = node.kernel;
+    const { elements } = nftables;
+    const read: string[] = [];
+    nftables.elements = (family, table, set) => {
+      read.push(set);
+      return elements(family, table, set);
+    };
+    node.succeed("ADD", "next");
+    expect(read).to.deep.equal([]);
+  });
 
   it("loses a host port of another network, unless that container is running", () => {
     const node = new AttachmentHost();
