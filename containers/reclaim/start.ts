@@ -20,7 +20,7 @@ interface Dependencies extends Pick<FeatureContext, "kernel" | "files" | "log" |
   readonly dataDir: string;
 }
 
-/** Starts the controller, which ends with the clock's feature. A pass runs only if the host's links may have changed. */
+/** Starts the controller, which ends with the clock's feature. A pass runs only if the links may have changed. */
 export function startReclaiming(dependencies: Dependencies): Controller {
   const { kernel, log, clock, retries, dataDir } = dependencies;
   const files: Files = { ...dependencies.files, lock: (path) => dependencies.files.lock(path, LOCK_WAIT_MS) };
