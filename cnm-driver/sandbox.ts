@@ -5,7 +5,7 @@ import { messageOf, NetError, tryOr } from "../lib/error.ts";
 import { pollUntil } from "../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../lib/scheduling/time-limit.ts";
 import type { Services } from "../lib/services.ts";
-import { type Attachment, type AttachmentObserver, toAttachment } from "./attachment.ts";
+import { type AttachmentObserver, type JoinedEndpoint, toAttachment } from "./attachment.ts";
 import { BINDING_OPTIONS } from "./binding.ts";
 import { hasPair } from "./endpoint-link.ts";
 import { addSandboxRoutes, type EndpointRoute, listEndpointRoutes, listGateways } from "./endpoint-routes.ts";
@@ -44,7 +44,7 @@ export class Sandboxes {
   }
 
   /** Lists the joined endpoints, except for those that ended with a reboot. */
-  attachments(): Attachment[] {
+  attachments(): JoinedEndpoint[] {
     const { store, kernel } = this.#dependencies;
     return store.endpoints().flatMap((endpoint) => {
       const network = store.network(endpoint.network);

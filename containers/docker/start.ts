@@ -6,7 +6,7 @@ import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
-import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
+import type { AttachmentObserver, JoinedEndpoint } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine, type Engine } from "../../cnm-driver/engine.ts";
 import { DockerInquiry } from "../../cnm-driver/gateway/inquiry.ts";
@@ -240,7 +240,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
   }
 
   /** Lists the containers that are attached to overlays, including those from before the agent started. */
-  attachments(): readonly Attachment[] {
+  attachments(): readonly JoinedEndpoint[] {
     return this.#driver.sandboxes.attachments();
   }
 

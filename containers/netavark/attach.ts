@@ -11,7 +11,7 @@ import { listPresentNameServers, type PluginConfig, type PluginHost } from "./ho
 import { buildCniConfig, overlayNameOption, type PodmanNetwork } from "./network.ts";
 
 /** The input of netavark's `setup` and `teardown` calls. */
-export interface Attachment {
+export interface NetavarkCall {
   readonly container_id: string;
   readonly container_name: string;
   readonly port_mappings?: readonly PortMapping[] | null;
@@ -46,7 +46,7 @@ export interface Attached {
  * Attaches the container through the `dcos` CNI plugin, so that leases, host ports, cleanup and call logging work as
  * they do for any other container.
  */
-export function attach(app: PluginHost, config: PluginConfig, attachment: Attachment, netns: string): Attached {
+export function attach(app: PluginHost, config: PluginConfig, attachment: NetavarkCall, netns: string): Attached {
   const result = JSON.parse(callPlugin("ADD", app, config, attachment, netns)) as {
     readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];
   } & Omit<Attached, "mac">;
@@ -54,7 +54,7 @@ export function attach(app: PluginHost, config: PluginConfig, attachment: Attach
   return { mac: containerInterface?.mac ?? "", ips: result.ips, ...(result.dns && { dns: result.dns }) };
 }
 
-export function detach(app: PluginHost, config: PluginConfig, attachment: Attachment, netns: string): void {
+export function detach(app: PluginHost, config: PluginConfig, attachment: NetavarkCall, netns: string): void {
   callPlugin("DEL", app, config, attachment, netns);
 }
 
@@ -62,7 +62,7 @@ function callPlugin(
   verb: "ADD" | "DEL",
   app: PluginHost,
   config: PluginConfig,
-  attachment: Attachment,
+  attachment: NetavarkCall,
   netns: string,
 ): string {
   const { container_id: container, network, network_options: options } = attachment;

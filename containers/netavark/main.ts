@@ -4,7 +4,7 @@ import { readAll, writeAll } from "../../kernel/system/file.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
 import { adoptContainers } from "./adopt.ts";
-import { type Attachment, attach, detach } from "./attach.ts";
+import { attach, detach, type NetavarkCall } from "./attach.ts";
 import { createNetwork } from "./create.ts";
 import {
   listPresentNameServers,
@@ -28,7 +28,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
   info: () => ({ version: VERSION, api_version: API_VERSION }),
   create: (app, config) => createNetwork(app, config, readInput<PodmanNetwork>("the network")),
   setup(app, config, netns) {
-    const attachment = readInput<Attachment>("the container");
+    const attachment = readInput<NetavarkCall>("the container");
     const attached = attach(app, config, attachment, netns);
     const { network } = attachment;
     const server =
@@ -60,7 +60,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
     };
   },
   teardown(app, config, netns) {
-    const attachment = readInput<Attachment>("the container");
+    const attachment = readInput<NetavarkCall>("the container");
     try {
       new ContainerNames(app.files, config).remove(attachment);
     } finally {

@@ -4,7 +4,7 @@ import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../inve
 import { contains, formatIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { readArray, readString } from "../../lib/formats/lenient-json.ts";
 import type { Files } from "../../lib/storage/files.ts";
-import type { Attached, Attachment } from "./attach.ts";
+import type { Attached, NetavarkCall } from "./attach.ts";
 import type { PluginConfig } from "./host.ts";
 import type { PodmanNetwork } from "./network.ts";
 
@@ -24,7 +24,7 @@ export class ContainerNames {
   }
 
   /** Adds the container's addresses on one network to its task file. */
-  add({ container_id: id, container_name: name, network_options }: Attachment, { ips }: Attached): void {
+  add({ container_id: id, container_name: name, network_options }: NetavarkCall, { ips }: Attached): void {
     if (this.#directory === "") return;
     this.#removeStaleFiles();
     const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
@@ -33,7 +33,7 @@ export class ContainerNames {
   }
 
   /** Removes the container's addresses on one network from its task file. */
-  remove({ container_id: id, network }: Attachment): void {
+  remove({ container_id: id, network }: NetavarkCall): void {
     if (this.#directory === "") return;
     withdrawTaskAddresses(this.#files, this.#path(id), (address) => isOnNetwork(network, address));
   }

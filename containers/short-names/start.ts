@@ -2,7 +2,7 @@ import type { FeatureContext, RunningFeature, StopReason } from "../../agent/fea
 import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import type { Attachment } from "../../cnm-driver/attachment.ts";
+import type { JoinedEndpoint } from "../../cnm-driver/attachment.ts";
 import type { RunningDns } from "../../dns/agent/start.ts";
 import { createTable } from "../../dns/process/tables.ts";
 import { isMounted, type SandboxEndpoint } from "../../dns/sandbox/resolver.ts";
@@ -101,7 +101,7 @@ export class RunningShortNames implements RunningFeature {
     }
   }
 
-  #attach(attachments: readonly Attachment[]): void {
+  #attach(attachments: readonly JoinedEndpoint[]): void {
     for (const endpoint of locateEndpoints(this.#dependencies.kernel, attachments))
       this.#containers.set(endpoint.endpointId, endpoint);
   }

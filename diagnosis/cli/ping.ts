@@ -25,13 +25,13 @@ interface Options extends OriginOptions {
   readonly count: number;
 }
 
-interface Endpoint {
+interface PingTarget {
   readonly ip: string;
   readonly port: number;
 }
 
 /** The result of one connection attempt. */
-type Ping = Endpoint & ProbeResult;
+type Ping = PingTarget & ProbeResult;
 
 export function addPing(program: Command, app: App): void {
   withApi(program.command("ping"))
@@ -67,7 +67,7 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
 }
 
 /** Returns the endpoints of the virtual IP that has this name, or else of the workloads. */
-async function fetchEndpoints(app: App, destination: string, options: Options): Promise<readonly Endpoint[]> {
+async function fetchEndpoints(app: App, destination: string, options: Options): Promise<readonly PingTarget[]> {
   const { name, port } = splitPort(destination);
   const tried = `ping ${destination.slice(0, 100)}`;
   if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535))
@@ -95,7 +95,7 @@ function listEndpoints(
   replicas: readonly FoundWorkload[],
   name: string,
   port: string | undefined,
-): Endpoint[] {
+): PingTarget[] {
   const named = tryParseIp(name);
   const usable = replicas.flatMap((replica) =>
     listUsableAddresses(replica).flatMap((ip) => (named && formatIp(named) !== ip ? [] : { ip, ports: replica.ports })),

@@ -1,7 +1,7 @@
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { Attachment } from "../../../cnm-driver/attachment.ts";
+import type { JoinedEndpoint } from "../../../cnm-driver/attachment.ts";
 import type { DockerOverlay } from "../../../cnm-driver/overlay.ts";
 import { planNetworks } from "../../../cnm-driver/overlay-network.ts";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
@@ -275,7 +275,7 @@ describe("Docker networks that are bound to a cluster network", () => {
   });
 
   it("report attachments, and start a container even if the observer fails", async () => {
-    const seen: (Attachment | string)[] = [];
+    const seen: (JoinedEndpoint | string)[] = [];
     plugin.driver.sandboxes.observe({
       async attach(attachment) {
         await Bun.sleep(5);
