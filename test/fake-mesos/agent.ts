@@ -1,7 +1,12 @@
 import { type AgentSpec, agentInfo, type FrameworkSpec, frameworkOf, type Json } from "./json.ts";
 import { type MasterOptions, refusal } from "./master.ts";
 
-/** A fake Mesos agent on loopback that implements GET_STATE, GET_AGENT and GET_METRICS. */
+interface AgentOptions extends Pick<MasterOptions, "authorization" | "tls"> {
+  /** The listen address. Defaults to loopback. */
+  readonly hostname?: string;
+}
+
+/** A fake Mesos agent that implements GET_STATE, GET_AGENT and GET_METRICS. */
 export class FakeAgent {
   /** Undefined simulates an unregistered agent, for which GET_AGENT returns no ID. */
   agent: AgentSpec | undefined;
@@ -21,11 +26,11 @@ export class FakeAgent {
   /** The required Authorization header, if any. */
   readonly #authorization: string | undefined;
 
-  constructor(agent: AgentSpec | undefined, { authorization, tls }: Pick<MasterOptions, "authorization" | "tls"> = {}) {
+  constructor(agent: AgentSpec | undefined, { authorization, tls, hostname = "127.0.0.1" }: AgentOptions = {}) {
     this.agent = agent;
     this.#authorization = authorization;
     const fetch = (request: Request) => this.#answer(request);
-    this.#server = Bun.serve({ hostname: "127.0.0.1", port: 0, idleTimeout: 0, fetch, ...(tls && { tls }) });
+    this.#server = Bun.serve({ hostname, port: 0, idleTimeout: 0, fetch, ...(tls && { tls }) });
   }
 
   get url(): string {

@@ -9,7 +9,7 @@ import { SystemdHost } from "./systemd-host.ts";
 
 const BRIDGE = "lan";
 const NETWORK = "192.168.7";
-const GATEWAY = `${NETWORK}.1`;
+export const GATEWAY = `${NETWORK}.1`;
 /** The DHCP reservation of the virtual machine. */
 const VM = { name: "vm", address: `${NETWORK}.10`, mac: "02:00:00:00:07:10", bridge: BRIDGE } as const;
 
