@@ -1,5 +1,5 @@
 import { arrayOf, asText, type ConfigObject, child, optional, readList } from "../lib/formats/go-json.ts";
-import type { ContainerRecord } from "../lib/host/container-records.ts";
+import { CONTAINERD_BUNDLES, type ContainerRecord } from "../lib/host/container-records.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { parseArguments } from "./arguments.ts";
 import { parseObject } from "./config.ts";
@@ -18,7 +18,6 @@ const NERDCTL_HOSTNAME = "NERDCTL_CNI_DHCP_HOSTNAME";
 const SHORT_ID_LENGTH = 12;
 /** nerdctl's CNI_CONTAINERID consists of the containerd namespace and the container ID. */
 const NERDCTL_ID = /^(\w[\w.-]*)-([0-9a-f]{64})$/;
-const BUNDLE_DIRECTORY = "/run/containerd/io.containerd.runtime.v2.task";
 
 /** Returns undefined for Mesos, Kubernetes and other callers that have their own service discovery or no names. */
 export function identifyContainer(call: Call, files: Files): ContainerIdentity | undefined {
@@ -48,7 +47,7 @@ function identifyNerdctlContainer(call: Call, files: Files, hostname: string): C
   const [, namespace, fullId] = NERDCTL_ID.exec(call.containerId) ?? [];
   if (fullId === undefined) return undefined;
   const id = fullId.slice(0, SHORT_ID_LENGTH);
-  const annotations = readAnnotations(call, files, `${BUNDLE_DIRECTORY}/${namespace}/${fullId}`);
+  const annotations = readAnnotations(call, files, `${CONTAINERD_BUNDLES}/${namespace}/${fullId}`);
   const read = (key: string) => annotations && optional(annotations, `nerdctl/${key}`, asText);
   const name = read("name") || hostname || id;
   const stateDir = read("state-dir");

@@ -1,6 +1,6 @@
 import { type ClusterNetwork, type ContainerReport, isOnOverlay } from "../inventory/container.ts";
 import { type Flagged, isReachable, prefer } from "../inventory/reachable.ts";
-import type { Workload } from "../inventory/workload.ts";
+import { findShortNames, type Workload } from "../inventory/workload.ts";
 import { dcosLabel } from "../lib/dcos/label.ts";
 import { isSendableName } from "./name.ts";
 
@@ -283,8 +283,9 @@ class NetworkIndex {
 
 /** Returns undefined if none of the workload's networks has names that resolve on node `self`. */
 export function toNamedContainer(workload: Workload | undefined, self: string): NamedContainer | undefined {
-  if (workload?.container === undefined) return undefined;
-  const { node, nodeName, runtime, container } = workload;
+  const container = workload && findShortNames(workload);
+  if (workload === undefined || container === undefined) return undefined;
+  const { node, nodeName, runtime } = workload;
   const networks = container.networks.flatMap((each): ClusterNetwork[] => {
     if (each.isUnnamed) return [];
     if (isOnOverlay(each)) return [each];

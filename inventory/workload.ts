@@ -77,7 +77,7 @@ export interface Inventory {
   values(): Generator<Workload>;
   /** Like `values`, but several times faster. */
   names(): Generator<WorkloadNames>;
-  /** Visits only the workloads that have a `container`, without the cost of the others. */
+  /** Visits only the workloads that have a `container` or no task, without the cost of the others. */
   containers(): Generator<Workload>;
   /** Returns the workload to which this node's packets for a canonical address go. */
   at(address: string): Workload | undefined;
@@ -87,7 +87,7 @@ export interface Inventory {
   ofTask(task: RegisteredTask): Workload;
   /** Returns the IDs of the workloads that may differ. The cost is proportional to the changes. */
   since(before: Inventory): Set<string>;
-  /** Like `since`, but omits most workloads that have no `container`, without building them. */
+  /** Like `since`, but omits most workloads that `containers` omits, without building them. */
   containersSince(before: Inventory): string[];
   /** Returns the overlay whose range contains a canonical address. */
   overlayOf(address: string): string | undefined;
@@ -101,6 +101,29 @@ const SHORT_ID_LENGTH = 12;
 /** Shortens a container ID as the runtimes do. Returns any other ID unchanged. */
 export function shortenId(id: string): string {
   return CONTAINER_ID.test(id) ? id.slice(0, SHORT_ID_LENGTH) : id;
+}
+
+/**
+ * Returns a workload's short names. A CNI container whose runtime reports no names is called by its ID, so that a reverse
+ * lookup of any attached container succeeds.
+ */
+export function findShortNames({
+  container,
+  runtime,
+  runtimeId,
+  instance,
+  addresses,
+  legacy,
+}: Workload): ContainerReport | undefined {
+  if (container !== undefined || legacy?.kind !== "attachment" || runtime === "mesos" || runtime === "docker")
+    return container;
+  const byOverlay = Map.groupBy(addresses, ({ network, scope }) => (scope === "overlay" ? network : undefined));
+  const networks = [...byOverlay].flatMap(([overlay, entries]) =>
+    overlay === undefined
+      ? []
+      : { overlay, network: overlay, addresses: entries.map(({ address }) => address), aliases: [] },
+  );
+  return { id: runtimeId, name: instance, networks };
 }
 
 /** Returns `SERVICE.GROUP`, the name of all replicas. */

@@ -4,6 +4,7 @@ import { MAX_WAIT_MS } from "../../cluster/view/readiness.ts";
 import { type AttachmentBody, KIND_BY_NAME } from "../../facts/fact.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { Statement } from "../../facts/publisher.ts";
+import type { RuntimeNames } from "../../inventory/adapters/cni/containerd.ts";
 import type { MesosContainer } from "../../inventory/adapters/mesos/containers.ts";
 import { type ContainerReport, UNKNOWN_RUNTIME } from "../../inventory/container.ts";
 import { listPodMembers } from "../../inventory/holder.ts";
@@ -25,6 +26,8 @@ export interface AttachmentOptions extends Pick<FeatureContext, "log" | "clock" 
   readonly listContainers: () => readonly LocalContainer[] | undefined;
   /** Queries the local Mesos agent. Undefined if the node has none. */
   readonly listMesosContainers: (() => Promise<readonly MesosContainer[]>) | undefined;
+  /** Recognizes the runtime of a CNI container ID. */
+  readonly identifyRuntime?: (id: string) => RuntimeNames | undefined;
   /** True if a task source reports every Docker container. */
   readonly hasDockerSource: boolean;
   /** Called after each pass with the addresses of all containers. Must not throw. */
@@ -260,7 +263,8 @@ export class AttachmentPublisher {
       .flatMap((address) => this.#inventory.claimants(address))
       .find(({ node, container }) => node === this.#options.facts.id && container?.runtime === "mesos")?.container;
     const { name = shortenId(id), identity } = reported ?? {};
-    return toAttachment(id, { framework: container.runtime, name, ...(identity && { identity }) }, addresses);
+    const names = container.runtime === "cni" ? this.#options.identifyRuntime?.(id) : undefined;
+    return toAttachment(id, { framework: container.runtime, name, ...names, ...(identity && { identity }) }, addresses);
   }
 
   #waitedMs({ id }: LocalContainer): number {

@@ -5,11 +5,13 @@ import { listRanges } from "../../cluster/networks/ranges.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
+import { identifyCtrContainer } from "../../inventory/adapters/cni/containerd.ts";
 import { type MesosContainer, readMesosContainers } from "../../inventory/adapters/mesos/containers.ts";
 import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { listPeerNetnsIds } from "../../kernel/links/netns.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
+import { tryOr } from "../../lib/error.ts";
 import { HostPortPublisher } from "./host-ports.ts";
 import { LocalContainers } from "./local-containers.ts";
 import { AttachmentPublisher } from "./publisher.ts";
@@ -49,6 +51,7 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
       return containers.list(names, listRanges(overlays));
     },
     listMesosContainers: createMesosContainerQuery(context),
+    identifyRuntime: (id) => tryOr(() => identifyCtrContainer(files, id), undefined),
     hasDockerSource: config.docker_tasks === "on",
     publishHostPorts: (leased) => hostPorts.update(leased),
     clock,

@@ -90,9 +90,8 @@ export class FactInventory implements Inventory {
   }
 
   *containers(): Generator<Workload> {
-    const { endpoints, localEndpoints } = this.#tables;
-    const ids = this.#addAbsorbers([...endpoints.keys(), ...localEndpoints.keys()]);
-    yield* this.#build(ids).filter(({ container }) => container !== undefined);
+    const workloads = this.#build(this.#addAbsorbers(this.#listContainerIds()));
+    yield* workloads.filter(({ container, tasks }) => container !== undefined || tasks.length === 0);
   }
 
   at(address: string): Workload | undefined {
@@ -212,7 +211,7 @@ export class FactInventory implements Inventory {
   }
 
   get #hasContainers(): boolean {
-    return this.#tables.endpoints.size + this.#tables.localEndpoints.size > 0;
+    return this.#mayAbsorb || this.#tables.localEndpoints.size > 0;
   }
 
   #sharesAddress(key: string): boolean {

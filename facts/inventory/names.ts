@@ -66,8 +66,9 @@ export function nameContainer(container: ContainerReport): Names {
   };
 }
 
-export function nameAttachment({ id, framework, name, group = framework, service = name }: AttachmentBody): Names {
-  const runtime = framework === "cni" || framework === "docker" ? framework : "mesos";
+export function nameAttachment(attachment: AttachmentBody): Names {
+  const { id, framework, name, group = framework, service = name } = attachment;
+  const { runtime = framework === "cni" || framework === "docker" ? framework : "mesos" } = attachment;
   const legacy: LegacyIdentity = { kind: "attachment", id, framework, name };
   return { runtime, group, service, instance: shortenId(id), runtimeId: id, legacy };
 }

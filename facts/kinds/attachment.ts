@@ -23,6 +23,8 @@ export interface AttachmentBody {
   /** Absent if they equal `framework` and `name`, and in older releases. */
   readonly group?: string;
   readonly service?: string;
+  /** Absent if `framework` implies it. */
+  readonly runtime?: string;
 }
 
 export const attachments: KindDefinition<AttachmentFact> = {
@@ -37,6 +39,7 @@ export const attachments: KindDefinition<AttachmentFact> = {
     identity: maybe(identityShape),
     group: maybe(text(LIMIT.text)),
     service: maybe(text(LIMIT.text)),
+    runtime: maybe(text(LIMIT.word)),
   }),
   keyOf: ({ id }) => id,
 };

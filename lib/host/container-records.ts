@@ -30,6 +30,9 @@ export interface ContainerRecord {
 const RECORD_EXTENSIONS = ["json", "record"] as const;
 export type RecordExtension = (typeof RECORD_EXTENSIONS)[number];
 
+/** Contains `NAMESPACE/ID` for each running container of containerd. */
+export const CONTAINERD_BUNDLES = "/run/containerd/io.containerd.runtime.v2.task";
+
 export const MAX_RECORD_BYTES = 256 * 1024;
 
 /** The search domain under which the node's DNS server resolves the short names of the client's networks. */

@@ -147,12 +147,12 @@ const PODMAN: Driver = {
   start: (host, spec) => runContainer(host, "podman", spec),
 };
 
-/** ctr passes only the container ID, `NAMESPACE-NAME`, so the inventory lists it like any other CNI caller. */
+/** ctr passes only the container ID, `NAMESPACE-NAME`, which is therefore its instance and its DNS name. */
 const CTR: Driver = {
   title: "containerd",
-  runtime: "cni",
+  runtime: "containerd",
   plugin: "cni",
-  lacks: { "DNS name": "ctr passes no name to the plugin", "host port": "ctr cannot publish ports" },
+  lacks: { "host port": "ctr cannot publish ports" },
   // ctr uses the first network in the directory, and the Podman package installs one that sorts before the overlays.
   install: (host) => host.must(`rm --force ${CNI_DIRECTORY}/*podman*`),
   async start(host, { name, script }) {
@@ -162,7 +162,7 @@ const CTR: Driver = {
     const id = `default-${name}`;
     const stop = () =>
       host.must(`ctr task kill --signal KILL ${name}; while systemctl is-active ${name}; do sleep 0.1; done`);
-    return { group: "cni", service: id, instance: id, shortId: id, dnsName: id, stop };
+    return { group: "containerd", service: name, instance: id, shortId: id, dnsName: id, stop };
   },
 };
 

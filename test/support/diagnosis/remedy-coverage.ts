@@ -13,7 +13,7 @@ export function listPrintedCommands(): { readonly kind: string; readonly command
 
 /** Commands that only show information. test/cluster/faults.test.ts runs each one as printed, on a healthy lab. */
 export const INSPECTIONS =
-  /^(?:dcos-net (?:status|preflight|config check|\w+ (?:ls|show))|ip (?:r\w+|-br address|-s link)|ss .*|lslocks)$/;
+  /^(?:dcos-net (?:status|ps|preflight|config check|\w+ (?:ls|show))|ip (?:r\w+|-br address|-s link)|ss .*|lslocks)$/;
 
 /** A finding's kind, and the beginning of a command that it prints. */
 type Printed = readonly [kind: string, command: string];

@@ -117,7 +117,9 @@ describe("the inventory", () => {
       for (const workload of inventory.values()) {
         expect(inventory.get(workload.id)).to.deep.equal(workload);
         for (const names of inventory.names()) expect(workload).to.deep.include(names);
-        expect([...inventory.containers()]).to.deep.equal(workload.container ? [workload] : []);
+        expect([...inventory.containers()]).to.deep.equal(
+          workload.container || workload.tasks.length === 0 ? [workload] : [],
+        );
         for (const task of workload.tasks) expect(inventory.ofTask(task)).to.deep.equal(workload);
         for (const { address } of workload.addresses) expect(inventory.claimants(address)).to.deep.equal([workload]);
       }
