@@ -1,5 +1,4 @@
-import { DrainIndex } from "../facts/drained.ts";
-import type { DrainFact } from "../facts/fact.ts";
+import { indexDrains } from "../facts/drained.ts";
 import type { Snapshot } from "../facts/view.ts";
 import type { RegisteredTask } from "../inventory/task.ts";
 import type { VipState } from "../l4lb/report.ts";
@@ -18,17 +17,6 @@ export function listDrainedTasks({ drains, nodes, tasks }: Snapshot, node: strin
   if (requests.length === 0) throw uncountableError("the drain has not arrived");
   const index = indexDrains(requests, nodes);
   return [...tasks.values()].filter((fact) => index.since(fact.key, fact) !== undefined);
-}
-
-export function indexDrains(drains: Iterable<readonly [string, DrainFact]>, nodes: Snapshot["nodes"]): DrainIndex {
-  const asAdded = <T>(entries: Iterable<readonly [string, T]>) => ({
-    added: Array.from(entries, ([key, value]) => ({ key, value })),
-    changed: [],
-    removed: [],
-  });
-  const index = new DrainIndex();
-  index.change(asAdded(drains), asAdded(nodes));
-  return index;
 }
 
 /** Counts this node's TCP connections to the tasks through virtual IPs. A drain moves UDP flows at once. */

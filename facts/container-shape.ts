@@ -1,5 +1,6 @@
 import type { ContainerLink, ContainerNetwork, ContainerReport } from "../inventory/container.ts";
 import { identityShape } from "../inventory/identity.ts";
+import { portNumber, protocol } from "../inventory/task-shape.ts";
 import {
   flag,
   ipText,
@@ -34,6 +35,7 @@ export function containerShape<N extends ContainerNetwork>(network: Parser<N>): 
     identity: maybe(identityShape),
     group: maybe(name),
     service: maybe(name),
+    ports: maybe(list(object({ protocol, container: portNumber }), LIMIT.declaredPorts)),
     health: maybe(oneOf("healthy", "unhealthy", "unknown")),
   });
 }

@@ -1,7 +1,7 @@
 import type { RegisteredTask } from "../inventory/task.ts";
 import type { Changes } from "../lib/collections/delta.ts";
 import type { DrainFact } from "./fact.ts";
-import type { NodeView } from "./view.ts";
+import type { NodeView, Snapshot } from "./view.ts";
 
 /** Tracks drained nodes and tasks across the cluster. */
 export class DrainIndex {
@@ -58,4 +58,15 @@ export class DrainIndex {
     for (const { key, after } of changed) this.#addresses.set(key, after.fact.body.addresses);
     return this.#targets.size > 0 && added.length + changed.length + removed.length > 0;
   }
+}
+
+export function indexDrains(drains: Iterable<readonly [string, DrainFact]>, nodes: Snapshot["nodes"]): DrainIndex {
+  const asAdded = <T>(entries: Iterable<readonly [string, T]>) => ({
+    added: Array.from(entries, ([key, value]) => ({ key, value })),
+    changed: [],
+    removed: [],
+  });
+  const index = new DrainIndex();
+  index.change(asAdded(drains), asAdded(nodes));
+  return index;
 }

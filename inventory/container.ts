@@ -1,5 +1,5 @@
 import type { Identity } from "./identity.ts";
-import type { Health } from "./task.ts";
+import type { Health, Protocol } from "./task.ts";
 
 /** What an adapter reports about a running container that is attached to one of this product's networks. */
 export interface ContainerReport<Network extends ContainerNetwork = ContainerNetwork> {
@@ -18,6 +18,8 @@ export interface ContainerReport<Network extends ContainerNetwork = ContainerNet
   /** The runtime's own project or namespace, and its service. Absent if only labels provide them. */
   readonly group?: string;
   readonly service?: string;
+  /** The ports that the container declares. Absent if there are none. */
+  readonly ports?: readonly { readonly protocol: Protocol; readonly container: number }[];
   /** Absent if the container has no health check. */
   readonly health?: Health;
 }

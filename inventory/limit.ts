@@ -9,6 +9,8 @@ export const LIMIT = {
   /** Aliases, or links, of a container on one network. */
   aliases: 512,
   ports: 512,
+  /** Ports in the report of a container. Further ones are omitted, so that an exposed range fits in the fact. */
+  declaredPorts: 64,
   /** Host ports allocated to one task. */
   agentPorts: 1024,
   /** VIP labels of one port. */

@@ -104,8 +104,8 @@ export function shortenId(id: string): string {
 }
 
 /**
- * Returns a workload's short names. A CNI container whose runtime reports no names is called by its ID, so that a reverse
- * lookup of any attached container succeeds.
+ * Returns a workload's short names. A CNI container whose runtime reports no names is called by its ID, so that a
+ * reverse lookup of any attached container succeeds.
  */
 export function findShortNames({
   container,

@@ -67,6 +67,16 @@ export function describeWorkload(workload: Workload): IndexedSubject {
   };
 }
 
+/** Describes the containers that are no subjects although `ps` lists them, so that a warning can name them. */
+export function listSingleHostContainers(inventory: Inventory): IndexedSubject[] {
+  return [...inventory.containers()].flatMap((workload) => {
+    const { tasks, addresses } = workload;
+    const network = addresses[0]?.network;
+    const isSingleHost = tasks.length === 0 && addresses.every(({ scope }) => scope === "node");
+    return isSingleHost && network !== undefined ? { ...describeWorkload(workload), network } : [];
+  });
+}
+
 /**
  * Outside the overlays, only a task is a subject. A policy reports the subjects that it cannot restrict as a failure,
  * which every container on a default bridge would otherwise cause.

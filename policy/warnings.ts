@@ -24,6 +24,8 @@ export interface PolicyWarning {
 export interface RunningTasks {
   readonly workloads: readonly Subject[];
   readonly hostMode: readonly Subject[];
+  /** The containers without a task that are only on single-host networks. */
+  readonly singleHost?: readonly Subject[];
   /** The names of the overlays. Policies are enforced only on those. */
   readonly overlays: ReadonlySet<string>;
   /** Absent if policies do not restrict the connections to Mesos agents. */
@@ -131,8 +133,8 @@ function listPeerSelectors(policy: Policy): { path: Path; selector: Selector }[]
 }
 
 function* reviewSubject(selector: Selector, tasks: TaskFinder): Generator<string> {
-  const { select, hostMode, overlays } = tasks;
-  const selected = select(selector);
+  const { select, hostMode, overlays, singleHost = [] } = tasks;
+  const selected = [...select(selector), ...singleHost.filter((container) => selects(selector, container))];
   const onHost = hostMode.filter((task) => selects(selector, task));
   const offOverlay = selected.filter(({ network }) => !overlays.has(network ?? ""));
   if (selected.length + onHost.length === 0) yield describeUnmatched(selector, tasks);

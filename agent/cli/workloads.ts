@@ -29,6 +29,12 @@ export function ignoreUnknownWorkload(error: unknown): FoundWorkload[] {
   throw error;
 }
 
+/** Like {@link ignoreUnknownWorkload}, but rethrows an error that suggests a similar name. */
+export function ignoreUnlessMisspelled(error: unknown): FoundWorkload[] {
+  if (error instanceof NetError && error.remedy?.startsWith("did you mean ")) throw error;
+  return ignoreUnknownWorkload(error);
+}
+
 /** Omits the addresses on another node's local networks, which can belong to other containers on this node. */
 export function listUsableAddresses({ addresses, isLocal }: FoundWorkload): string[] {
   return addresses.flatMap(({ address, scope }) => (isLocal || scope !== "node" ? address : []));
@@ -55,9 +61,10 @@ export function formatWorkload(workload: FoundWorkload, more: Fields = {}): stri
   ].map(escapeControls);
 }
 
-export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "reachable">): string {
-  const { state, health, reachable } = workload;
-  return [state, ...(health === "unknown" ? [] : [health]), ...(reachable === false ? ["unreachable"] : [])].join(", ");
+export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "reachable" | "drained">): string {
+  const { state, health, reachable, drained } = workload;
+  const words = [state, health !== "unknown" && health, drained && "drained", reachable === false && "unreachable"];
+  return words.filter(Boolean).join(", ");
 }
 
 /** Formats a port as `8080→80/tcp(http)`, with the host port first. */

@@ -1,3 +1,4 @@
+import { indexDrains } from "../../facts/drained.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { findService, matchWorkloads } from "../../inventory/find.ts";
 import { isReachable } from "../../inventory/reachable.ts";
@@ -24,7 +25,12 @@ export type WorkloadEntry = Pick<
   | "state"
   | "health"
   | "reachable"
->;
+> & {
+  /** Set if an operator has drained the workload or its node. */
+  readonly drained?: true;
+  /** Set if the agent of the workload's node is absent, so that the state may be outdated. */
+  readonly stale?: true;
+};
 
 /** An entry of `GET /v1/workloads/find`. */
 export interface FoundWorkload extends WorkloadEntry {
@@ -50,7 +56,8 @@ export function buildWorkloadPage(state: ApiState, query: URLSearchParams): Work
   const { name, node, group, runtime, network, all, limit, after } = readQuery(query, LIST_KEYS);
   const listsAll = readChoice("all", all, ["true", "false"]) === "true";
   const page = readPage(limit, after);
-  const { inventory, nodes } = state.facts();
+  const snapshot = state.facts();
+  const { inventory, nodes } = snapshot;
   const matches = (workload: Workload): boolean =>
     (listsAll || (isReachable(workload) && workload.state !== "terminal")) &&
     (node === undefined || isOnNode(workload, node, nodes)) &&
@@ -58,7 +65,7 @@ export function buildWorkloadPage(state: ApiState, query: URLSearchParams): Work
     (runtime === undefined || runtime === workload.runtime) &&
     (network === undefined || isOnNetwork(workload, network));
   const named = name === undefined ? inventory.values() : matchWorkloads(inventory, name).values();
-  return toPage(named.filter(matches).map(toWorkloadEntry), page, (entry) => entry);
+  return toPage(named.filter(matches), page, createEntryBuilder(snapshot));
 }
 
 /** Returns a page of the replicas that the parameter `name` selects. Throws like `findService`. */
@@ -72,7 +79,8 @@ export function buildServicePage<Entry>(
   if (!name) throw new NetError("invalid", { tried: "find a workload", said: "the name is missing or empty" });
   const self = state.self.id;
   const replicas = findService(state.facts().inventory, name);
-  return toPage(replicas, page, (workload) => describe(toFoundWorkload(workload, self), workload));
+  const toEntry = createEntryBuilder(state.facts());
+  return toPage(replicas, page, (workload) => describe(toFoundWorkload(workload, toEntry(workload), self), workload));
 }
 
 function toPage<Item extends Pick<Workload, "id">, Entry>(
@@ -101,6 +109,18 @@ function isOnNetwork({ addresses, container }: Workload, name: string): boolean 
   return [...addresses, ...(container?.networks ?? [])].some(({ network }) => network === name);
 }
 
+function createEntryBuilder(snapshot: Snapshot): (workload: Workload) => WorkloadEntry {
+  const drains = indexDrains(snapshot.drains, snapshot.nodes);
+  return (workload) => {
+    const isReportedByMaster = workload.tasks[0]?.body.observer === "master";
+    return {
+      ...toWorkloadEntry(workload),
+      ...(workload.tasks.some((task) => drains.since(task.key, task) !== undefined) && { drained: true }),
+      ...(!isReportedByMaster && snapshot.nodes.get(workload.node)?.liveness === "unreachable" && { stale: true }),
+    };
+  };
+}
+
 function toWorkloadEntry(workload: Workload): WorkloadEntry {
   const { id, runtime, group, service, instance, runtimeId, node, nodeName } = workload;
   const { addresses, ports, labels, state, health } = workload;
@@ -108,10 +128,10 @@ function toWorkloadEntry(workload: Workload): WorkloadEntry {
   return { ...identity, addresses, ports, labels, state, health, ...(!isReachable(workload) && { reachable: false }) };
 }
 
-function toFoundWorkload(workload: Workload, self: string): FoundWorkload {
+function toFoundWorkload(workload: Workload, entry: WorkloadEntry, self: string): FoundWorkload {
   const { node, usesHostNetwork, tasks, legacy } = workload;
   return {
-    ...toWorkloadEntry(workload),
+    ...entry,
     isLocal: node === self,
     usesHostNetwork,
     tasks: tasks.map(({ key }) => key),

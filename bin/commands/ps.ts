@@ -5,6 +5,7 @@ import { escapeControls, fetchWorkloads, formatPort, formatState } from "../../a
 import type { App } from "../../agent/feature.ts";
 import type { WorkloadEntry } from "../../agent/http/workloads.ts";
 import { formatService, shortenId } from "../../inventory/workload.ts";
+import { formatList } from "../../lib/log.ts";
 
 interface Options extends ApiOptions {
   readonly node?: string;
@@ -23,13 +24,13 @@ const MIN_COLUMN_WIDTH = 10;
 
 export function addPs(program: Command, app: App): void {
   withApi(program.command("ps"))
-    .description("list the containers and tasks of all nodes")
+    .description("list the tasks and attached containers of all nodes")
     .argument("[name]", "service, SERVICE.GROUP, instance, ID or address, optionally followed by @NODE")
     .option("--node <node>", "filter by node ID, name or address")
     .option("--group <group>", "filter by Compose project, Mesos framework or namespace")
     .option("--runtime <runtime>", "filter by runtime, such as docker, podman, containerd, mesos or file")
     .option("--network <network>", "filter by network")
-    .option("-a, --all", "also list the workloads that have ended or that this node cannot reach")
+    .option("-a, --all", "also list the workloads that this node cannot reach")
     .option("--wide", "print the runtime, all addresses and all ports, and do not shorten names")
     .action((name: string | undefined, options: Options) => list(app, name, options));
 }
@@ -46,10 +47,14 @@ async function list(app: App, name: string | undefined, options: Options): Promi
         : formatTable(workloads, app.out.columns?.())),
     formatCount(workloads.length, "workload"),
   ]);
-  if (workloads.length > 0 || json) return;
+  if (json) return;
+  const absent = new Set(workloads.flatMap(({ stale, nodeName }) => (stale ? escapeControls(nodeName) : [])));
+  if (absent.size > 0)
+    app.out.note(`the list may be outdated, because no agent reports from ${formatList([...absent])}`);
+  if (workloads.length > 0) return;
   app.out.note(
     Object.values(filters).some((value) => value !== undefined)
-      ? "nothing matches; run `dcos-net ps --all` to list every workload"
+      ? "nothing matches; run `dcos-net ps --all` without filters to list every workload"
       : "start a container on a network from `dcos-net network ls`, or add a task file;\nif one is running, check `dcos-net ps --all` and `dcos-net status`",
   );
 }
@@ -84,8 +89,9 @@ function formatWide(workloads: readonly WorkloadEntry[]): string[] {
   return table(WIDE_HEADER, rows);
 }
 
-function summarizeState({ state, health, reachable }: WorkloadEntry): string {
+function summarizeState({ state, health, reachable, drained }: WorkloadEntry): string {
   if (reachable === false) return "unreachable";
+  if (drained && state === "running") return "drained";
   return state === "running" && health !== "unknown" ? health : state;
 }
 

@@ -3,7 +3,7 @@ import { queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
-import { findReplicas, ignoreUnknownWorkload, listUsableAddresses } from "../../agent/cli/workloads.ts";
+import { findReplicas, ignoreUnlessMisspelled, listUsableAddresses } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { FoundWorkload } from "../../agent/http/workloads.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
@@ -76,13 +76,16 @@ async function fetchEndpoints(app: App, destination: string, options: Options): 
   const vip = await fetchVipTrace(query, { name, port, protocol: "tcp" }).catch(asNetError);
   if (vip instanceof NetError && !isL4lbUnavailable(vip)) throw vip;
   if (!(vip instanceof NetError) && vip.services.length > 0) return vip.services;
-  const replicas = await findReplicas(app, options, name).catch(ignoreUnknownWorkload);
+  const found = await findReplicas(app, options, name).catch(ignoreUnlessMisspelled).catch(asNetError);
+  if (found instanceof NetError && found.code !== "not-found") throw found;
+  const replicas = found instanceof NetError ? [] : found;
   // A connection to the backends would hide the reason why their virtual IP is missing.
   if (replicas.length > 0 && !replicas.some((replica) => mayNameVip(name, replica)))
     return listEndpoints(tried, prefer(replicas, isReachable), name, port);
   if (vip instanceof NetError) throw vip;
   const said = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
-  throw new NetError("not-found", { tried, said, remedy: "see `dcos-net vip ls` and `dcos-net ps`" });
+  const remedy = (found instanceof NetError && found.remedy) || "see `dcos-net vip ls` and `dcos-net ps`";
+  throw new NetError("not-found", { tried, said, remedy });
 }
 
 function mayNameVip(name: string, workload: FoundWorkload): boolean {

@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 import { queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
+import { findReplicas, ignoreUnlessMisspelled } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { tryParseIp } from "../../lib/address.ts";
@@ -69,7 +69,7 @@ async function runTrace(app: App, options: Options, selector: string): Promise<v
     return tasks;
   };
   const findWorkloads = async (name: string) =>
-    context.hasAgent ? findReplicas(app, options, name).catch(ignoreUnknownWorkload) : [];
+    context.hasAgent ? findReplicas(app, options, name).catch(ignoreUnlessMisspelled) : [];
   const search = { context, origin, destination, listTasks, findWorkloads };
   const hops = await traceDestination(search).catch((error: unknown) => explainBindError(context, origin, error));
   const proxy = destination.url === undefined ? [] : traceProxy(origin, new URL(destination.url));

@@ -48,7 +48,7 @@ export interface Search {
   readonly destination: Destination;
   /** Fetches all tasks, which is slow in a large cluster. */
   readonly listTasks: () => Promise<readonly TaskEntry[]>;
-  /** Resolves a name with the inventory. Rejects with a NetError `invalid` if the name is ambiguous. */
+  /** Resolves a name with the inventory. Rejects with a NetError if the name is ambiguous or seems misspelled. */
   readonly findWorkloads: (name: string) => Promise<Replicas>;
 }
 
@@ -105,6 +105,9 @@ async function traceUnresolved(search: Search, lookup: Resolution, found: Replic
   const { origin, destination } = search;
   const { host } = destination;
   const { hop, isAnswered } = lookup;
+  // The name can be an external one, so the failed lookup keeps its own remedy.
+  if (found instanceof NetError && found.code === "not-found")
+    return [{ ...hop, remedy: [found.remedy, hop.remedy].filter(Boolean).join(" If not, ") }];
   if (found instanceof NetError)
     return [found.code === "invalid" && found.remedy ? { ...hop, remedy: `${found.said}; ${found.remedy}` } : hop];
   // The container's own programs would use such a name, so its failed lookup is part of the result.

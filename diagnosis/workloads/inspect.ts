@@ -1,7 +1,7 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import { buildServicePage, type FoundWorkload, type WorkloadPage } from "../../agent/http/workloads.ts";
 import { listWorkloadNames } from "../../dns/workload-names.ts";
-import { indexDrains } from "../../drain/count.ts";
+import { indexDrains } from "../../facts/drained.ts";
 import type { Task } from "../../inventory/task.ts";
 import { redactTask } from "../../inventory/task-shape.ts";
 import type { Workload } from "../../inventory/workload.ts";

@@ -537,6 +537,8 @@ components:
         state: { enum: [preparing, running, killing, terminal] }
         health: { enum: [healthy, unhealthy, unknown] }
         reachable: { const: false }
+        drained: { const: true }
+        stale: { const: true, description: "The agent of the workload's node is absent" }
     Fact: { type: object, required: [kind, owner, key, version, observedAt, body], properties: { kind: { type: string }, owner: { type: string }, key: { type: string }, version: { type: integer }, observedAt: { type: integer }, body: { type: object } } }
     Finding:
       type: object

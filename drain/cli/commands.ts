@@ -98,8 +98,10 @@ async function drainNode(app: App, selector: string, options: Options): Promise<
 
 async function drainTask(app: App, selector: string, options: Options): Promise<void> {
   const drain = options.off !== true;
-  const keys = await findTaskKeys(app, selector, options);
   const drains = drain ? [] : ((await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[]);
+  // A drain outlives its task, which then has no other name than the one in `drain ls`.
+  const listed = drains.find(({ target, id }) => target === "task" && [id, shortenKey(id)].includes(selector));
+  const keys = listed === undefined ? await findTaskKeys(app, selector, options) : [listed.id];
   // A Podman container has a further task for each alias. The output describes only the container's first task.
   const [id = "", ...aliases] = prefer(keys, (key) => drains.some((each) => each.id === key));
   for (const alias of aliases) await queryAgent(app, options, "/v1/drains", { target: "task", id: alias, drain });
@@ -154,8 +156,8 @@ async function findTaskKeys(app: App, selector: string, options: Options): Promi
   }
   const replicas = await findReplicas(app, options, selector).catch(ignoreUnknownWorkload);
   const [only] = replicas;
-  if (only === undefined)
-    throw new NetError("not-found", { tried, said: "no task has this ID or name", remedy: "see `dcos-net ps`" });
+  const remedy = options.off ? "use the ID from `dcos-net drain ls`" : "see `dcos-net ps`";
+  if (only === undefined) throw new NetError("not-found", { tried, said: "no task has this ID or name", remedy });
   if (replicas.length > 1) throw toCliError(ambiguousError(selector, replicas.map(formatInstance)));
   if (only.tasks.length > 0) return only.tasks;
   throw new NetError("not-found", { tried, said: "the container has no task, so no load balancer sends it traffic" });

@@ -35,7 +35,7 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
     nodeName: site.nodes.get(node)?.fact.body.name ?? node,
     usesHostNetwork: task?.body.mode === "host",
     addresses,
-    ports: addHostPorts(task?.body.ports ?? NONE, ranges),
+    ports: addHostPorts(task?.body.ports ?? container?.ports?.map((port) => ({ ...port, vips: NONE })) ?? NONE, ranges),
     labels,
     networkGroups: groups,
     omittedLabels: omitted,

@@ -16,7 +16,7 @@ import { diffPolicy, unknownPolicyError } from "../change.ts";
 import { parsePolicy } from "../document.ts";
 import { PolicyError } from "../fields.ts";
 import type { Policy } from "../model.ts";
-import type { IndexedSubject } from "../subjects.ts";
+import { type IndexedSubject, listSingleHostContainers } from "../subjects.ts";
 import { runTests, type TestResult, type TestTopology } from "../tests.ts";
 import { type Executors, findWarnings } from "../warnings.ts";
 import type { PolicyChange, PolicyStore } from "./policy-store.ts";
@@ -86,7 +86,8 @@ export async function reviewPolicies(
   const warnings = await workloads.use((index) => {
     const indexed = [...index.all()];
     const executors = describeExecutors(source, config, indexed);
-    const running = { workloads: indexed, hostMode: [...index.hostModeTasks()], overlays, executors };
+    const singleHost = listSingleHostContainers(source.facts.view.snapshot().inventory);
+    const running = { workloads: indexed, hostMode: [...index.hostModeTasks()], singleHost, overlays, executors };
     const until = Math.min(deadline, clock.monotonic() + WARNINGS_LIMIT_MS);
     return runSliced(
       findWarnings(reviewed, all, running, () => clock.monotonic() > until),

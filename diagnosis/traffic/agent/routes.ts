@@ -18,6 +18,10 @@ export function trafficRoutes(state: ApiState): Route[] {
     if (empty !== undefined) throw new NetError("invalid", { tried: TRIED, said: `the ${empty} is empty` });
     if (direction !== undefined && service === undefined)
       throw new NetError("invalid", { tried: TRIED, said: "a direction requires a service" });
+    if (service?.includes("@")) {
+      const said = "traffic is recorded by service, not by instance";
+      throw new NetError("invalid", { tried: TRIED, said, remedy: "omit @NODE, and filter by the recording node" });
+    }
     const query = {
       service,
       direction: readChoice("direction", direction, ["in", "out"]),

@@ -1,5 +1,7 @@
 import type { ContainerLink, ContainerNetwork, ContainerReport } from "../../container.ts";
 import { extractIdentity } from "../../identity.ts";
+import { LIMIT } from "../../limit.ts";
+import { comparePorts, tryParsePortName } from "../../port-labels.ts";
 import type { LocalOverlays } from "../overlays.ts";
 import {
   type ContainerInspection,
@@ -30,12 +32,15 @@ export function reportContainer(
   if (networks.length === 0) return undefined;
   const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
   const health = containerHealth(container);
+  const exposed = Object.keys(container.Config.ExposedPorts ?? {}).flatMap((name) => tryParsePortName(name) ?? []);
+  const ports = exposed.sort(comparePorts).slice(0, LIMIT.declaredPorts);
   return {
     id: container.Id.slice(0, SHORT_ID_LENGTH),
     name: containerName(container),
     networks,
     ...(isMesosTask && { runtime: "mesos" }),
     ...(identity !== undefined && { identity }),
+    ...(ports.length > 0 && { ports }),
     ...(health !== "unknown" && { health }),
   };
 }

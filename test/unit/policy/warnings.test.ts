@@ -28,6 +28,7 @@ const RUNNING = {
     task("legacy", 4, { network: "bridge" }),
   ],
   hostMode: [task("proxy", 5)],
+  singleHost: [task("lonely", 6, { network: "back" })],
   overlays: new Set(["dcos"]),
 };
 
@@ -72,6 +73,7 @@ describe("policy warnings", () => {
     ["a subject in host mode", { tasks: { name: "proxy" } }, "no effect on tasks in host mode: proxy.shop"],
     ["a peer in host mode", { ingress: [{ from: [{ name: "proxy" }] }] }, "count as their node"],
     ["a subject outside the overlays", { tasks: { name: "legacy" } }, "outside overlay networks: legacy.shop"],
+    ["a container on a local network", { tasks: { service: "lonely" } }, "outside overlay networks: lonely.shop"],
     ["an unknown port name", { ingress: [{ ports: ["tcp/http"] }] }, "ingress[0].ports[0]: no selected task has"],
     [
       "a running task that contradicts a test",

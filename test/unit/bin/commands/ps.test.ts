@@ -39,7 +39,7 @@ describe("dcos-net ps", () => {
   it("suggests a next step if nothing matches", async () => {
     const { status, output, notes } = await run("ps", "nothing");
     expect([status, output]).to.deep.equal([0, "0 workloads"]);
-    expect(notes).to.include("`dcos-net ps --all`");
+    expect(notes).to.include("`dcos-net ps --all` without filters");
     expect(await fetchPage("nothing")).to.deep.equal({ total: 0, workloads: [] });
   });
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../inventory/task.ts";
 import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
   const { sample, run } = useSampleWorkloads();
@@ -14,6 +14,14 @@ describe("dcos-net drain task", () => {
       await run("drain", "task", "docker.n2.docker/c0ffee111111", "--off");
       expect(listDrained()).to.deep.equal([]);
     });
+
+  it("cancels the drain of a task that has ended, and shows a drain in `ps`", async () => {
+    sample().learn(drainFact("m1", "task", `docker.n2.docker/${"ab".repeat(32)}`));
+    expect((await run("drain", "task", "docker.n2.docker/abababababab", "--off")).status).to.equal(0);
+    expect(listDrained()).to.deep.equal([]);
+    await run("drain", "task", "api.shop");
+    expect((await run("ps", "api.shop")).output).to.match(/shop-api-1 .* drained /);
+  });
 
   it("drains a Podman container under all of its aliases", async () => {
     const framework = { id: "file.m1.podman", name: "podman" };

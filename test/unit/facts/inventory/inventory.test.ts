@@ -162,6 +162,11 @@ describe("the inventory", () => {
     ]);
   });
 
+  it("lists the exposed ports of a container without a task", () => {
+    const fact = containerFact("n1", "db", FIRST, { ports: [{ protocol: "tcp", container: 5432 }] });
+    expect(inventoryOf(fact).at(FIRST)?.ports).to.deep.equal([{ protocol: "tcp", container: 5432, vips: [] }]);
+  });
+
   it("keeps the overlays while the node has no assignment", () => {
     const view = viewWith();
     view.apply([removal(assignmentFact("n1", "n1", 1))]);
