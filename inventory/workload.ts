@@ -86,7 +86,7 @@ export interface Inventory {
   /** Returns the workload of a registration. For one that has ended, only the registration is used. */
   ofTask(task: RegisteredTask): Workload;
   /** Returns the IDs of the workloads that may differ. The cost is proportional to the changes. */
-  since(before: Inventory): Set<string>;
+  since(before: Inventory): ReadonlySet<string>;
   /** Like `since`, but omits most workloads that `containers` omits, without building them. */
   containersSince(before: Inventory): string[];
   /** Returns the overlay whose range contains a canonical address. */

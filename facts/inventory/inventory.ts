@@ -19,12 +19,16 @@ export type InventoryTables = {
 } & { readonly nodes: NodeTable };
 type InventoryChanges = { readonly [T in ReportTable]: Changes<FactsByTable[T]> };
 
-interface Indexes {
-  /** The keys of the Docker and Podman tasks, by the ID of their workload. */
-  readonly tasks: TrieIndex;
-  /** For each address, the workload ID of every fact that reports it. */
-  readonly addresses: TrieIndex;
+/** The changes that led to an inventory. Nearly every reader asks for exactly those. */
+interface Step {
+  /** Identifies the previous inventory without keeping its facts alive. */
+  readonly from: Site;
+  readonly facts: readonly WorkloadFact[];
+  ids?: ReadonlySet<string>;
 }
+
+/** A larger step is not kept, because it would hold the replaced facts until the next update. */
+const MAX_STEP_FACTS = 1000;
 
 /** How much a report says about a container. See {@link FactInventory.#findAbsorbers}. */
 const RANK = { unclaimedMesosContainer: 0, attachment: 1, identified: 2 } as const;
@@ -36,33 +40,49 @@ const RANK = { unclaimedMesosContainer: 0, attachment: 1, identified: 2 } as con
 export class FactInventory implements Inventory {
   readonly #tables: InventoryTables;
   readonly #site: Site;
-  readonly #indexes: Indexes;
+  /** The keys of the Docker and Podman tasks, by the ID of their workload. */
+  readonly #taskKeys: TrieIndex;
+  /** For each address, the workload ID of every fact that reports it. Exists from the first lookup on. */
+  #addressIndex: TrieIndex | undefined;
+  #step: Step | undefined;
 
-  private constructor(tables: InventoryTables, site: Site, indexes: Indexes) {
+  private constructor(tables: InventoryTables, site: Site, taskKeys: TrieIndex) {
     this.#tables = tables;
     this.#site = site;
-    this.#indexes = indexes;
+    this.#taskKeys = taskKeys;
   }
 
   /** `tables` must be empty. */
   static create(tables: InventoryTables, self: string | undefined): FactInventory {
-    const indexes = { tasks: TrieIndex.EMPTY, addresses: TrieIndex.EMPTY };
-    return new FactInventory(tables, { self, overlays: [], nodes: tables.nodes }, indexes);
+    return new FactInventory(tables, { self, overlays: [], nodes: tables.nodes }, TrieIndex.EMPTY);
   }
 
   /** Returns the inventory of the next snapshot. */
   advance(tables: InventoryTables, delta: InventoryChanges): FactInventory {
-    let indexes = this.#indexes;
+    let [taskKeys, addresses] = [this.#taskKeys, this.#addressIndex];
+    const facts: WorkloadFact[] = [];
+    const reindex = (fact: WorkloadFact, operation: "with" | "without"): void => {
+      const id = idOf(fact);
+      if (fact.kind === "task" && id !== fact.key) taskKeys = taskKeys[operation](id, fact.key);
+      addresses &&= listReported(fact).reduce((index, address) => index[operation](address, id), addresses);
+    };
     for (const table of REPORT_TABLES) {
       const { added, changed, removed }: Changes<WorkloadFact> = delta[table];
-      for (const { value } of removed) indexes = reindex(indexes, value, "without");
-      for (const { value } of added) indexes = reindex(indexes, value, "with");
-      for (const { before, after } of changed)
-        if (idOf(before) !== idOf(after) || !sameItems(listReported(before), listReported(after)))
-          indexes = reindex(reindex(indexes, before, "without"), after, "with");
+      for (const { value } of removed) reindex(value, "without");
+      for (const { value } of added) reindex(value, "with");
+      for (const { value } of [...removed, ...added]) facts.push(value);
+      for (const { before, after } of changed) {
+        facts.push(before, after);
+        if (idOf(before) === idOf(after) && sameItems(listReported(before), listReported(after))) continue;
+        reindex(before, "without");
+        reindex(after, "with");
+      }
     }
-    const site = { ...this.#site, overlays: this.#readOverlays(tables), nodes: tables.nodes };
-    return new FactInventory(tables, site, indexes);
+    const site = { self: this.#site.self, overlays: this.#readOverlays(tables), nodes: tables.nodes };
+    const next = new FactInventory(tables, site, taskKeys);
+    next.#addressIndex = addresses;
+    if (facts.length <= MAX_STEP_FACTS) next.#step = { from: this.#site, facts };
+    return next;
   }
 
   get(id: string): Workload | undefined {
@@ -99,7 +119,7 @@ export class FactInventory implements Inventory {
   }
 
   claimants(address: string): Workload[] {
-    const ids = this.#addAbsorbers(this.#indexes.addresses.get(address));
+    const ids = this.#addAbsorbers(this.#addresses.get(address));
     return [...this.#build(ids)].filter(({ addresses }) => addresses.some((each) => each.address === address));
   }
 
@@ -109,19 +129,16 @@ export class FactInventory implements Inventory {
     return known ?? translate(id, { tasks: [task], containers: [], attachments: [] }, this.#site, () => undefined);
   }
 
-  since(before: Inventory): Set<string> {
+  since(before: Inventory): ReadonlySet<string> {
     if (!(before instanceof FactInventory)) throw new Error("the inventories come from different views");
     if (before.#site.overlays !== this.#site.overlays) return new Set([...before.#listIds(), ...this.#listIds()]);
-    const facts = REPORT_TABLES.flatMap((table) =>
-      listChanged<WorkloadFact>(before.#tables[table], this.#tables[table]),
-    );
-    const published = listChanged(before.#tables.hostPorts, this.#tables.hostPorts);
-    return new Set([
-      ...facts.map(idOf),
-      ...[before, this].flatMap((inventory) => inventory.#listSharingIds(facts)),
-      ...published.flatMap(({ body }) => this.claimants(body.address).map(({ id }) => id)),
-      ...this.#listMoved(before),
-    ]);
+    if (this.#step?.from === before.#site) {
+      this.#step.ids ??= this.#listAffected(before, this.#step.facts);
+      return this.#step.ids;
+    }
+    const [old, current] = [before.#tables, this.#tables];
+    const facts = REPORT_TABLES.flatMap((table) => listChanged<WorkloadFact>(old[table], current[table]));
+    return this.#listAffected(before, facts);
   }
 
   containersSince(before: Inventory): string[] {
@@ -139,6 +156,27 @@ export class FactInventory implements Inventory {
   withHostPorts(declared: readonly TaskPort[], node: string, addresses: readonly string[]): readonly TaskPort[] {
     const ranges = addresses.flatMap((address) => this.#findHostPorts(node, address) ?? []);
     return addHostPorts(declared, ranges);
+  }
+
+  get #addresses(): TrieIndex {
+    if (this.#addressIndex !== undefined) return this.#addressIndex;
+    let index = TrieIndex.EMPTY;
+    for (const table of REPORT_TABLES)
+      for (const fact of this.#tables[table].values())
+        for (const address of listReported(fact)) index = index.with(address, idOf(fact));
+    this.#addressIndex = index;
+    return index;
+  }
+
+  #listAffected(before: FactInventory, facts: readonly WorkloadFact[]): Set<string> {
+    const published = listChanged(before.#tables.hostPorts, this.#tables.hostPorts);
+    return new Set([
+      ...facts.map(idOf),
+      ...before.#listSharingIds(facts),
+      ...this.#listSharingIds(facts),
+      ...published.flatMap(({ body }) => this.claimants(body.address).map(({ id }) => id)),
+      ...this.#listMoved(before),
+    ]);
   }
 
   readonly #findHostPorts: FindHostPorts = (node, address) => {
@@ -170,18 +208,19 @@ export class FactInventory implements Inventory {
 
   *#listContainerIds(): Generator<string> {
     const { endpoints, localEndpoints, attachments } = this.#tables;
-    yield* new Set([...this.#indexes.tasks.keys(), ...endpoints.keys(), ...localEndpoints.keys()]);
+    yield* new Set([...this.#taskKeys.keys(), ...endpoints.keys(), ...localEndpoints.keys()]);
     yield* attachments.values().map(idOf);
   }
 
   /** Lists the workloads that may absorb the facts, or be absorbed by them. */
   #listSharingIds(facts: readonly WorkloadFact[]): string[] {
     const addresses = this.#mayAbsorb ? facts.flatMap(listReported) : [];
-    return addresses.flatMap((address) => (this.overlayOf(address) ? this.#indexes.addresses.get(address) : []));
+    return addresses.flatMap((address) => (this.overlayOf(address) ? this.#addresses.get(address) : []));
   }
 
   /** Yields the workloads whose node has another ID or name now. */
   *#listMoved(before: FactInventory): Generator<string> {
+    if (this.#site.nodes === before.#site.nodes) return;
     const describe = (entry: ReturnType<NodeTable["get"]>) =>
       entry && `${entry.fact.body.name} ${listHostKeys(entry.fact)}`;
     const changes = this.#site.nodes.since(before.#site.nodes);
@@ -204,7 +243,7 @@ export class FactInventory implements Inventory {
     }
     const attachment = id.includes("~~") ? attachments.get(id.replace("~~", "/")) : undefined;
     if (attachment !== undefined) return { tasks: [], containers: [], attachments: [attachment] };
-    const keys = this.#indexes.tasks.get(id).toSorted();
+    const keys = this.#taskKeys.get(id).toSorted();
     const containers = [endpoints.get(id), localEndpoints.get(id)].filter((fact) => fact !== undefined);
     if (keys.length + containers.length === 0) return undefined;
     return { tasks: keys.flatMap((key) => tasks.get(key) ?? []), containers, attachments: [] };
@@ -216,7 +255,7 @@ export class FactInventory implements Inventory {
 
   #sharesAddress(key: string): boolean {
     const task = this.#tables.tasks.get(key);
-    return task !== undefined && listReported(task).some((address) => this.#indexes.addresses.get(address).length > 1);
+    return task !== undefined && listReported(task).some((address) => this.#addresses.get(address).length > 1);
   }
 
   get #mayAbsorb(): boolean {
@@ -243,8 +282,8 @@ export class FactInventory implements Inventory {
   #listNeighbors(id: string, own: Reports): { readonly id: string; readonly reports: Reports }[] {
     if (!this.#mayAbsorb || hasEnded(own)) return [];
     const addresses = [...own.tasks, ...own.containers, ...own.attachments].flatMap(listReported);
-    const shared = addresses.filter((address) => this.#indexes.addresses.get(address).some((other) => other !== id));
-    const ids = shared.flatMap((address) => (this.overlayOf(address) ? this.#indexes.addresses.get(address) : []));
+    const shared = addresses.filter((address) => this.#addresses.get(address).some((other) => other !== id));
+    const ids = shared.flatMap((address) => (this.overlayOf(address) ? this.#addresses.get(address) : []));
     return [...new Set(ids)].sort().flatMap((other) => {
       const reports = other === id ? undefined : this.#readReports(other);
       return reports && !hasEnded(reports) && this.#nodeOf(reports) === this.#nodeOf(own) ? { id: other, reports } : [];
@@ -258,15 +297,8 @@ export class FactInventory implements Inventory {
 
 /** Lists the old and new values of the entries that differ. */
 function listChanged<T>(old: TrieMap<T>, current: TrieMap<T>): T[] {
+  if (old === current) return [];
   return [...current.since(old)].flatMap(({ before, after }) => [before, after].filter((each) => each !== undefined));
-}
-
-function reindex({ tasks, addresses }: Indexes, fact: WorkloadFact, operation: "with" | "without"): Indexes {
-  const id = idOf(fact);
-  return {
-    tasks: fact.kind === "task" && id !== fact.key ? tasks[operation](id, fact.key) : tasks,
-    addresses: listReported(fact).reduce((index, address) => index[operation](address, id), addresses),
-  };
 }
 
 function isTaskKey(id: string): boolean {

@@ -28,9 +28,15 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
   const node = task === undefined ? fact.owner : findNode(task, site);
   const addresses = listAddresses(reports, container, site);
   const ranges = addresses.flatMap(({ address }) => findHostPorts(node, address) ?? NONE);
-  return {
+  // The fields are copied one by one, because a spread is slow.
+  const workload: Workload = {
     id,
-    ...names,
+    runtime: names.runtime,
+    group: names.group,
+    service: names.service,
+    instance: names.instance,
+    runtimeId: names.runtimeId,
+    legacy: names.legacy,
     node,
     nodeName: site.nodes.get(node)?.fact.body.name ?? node,
     usesHostNetwork: task?.body.mode === "host",
@@ -45,8 +51,8 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
     pod: task?.body.executor && `${task.body.agent.id}/${task.body.framework.id}/${task.body.executor}`,
     tasks: reports.tasks,
     container,
-    ...(!isReachable(task ?? reports.containers[0] ?? {}) && { reachable: false }),
   };
+  return isReachable(task ?? reports.containers[0] ?? workload) ? workload : { ...workload, reachable: false };
 }
 
 /** On a host that is not a node, the Mesos agent ID stands for the node ID. */

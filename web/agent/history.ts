@@ -96,7 +96,7 @@ export class History {
     for (const { value } of drains.added) this.#record("notable", "ok", () => drainChange(value, "drained", snapshot));
     for (const { value } of drains.removed)
       this.#record("notable", "ok", () => drainChange(value, "no longer drained", snapshot));
-    this.#recordWorkloads(previous, snapshot.inventory);
+    this.#recordWorkloads(previous, snapshot);
   }
 
   /** Records an event that does not come from a fact. */
@@ -138,16 +138,25 @@ export class History {
     return { last, minutes, entries: found.slice(0, limit), total: found.length, omitted };
   }
 
-  #recordWorkloads(previous: Inventory, inventory: Inventory): void {
+  #recordWorkloads(previous: Inventory, { inventory, tasks }: Snapshot): void {
     for (const id of inventory.since(previous)) {
-      const [before, after] = [previous.get(id), inventory.get(id)];
-      if (before !== undefined && after !== undefined) this.#recordUpdate(before, after);
-      else if (after !== undefined) {
-        if (isFragment(after, previous)) this.#fragments.add(id);
-        else this.#recordStart(after);
-      } else if (before !== undefined && !this.#fragments.delete(id) && !isFragment(before, inventory))
-        this.#recordEnd(before);
+      const before = previous.get(id);
+      const started = before === undefined ? tasks.get(id) : undefined;
+      // Most starts in a large cluster are only counted, so their workloads need not be built.
+      if (started === undefined) this.#recordChange(id, before, previous, inventory);
+      else if (isReachable(started))
+        this.#record("routine", "ok", () => workloadChange(inventory.ofTask(started), "started"));
     }
+  }
+
+  #recordChange(id: string, before: Workload | undefined, previous: Inventory, inventory: Inventory): void {
+    const after = inventory.get(id);
+    if (before !== undefined && after !== undefined) this.#recordUpdate(before, after);
+    else if (after !== undefined) {
+      if (isFragment(after, previous)) this.#fragments.add(id);
+      else this.#recordStart(after);
+    } else if (before !== undefined && !this.#fragments.delete(id) && !isFragment(before, inventory))
+      this.#recordEnd(before);
   }
 
   #recordStart(workload: Workload): void {
