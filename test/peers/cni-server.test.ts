@@ -90,6 +90,9 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
   it("handles calls only for root and leaks no file descriptors", async () => {
     const cycle = async () => expect([await via("ADD"), await via("DEL")]).to.deep.equal(["server", "server"]);
     await cycle();
+    // The server opens its conntrack socket at the first DEL that finds a tracked flow.
+    await until("echo >/dev/udp/127.0.0.1/9; [ $(cat /proc/sys/net/netfilter/nf_conntrack_count) -gt 0 ]");
+    await cycle();
     const open = await machine.script(`ls /proc/${SERVER}/fd | wc -l`);
     for (let round = 0; round < 10; round++) await cycle();
     await until(`[ $(ls /proc/${SERVER}/fd | wc -l) -le ${open.trim()} ]`);
