@@ -11,7 +11,7 @@ import { delegate } from "./delegate.ts";
 import { findDataDir } from "./ipam.ts";
 import { openLeaseStore } from "./lease-store.ts";
 import type { Call, Host } from "./protocol.ts";
-import { releaseAttachments } from "./release.ts";
+import { releaseAttachments, removeReferenceRules } from "./release.ts";
 import { readRuntimeRequest } from "./request.ts";
 
 /** Implements GC for the bridge plugins. Releases all of the network's resources that have no valid attachment. */
@@ -28,8 +28,13 @@ export function gcBridge(call: Call, host: Host): void {
   const dataDir = findDataDir(call, ipam?.type);
   const store = dataDir === undefined ? undefined : openLeaseStore(host.files, dataDir, network);
   const owners = attachments.map(({ containerId, ifname }) => ({ id: containerId, ifname }));
+  const departed = new Set(stale.map(({ containerId }) => containerId)).difference(new Set(owners.map(({ id }) => id)));
   const result = releaseAttachments(host, stale, {
-    detach: [() => deleteStaleLinks(host, network, valid)],
+    // The reference portmap plugin does not implement GC.
+    detach: [
+      () => deleteStaleLinks(host, network, valid),
+      () => removeReferenceRules(host.kernel(), network, departed),
+    ],
     isOrphan: staleOwnerFilter(network, attachments),
     leases: store && { store, list: () => selectUnlisted(store.lockedIfPresent((all) => all.all()) ?? [], owners) },
   });

@@ -6,9 +6,9 @@ import type { Ip } from "../lib/address.ts";
 import { throwAll } from "../lib/error.ts";
 import { inLockedBatches } from "./attachment-lock.ts";
 import { type AttachmentRecord, AttachmentRecords, recordKey, usesDataDir } from "./attachment-records.ts";
-import { attachmentAlias, hostLinkName, type NetworkAttachment } from "./container-link.ts";
+import { attachmentAlias, hostLinkName, type NetworkAttachment, networkAlias } from "./container-link.ts";
 import { openLeaseStore } from "./lease-store.ts";
-import { listLeasesOf, type ReleaseHost, releaseAttachments } from "./release.ts";
+import { listLeasesOf, type ReleaseHost, releaseAttachments, removeReferenceRules } from "./release.ts";
 
 // A runtime can skip DEL. An attachment is provably gone if it has a record, no call holds its lock, and the host has
 // no link with its name or its alias.
@@ -101,7 +101,13 @@ function reclaimLocked(host: ReleaseHost, locked: readonly AttachmentRecord[]): 
     attachments.push(record);
     held.push(...leases);
   }
-  return { attachments, ...releaseAttachments(host, attachments, { leases: store && { store, list: () => held } }) };
+  const { network } = first;
+  const departed = attachments
+    .map(({ containerId }) => containerId)
+    .filter((id) => !links.some(({ alias }) => alias?.startsWith(`${networkAlias(network)}${id} `)));
+  const detach = [() => removeReferenceRules(host.kernel(), network, departed)];
+  const leases = store && { store, list: () => held };
+  return { attachments, ...releaseAttachments(host, attachments, { detach, leases }) };
 }
 
 /** The name also covers a link without an alias, and the alias covers a link that has another name. */

@@ -1,4 +1,5 @@
 import type { OwnerFilter } from "../firewall/commands.ts";
+import { removeLegacyHostPorts, removeLegacyMasquerade, removeNativeHostPorts } from "../firewall/legacy-rules.ts";
 import { wasFirewallUsed } from "../firewall/lock.ts";
 import { ownerComment } from "../firewall/owner.ts";
 import { release } from "../firewall/release.ts";
@@ -6,14 +7,18 @@ import type { HeldLease } from "../ipam/directory.ts";
 import { type GcResult, releaseLeases } from "../ipam/gc.ts";
 import { leasesForInterface } from "../ipam/lease.ts";
 import type { LeaseStore } from "../ipam/store.ts";
+import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
-import { throwAll } from "../lib/error.ts";
+import { ignoreErrno, throwAll } from "../lib/error.ts";
 import { type AttachmentRecord, AttachmentRecords } from "./attachment-records.ts";
 import type { NetworkAttachment } from "./container-link.ts";
 import { openLeaseStore } from "./lease-store.ts";
 import { releaseNames } from "./named-container.ts";
 import type { Host } from "./protocol.ts";
 import { withdrawTaskAddresses } from "./task-file.ts";
+
+/** The lease files need neither privileges nor nftables, so these errors do not prevent their removal. */
+const NO_NFTABLES_ACCESS = ["EPERM", "EINVAL", "EOPNOTSUPP", "EPROTONOSUPPORT"];
 
 export type ReleaseHost = Pick<Host, "kernel" | "files" | "deleteLink">;
 
@@ -64,6 +69,21 @@ export function releaseAttachment(
   const store = dataDir === undefined ? undefined : openLeaseStore(host.files, dataDir, network);
   const leases = store && { store, list: () => listLeasesOf(store, attachment) };
   throwAll(releaseAttachments(host, [attachment], { detach, leases }).failures);
+}
+
+/**
+ * Removes what the DEL of the reference plugins would have removed, because a chained `portmap` can lead to the address.
+ * Their rules cover all of a container's interfaces, so the containers must have left the network.
+ */
+export function removeReferenceRules(kernel: Kernel, network: string, containerIds: Iterable<string>): void {
+  const linked = new Set(kernel.links().flatMap(({ alias }) => alias?.split(" ") ?? []));
+  ignoreErrno(NO_NFTABLES_ACCESS, () => {
+    for (const containerId of containerIds) {
+      removeLegacyHostPorts(kernel, { network, containerId });
+      removeLegacyMasquerade(kernel, { network, containerId });
+      if (!linked.has(containerId)) removeNativeHostPorts(kernel, containerId);
+    }
+  });
 }
 
 export function listLeasesOf(store: LeaseStore, { containerId, ifname }: NetworkAttachment): readonly HeldLease[] {

@@ -3,7 +3,7 @@ import type { NftRule } from "../kernel/nft/nftables.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { Owner } from "./owner.ts";
 
-// Removes iptables rules for containers that were attached by the reference plugins or the Mesos port mapper.
+// Removes the rules of containers that were attached by the reference plugins or the Mesos port mapper.
 // iptables-nft stores its rules in nf_tables, where they can be edited directly. iptables-legacy rules are not removed.
 
 type Container = Pick<Owner, "network" | "containerId">;
@@ -17,6 +17,8 @@ const CHAIN_LENGTH = 28;
 /** Maps each calling chain to the prefix that follows `CNI-` in the names of its per-container chains. */
 const MASQUERADE_CALLERS = { POSTROUTING: "" } as const;
 const HOST_PORT_CALLERS = { "CNI-HOSTPORT-DNAT": "DN-", "CNI-HOSTPORT-SNAT": "SN-" } as const;
+const NATIVE_TABLE = "cni_hostport";
+const NATIVE_CHAINS = ["hostports", "hostip_hostports", "masquerading"];
 /** Maximum removal attempts. Another program may delete a rule between listing and removal. */
 const TRIES = 5;
 
@@ -28,6 +30,20 @@ export function removeLegacyMasquerade(kernel: Kernel, container: Container): vo
 /** Removes a container's host ports created by the reference portmap plugin. */
 export function removeLegacyHostPorts(kernel: Kernel, container: Container): void {
   removeChains(kernel, container, HOST_PORT_CALLERS);
+}
+
+/** Removes a container's host ports on all networks, if the reference portmap plugin used its nftables backend. */
+export function removeNativeHostPorts(kernel: Kernel, containerId: string): void {
+  removeRules(kernel, () =>
+    FAMILIES.flatMap((family) =>
+      NATIVE_CHAINS.flatMap((chain) =>
+        kernel.nftables
+          .rules(family, NATIVE_TABLE, chain)
+          .filter(({ comment }) => comment === containerId)
+          .map((rule) => buildDeleteCommand(family, chain, rule, NATIVE_TABLE)),
+      ),
+    ),
+  );
 }
 
 /** Removes a container's host ports that the Mesos port mapper created in `chain`. */
@@ -68,8 +84,8 @@ function listRules(kernel: Kernel, family: string, chain: string): NftRule[] {
   return kernel.nftables.rules(family, TABLE, chain);
 }
 
-function buildDeleteCommand(family: string, chain: string, { handle }: NftRule): string {
-  return `delete rule ${family} ${TABLE} ${chain} handle ${handle}`;
+function buildDeleteCommand(family: string, chain: string, { handle }: NftRule, table = TABLE): string {
+  return `delete rule ${family} ${table} ${chain} handle ${handle}`;
 }
 
 function removeRules(kernel: Kernel, find: () => string[]): void {

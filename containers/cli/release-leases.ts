@@ -1,19 +1,16 @@
 import { inLockedBatches, wasAttachmentLocked } from "../../cni/attachment-lock.ts";
 import { type AttachmentRecord, AttachmentRecords, recordKey, usesDataDir } from "../../cni/attachment-records.ts";
 import { deleteVethPair } from "../../cni/container-link.ts";
-import { type ReleaseHost, releaseAttachments } from "../../cni/release.ts";
-import { removeLegacyHostPorts, removeLegacyMasquerade } from "../../firewall/legacy-rules.ts";
+import { type ReleaseHost, releaseAttachments, removeReferenceRules } from "../../cni/release.ts";
 import { wasFirewallUsed } from "../../firewall/lock.ts";
 import { clearAddresses } from "../../firewall/release.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
 import type { GcResult } from "../../ipam/gc.ts";
 import type { LeaseStore } from "../../ipam/store.ts";
 import type { Ip } from "../../lib/address.ts";
-import { ignoreErrno, NetError } from "../../lib/error.ts";
+import { NetError } from "../../lib/error.ts";
 
 const LOCK_WAIT_MS = 10_000;
-/** The lease files need neither privileges nor nftables, so these errors do not prevent their removal. */
-const NO_NFTABLES_ACCESS = ["EPERM", "EINVAL", "EOPNOTSUPP", "EPROTONOSUPPORT"];
 
 export interface LeasePool {
   readonly dataDir: string;
@@ -88,19 +85,12 @@ function releaseHolders(
     .filter((record) => usesDataDir(host.files, record, dataDir));
   const ids = new Set(attachments.map(({ containerId }) => containerId));
   const addresses = leases.filter(({ holder }) => ids.has(holder.id)).map(({ ip }) => ip);
-  // The iptables rules of the reference plugins cover all of a container's interfaces on the network.
   const freed = new Set(leases);
   const remaining = new Set(all.filter((lease) => !freed.has(lease)).map(({ holder }) => holder.id));
-  const removeLegacyRules = (): void => {
-    for (const containerId of ids.difference(remaining)) {
-      removeLegacyHostPorts(kernel, { network, containerId });
-      removeLegacyMasquerade(kernel, { network, containerId });
-    }
-  };
   return releaseAttachments(host, attachments, {
     detach: [
       ...attachments.map((attachment) => () => deleteVethPair(host, undefined, attachment)),
-      () => ignoreErrno(NO_NFTABLES_ACCESS, removeLegacyRules),
+      () => removeReferenceRules(kernel, network, ids.difference(remaining)),
       // The Docker driver's firewall entries have other owners than its leases.
       () => wasFirewallUsed(host.files) && clearAddresses(kernel, host.files, network, addresses),
     ],

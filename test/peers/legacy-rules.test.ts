@@ -63,6 +63,29 @@ describePeer(
       expect(await rules()).to.deep.equal(before);
     });
 
+    for (const [index, verb] of ["ADD", "GC"].entries()) {
+      it(`removes the rules of a chained portmap plugin when ${verb} releases a container without DEL`, async () => {
+        const [id, address] = [`lost${index}`, `10.2.${index}.2`];
+        const ipam = { type: "host-local", subnet: `10.2.${index}.0/24`, rangeEnd: address };
+        const own = { ...BRIDGE, cniVersion: "1.0.0", name: id, bridge: id, ipam };
+        await machine.script(`ip netns add ${id}; ip netns add next${index}`);
+        const prevResult = JSON.parse(await call(PLUGIN_PATH, "bridge", "ADD", id, own));
+        await call(REFERENCE, "portmap", "ADD", id, { ...own, runtimeConfig: { portMappings: PORTS }, prevResult });
+        // Debian 12's portmap lacks the nftables backend, so these rules follow that of release 1.9.1.
+        await machine.script(`nft 'add table ip cni_hostport; add chain ip cni_hostport hostports
+          add rule ip cni_hostport hostports tcp dport 8082 dnat to ${address}:80 comment "${id}"
+          add rule ip cni_hostport hostports tcp dport 8083 dnat to 10.3.0.2:80 comment "${id}0"'`);
+        const listRules = async () => `${await rules()}${await machine.must(["nft", "list table ip cni_hostport"])}`;
+        expect((await listRules()).split(`${address}:80`)).to.have.length(3);
+        await machine.script(`ip -n ${id} link delete eth0`);
+        const config = { ...own, cniVersion: "1.1.0", "cni.dev/valid-attachments": [] };
+        await call(PLUGIN_PATH, "bridge", verb, `next${index}`, config);
+        expect(await listRules())
+          .to.include(`"${id}0"`)
+          .and.not.include(address);
+      });
+    }
+
     it("removes its Mesos port mapper rules but keeps those of a container with the same ID prefix", async () => {
       const rule = (id: string, port: number) =>
         `iptables -t nat -A M-DCOS ! -i m-dcos -p tcp -m tcp --dport ${port} -j DNAT --to-destination 9.0.1.9:80 \
