@@ -244,11 +244,14 @@ function rollBack(undo: RollbackSteps, call: Call): void {
 
 function del(call: Call, host: Host, isAllInOne: boolean): void {
   const config = readConfig(call);
-  const record = describeAttachment(call, config);
+  const described = describeAttachment(call, config);
   const lock = lockAttachment(host.files, call);
   const container = call.netns && host.kernel().within(call.netns);
   const { ipam } = config;
   try {
+    // A runtime can omit the arguments from which ADD has derived the container's names.
+    const stored = new AttachmentRecords(host.kernel(), host.files).read(recordKey(described));
+    const record = { ...described, namesDirectory: described.namesDirectory ?? stored?.namesDirectory };
     loadRare().releaseAttachment(host, record, [
       () => (isAllInOne && mayPredateMigration(call, host) ? removeMesosHostPorts(call, host, config) : undefined),
       // An external IPAM plugin, such as DHCP, can need the interface.

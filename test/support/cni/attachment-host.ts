@@ -23,6 +23,7 @@ export class AttachmentHost {
   readonly kernel = openFake();
   readonly files = new FakeDisk().files();
   readonly host: ReleaseHost = { kernel: () => this.kernel, files: this.files };
+  arguments = (id: string): string => `IgnoreUnknown=1;K8S_POD_NAME=${id}`;
   #calls = 0;
 
   constructor() {
@@ -48,7 +49,7 @@ export class AttachmentHost {
       CNI_COMMAND: verb,
       CNI_CONTAINERID: id,
       CNI_NETNS: netns,
-      CNI_ARGS: `IgnoreUnknown=1;K8S_POD_NAME=${id}`,
+      CNI_ARGS: this.arguments(id),
     };
     const { append: _, ...files } = this.files;
     return callPlugin(plugin, { kernel: this.kernel, stdin, files, env });

@@ -42,6 +42,15 @@ describe("an attachment that got no DEL", () => {
     });
   }
 
+  it("loses its names at a DEL that lacks the arguments of ADD", () => {
+    const list = () => node.files.list(NAMES).filter((name) => name.endsWith(".record"));
+    node.succeed("ADD", "old");
+    expect(list()).to.have.length(1);
+    node.arguments = () => "";
+    node.succeed("DEL", "old");
+    expect(list()).to.deep.equal([]);
+  });
+
   const unproven: Readonly<Record<string, () => unknown>> = {
     "a call holds its lock"() {
       node.succeed("ADD", "old");
