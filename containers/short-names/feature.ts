@@ -19,6 +19,6 @@ export const shortNamesFeature: Feature = {
     });
   },
   resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),
-  handOver: async (context) => (await import("./rollback.ts")).listPodmanLosses(context),
+  handOver: async (context) => (await import("./rollback.ts")).handOverRecords(context),
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -16,16 +16,27 @@ export function listRollbackEffects({ config, files }: RollbackContext): Rollbac
   ];
 }
 
-/** Up to 0.4.0, a single-host Podman network has only the long names, whose domain its containers no longer search. */
-export function listPodmanLosses({
+/**
+ * Up to 0.4.0, a single-host Podman network has only the long names, whose domain its containers no longer search. Such
+ * a release does not update the `.record` files either, so the next upgrade would publish outdated addresses.
+ */
+export function handOverRecords({
   config,
   files,
   release,
 }: Pick<RollbackContext, "config" | "files" | "release">): RollbackEffect[] {
-  if (!isBefore(release, "0.5.0") || config.short_names === "off" || config.task_dir === "") return [];
+  const directory = recordDirectory(config.run_dir);
+  const listRecords = (): string[] => files.list(directory).filter((name) => name.endsWith(".record"));
+  if (!isBefore(release, "0.5.0") || listRecords().length === 0) return [];
+  const remove = (): void => {
+    for (const name of listRecords()) files.remove(`${directory}/${name}`);
+  };
+  const removal: RollbackEffect = {
+    resource: { what: "container records of single-host networks", since: "0.5.0", remove },
+  };
   // The name of a record begins with the container ID, and only Podman 5 containers with DNS have a task file.
-  const isAffected = (name: string): boolean =>
-    name.endsWith(".record") && files.stat(`${config.task_dir}/${podmanFileName(bootId(), name)}`) !== undefined;
-  if (!files.list(recordDirectory(config.run_dir)).some(isAffected)) return [];
-  return [{ loss: "short names on single-host Podman networks, until you restart the containers" }];
+  const hasNames = (name: string): boolean =>
+    files.stat(`${config.task_dir}/${podmanFileName(bootId(), name)}`) !== undefined;
+  if (config.short_names === "off" || config.task_dir === "" || !listRecords().some(hasNames)) return [removal];
+  return [{ loss: "short names on single-host Podman networks, until you restart the containers" }, removal];
 }
