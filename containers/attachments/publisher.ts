@@ -255,7 +255,9 @@ export class AttachmentPublisher {
       this.#mesos.find((each) => each.id === id) ??
       [...this.#owners.values()].findLast((each) => each.container === id)?.identity ??
       this.#attachments.get(id);
-    if (known !== undefined && addresses.length > 0) return toAttachment(id, known, addresses);
+    const names = container.runtime === "cni" ? this.#options.identifyRuntime?.(id) : undefined;
+    // An older release has published the attachment without its runtime's names.
+    if (known !== undefined && addresses.length > 0) return toAttachment(id, { ...names, ...known }, addresses);
     if (this.#waitedMs(container) < this.#graceMs(container)) return undefined;
     if (addresses.length === 0) return toLocalEndpoint(container, this.#options.facts.id);
     // If Mesos has not reported the task, Docker's description is the only one.
@@ -263,7 +265,6 @@ export class AttachmentPublisher {
       .flatMap((address) => this.#inventory.claimants(address))
       .find(({ node, container }) => node === this.#options.facts.id && container?.runtime === "mesos")?.container;
     const { name = shortenId(id), identity } = reported ?? {};
-    const names = container.runtime === "cni" ? this.#options.identifyRuntime?.(id) : undefined;
     return toAttachment(id, { framework: container.runtime, name, ...names, ...(identity && { identity }) }, addresses);
   }
 

@@ -3,6 +3,7 @@ import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
 import type { LocalContainer } from "../../../../containers/attachments/local-containers.ts";
 import { AttachmentPublisher, GRACE_MS, RUNTIME_GRACE_MS } from "../../../../containers/attachments/publisher.ts";
 import type { NodeState } from "../../../../gossip/state.ts";
+import type { RuntimeNames } from "../../../../inventory/adapters/cni/containerd.ts";
 import { reportContainer } from "../../../../inventory/adapters/docker/report.ts";
 import type { MesosContainer } from "../../../../inventory/adapters/mesos/containers.ts";
 import { keyOfTask } from "../../../../inventory/task.ts";
@@ -21,6 +22,7 @@ interface Setup {
   readonly isViewComplete?: () => boolean;
   readonly containers?: LocalContainer[];
   readonly previousState?: NodeState;
+  readonly identifyRuntime?: () => RuntimeNames;
   readonly listMesosContainers?: () => Promise<MesosContainer[]>;
 }
 
@@ -35,6 +37,7 @@ async function start(setup: Setup = {}) {
     isViewComplete,
     listContainers: () => containers,
     listMesosContainers,
+    identifyRuntime: setup.identifyRuntime ?? (() => undefined),
     hasDockerSource: true,
     clock,
     random: () => 0.5,
@@ -181,6 +184,14 @@ describe("identities of containers that no task source reports", () => {
     expect(restored.view.snapshot().attachments.size).to.equal(2);
     const { index } = await start({ containers: [PLAIN], previousState: restored.state() });
     expect([...index.all()].map(({ name }) => name)).to.deep.equal(["job-7"]);
+  });
+
+  it("adds the runtime's names to an attachment that an older release has published", async () => {
+    const containers = [{ ...PLAIN, id: "default-web" }];
+    const previousState = (await start({ containers })).facts.state();
+    const identifyRuntime = () => ({ runtime: "containerd", group: "containerd", service: "web" });
+    const { index } = await start({ containers, previousState, identifyRuntime });
+    expect(index.at(ADDRESS)).to.include({ name: "default-web", service: "web", serviceGroup: "containerd" });
   });
 
   it("completes the index only after the view, and lists containers anyway if there is no policy", async () => {
