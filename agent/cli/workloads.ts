@@ -1,5 +1,5 @@
 import { compareWorkloads } from "../../inventory/find.ts";
-import type { TaskPort } from "../../inventory/task.ts";
+import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
 import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../feature.ts";
@@ -54,7 +54,7 @@ export function formatWorkload(workload: FoundWorkload, more: Fields = {}): stri
       node: nodeName,
       state: formatState(workload),
       addresses: usesHostNetwork ? "(host network)" : located,
-      ports: ports.map((port) => [formatPort(port), ...port.vips].join(" ")),
+      ports: mergePortRanges(ports).map((port) => [formatPort(port), ...port.vips].join(" ")),
       labels: Object.entries(labels).map(([key, value]) => `${key}=${value}`),
       ...more,
     }),
@@ -68,9 +68,8 @@ export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "
 }
 
 /** Formats a port as `8080→80/tcp(http)`, with the host port first. */
-export function formatPort({ host, container, protocol, name }: TaskPort): string {
-  const numbers = [host, container].flatMap((port) => port ?? []).join("→");
-  return `${numbers}/${protocol}${name === undefined ? "" : `(${name})`}`;
+export function formatPort(port: PortRange): string {
+  return formatPortRange(port) + (port.name === undefined ? "" : `(${port.name})`);
 }
 
 /** The owner of a workload chooses its names and labels, which must not control the operator's terminal. */

@@ -4,6 +4,7 @@ import { formatCount, show, table } from "../../agent/cli/output.ts";
 import { escapeControls, fetchWorkloads, formatPort, formatState } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { WorkloadEntry } from "../../agent/http/workloads.ts";
+import { mergePortRanges } from "../../inventory/port-ranges.ts";
 import { formatService, shortenId } from "../../inventory/workload.ts";
 import { formatList } from "../../lib/log.ts";
 
@@ -68,7 +69,7 @@ export function formatTable(workloads: readonly WorkloadEntry[], columns: number
       workload.nodeName,
       summarizeState(workload),
       formatFirst(workload.addresses.map(({ address }) => address)),
-      formatFirst(workload.ports.map(({ name: _, ...port }) => formatPort(port))),
+      formatFirst(mergePortRanges(workload.ports).map(({ name: _, ...port }) => formatPort(port))),
     ].map(escapeControls),
   );
   return table(HEADER, columns === undefined ? rows : fitRows(rows, columns));
@@ -83,7 +84,7 @@ function formatWide(workloads: readonly WorkloadEntry[]): string[] {
       workload.nodeName,
       formatState(workload),
       workload.addresses.map(({ address }) => address).join(" ") || "-",
-      workload.ports.map(formatPort).join(" ") || "-",
+      mergePortRanges(workload.ports).map(formatPort).join(" ") || "-",
     ].map(escapeControls),
   );
   return table(WIDE_HEADER, rows);

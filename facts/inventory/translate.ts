@@ -1,7 +1,8 @@
 import type { ContainerReport } from "../../inventory/container.ts";
-import { isReachable } from "../../inventory/reachable.ts";
+import { isReachable, markUnreachable } from "../../inventory/reachable.ts";
 import { buildTaskPort, type RegisteredTask, type Task, type TaskPort } from "../../inventory/task.ts";
 import type { Workload, WorkloadAddress } from "../../inventory/workload.ts";
+import { memoLast } from "../../lib/collections/memo.ts";
 import type { AttachmentFact, EndpointFact, HostPortRange, LocalEndpointFact } from "../fact.ts";
 import { type Names, nameAttachment, nameContainer, nameTask } from "./names.ts";
 import { findNodeAt, findOverlay, type Site } from "./site.ts";
@@ -28,6 +29,7 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
   const node = task === undefined ? fact.owner : findNode(task, site);
   const addresses = listAddresses(reports, container, site);
   const ranges = addresses.flatMap(({ address }) => findHostPorts(node, address) ?? NONE);
+  const declared = task?.body.ports ?? container?.ports?.map((port) => ({ ...port, vips: NONE })) ?? NONE;
   // The fields are copied one by one, because a spread is slow.
   const workload: Workload = {
     id,
@@ -41,7 +43,7 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
     nodeName: site.nodes.get(node)?.fact.body.name ?? node,
     usesHostNetwork: task?.body.mode === "host",
     addresses,
-    ports: addHostPorts(task?.body.ports ?? container?.ports?.map((port) => ({ ...port, vips: NONE })) ?? NONE, ranges),
+    ports: declared,
     labels,
     networkGroups: groups,
     omittedLabels: omitted,
@@ -52,7 +54,11 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
     tasks: reports.tasks,
     container,
   };
-  return isReachable(task ?? reports.containers[0] ?? workload) ? workload : { ...workload, reachable: false };
+  const flagged = isReachable(task ?? reports.containers[0] ?? workload) ? workload : markUnreachable(workload);
+  if (ranges.length === 0) return flagged;
+  // A published range can have thousands of ports, which a lookup by name or address does not read.
+  const get = memoLast(() => addHostPorts(declared, ranges));
+  return Object.defineProperty(flagged, "ports", { get });
 }
 
 /** On a host that is not a node, the Mesos agent ID stands for the node ID. */

@@ -4,7 +4,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import type { DrainFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { matchWorkloads } from "../../inventory/find.ts";
-import type { TaskPort } from "../../inventory/task.ts";
+import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
 import type { Workload } from "../../inventory/workload.ts";
 import type { Rows, WorkloadRow } from "./shape.ts";
 import { type Assessment, assessAs, combine, OK, toVerdict, Verdicts } from "./verdicts.ts";
@@ -84,7 +84,7 @@ export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: 
     nodeId: node,
     addresses: addresses.map(({ address }) => address),
     networks: entry.networks,
-    ports: ports.map(formatPort),
+    ports: mergePortRanges(ports).map(formatPort),
     vips: [...new Set(ports.flatMap(({ vips }) => vips))],
     ...(drained && { drained: drained.body.since }),
     ...(tasks[0] && { fact: toFactSource(tasks[0], snapshot) }),
@@ -101,7 +101,6 @@ export function findDrain(target: string, { drains }: Snapshot): DrainFact | und
 }
 
 /** Formats the host port, container port, protocol and name, as in `8080→80/tcp http`. */
-function formatPort({ protocol, host, container, name }: TaskPort): string {
-  const numbers = [host, container].filter((number) => number !== undefined).join("→");
-  return `${numbers}/${protocol}${name === undefined ? "" : ` ${name}`}`;
+function formatPort(port: PortRange): string {
+  return formatPortRange(port) + (port.name === undefined ? "" : ` ${port.name}`);
 }
