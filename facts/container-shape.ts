@@ -26,11 +26,14 @@ export const NETWORK_FIELDS = {
 };
 
 /** Validates the body of an endpoint or a local endpoint. */
-export function containerShape<N extends ContainerNetwork>(network: Parser<N>): Parser<ContainerReport<N>> {
+export function containerShape<N extends ContainerNetwork>(
+  network: Parser<N>,
+  minNetworks: number,
+): Parser<ContainerReport<N>> {
   return object<ContainerReport<N>>({
     id: matching(/^[\w.-]+$/, "a container ID of letters, digits, '.', '_' and '-'", 253),
     name,
-    networks: list(network, LIMIT.overlays, 1),
+    networks: list(network, LIMIT.overlays, minNetworks),
     runtime: maybe(text(LIMIT.word)),
     identity: maybe(identityShape),
     group: maybe(name),

@@ -47,7 +47,7 @@ export class EndpointReports {
     try {
       if (overlays.length === 0) this.#publisher.remove({ kind: "endpoint", key });
       else this.#publisher.put({ kind: "endpoint", key, body: { ...container, networks: overlays } });
-      if (others.length === 0) this.#publisher.remove({ kind: "local-endpoint", key });
+      if (others.length === 0 && overlays.length > 0) this.#publisher.remove({ kind: "local-endpoint", key });
       else this.#publisher.put({ kind: "local-endpoint", key, body: { ...container, networks: others } });
       return undefined;
     } catch (cause) {

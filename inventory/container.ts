@@ -7,6 +7,7 @@ export interface ContainerReport<Network extends ContainerNetwork = ContainerNet
   readonly id: string;
   /** The container name. It resolves on all of the container's networks. */
   readonly name: string;
+  /** Empty if the report only adds the container name to a task on other networks. */
   readonly networks: readonly Network[];
   /**
    * `podman` or `nerdctl` for a CNI container, and `mesos` for a Docker container whose identity is that of a Mesos

@@ -50,8 +50,9 @@ export function findWorkload(inventory: Inventory, word: string): Workload {
 
 /** Lists the names of a workload, including those that earlier releases accepted. May repeat a name. */
 export function listNames(workload: WorkloadNames): string[] {
-  const { service, instance, runtimeId, legacy, tasks } = workload;
+  const { service, instance, runtimeId, legacy, tasks, container } = workload;
   const names = [formatService(workload), service, instance, runtimeId];
+  if (container !== undefined) names.push(container.name, container.id);
   if (legacy !== undefined) names.push(legacy.id, legacy.name, `${legacy.name}.${legacy.framework}`);
   for (const { body } of tasks) names.push(body.id, body.name);
   return names;
@@ -108,8 +109,8 @@ function matchName(inventory: Inventory, name: string, node: string | undefined)
 }
 
 /** The inventory may know only the short form of the ID that the user has pasted. */
-function hasIdPrefix({ runtimeId }: WorkloadNames, prefix: string): boolean {
-  return runtimeId.startsWith(prefix) || runtimeId === shortenId(prefix.padEnd(64, "0"));
+function hasIdPrefix({ runtimeId, container }: WorkloadNames, prefix: string): boolean {
+  return [runtimeId, container?.id].some((id) => id?.startsWith(prefix) || id === shortenId(prefix.padEnd(64, "0")));
 }
 
 function quote(word: string): string {

@@ -46,7 +46,7 @@ export interface Workload extends Flagged {
 
 export type WorkloadNames = Pick<
   Workload,
-  "id" | "runtime" | "group" | "service" | "instance" | "runtimeId" | "legacy" | "tasks"
+  "id" | "runtime" | "group" | "service" | "instance" | "runtimeId" | "legacy" | "tasks" | "container"
 >;
 
 export interface WorkloadAddress {

@@ -103,8 +103,9 @@ export class FactInventory implements Inventory {
   *names(): Generator<WorkloadNames> {
     for (const task of this.#tables.tasks.values()) {
       if (findContainerId(task.body) !== undefined) continue;
+      const container = this.#mayAbsorb && this.#sharesAddress(task.key) ? this.get(task.key)?.container : undefined;
       const { runtime, group, service, instance, runtimeId, legacy } = nameTask(task, undefined);
-      yield { id: task.key, runtime, group, service, instance, runtimeId, legacy, tasks: [task] };
+      yield { id: task.key, runtime, group, service, instance, runtimeId, legacy, tasks: [task], container };
     }
     yield* this.#build(this.#listContainerIds());
   }

@@ -8,7 +8,7 @@ import type { AttachmentBody } from "../kinds/attachment.ts";
 
 // Released facts have no fields for a runtime, group or service. These functions derive them, for facts of any release.
 
-export type Names = Omit<WorkloadNames, "id" | "tasks">;
+export type Names = Omit<WorkloadNames, "id" | "tasks" | "container">;
 
 /** Begins the ID of a container that a CNI plugin has recorded. */
 const CNI_PREFIX = "cni.";

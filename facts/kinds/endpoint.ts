@@ -15,7 +15,7 @@ export const endpoints: KindDefinition<EndpointFact> = {
   kind: "endpoint",
   order: 9,
   isWrapped: true,
-  body: containerShape(object<ClusterNetwork>({ overlay: overlayName, ...NETWORK_FIELDS })),
+  body: containerShape(object<ClusterNetwork>({ overlay: overlayName, ...NETWORK_FIELDS }), 1),
   keyOf: ({ id }, owner) => `${owner}~${id}`,
   choose([fact], { hasLeft, hostOf, probeResultOf }) {
     if (fact === undefined || hasLeft(fact.owner)) return undefined;

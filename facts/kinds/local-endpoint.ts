@@ -17,7 +17,7 @@ export const localEndpoints: KindDefinition<LocalEndpointFact> = {
   kind: "local-endpoint",
   order: 12,
   isWrapped: true,
-  body: containerShape(object<Omit<ContainerNetwork, "overlay">>(NETWORK_FIELDS)),
+  body: containerShape(object<Omit<ContainerNetwork, "overlay">>(NETWORK_FIELDS), 0),
   keyOf: ({ id }, owner) => `${owner}~${id}`,
   choose([fact], { hasLeft, hostOf }) {
     if (fact === undefined || hasLeft(fact.owner)) return undefined;

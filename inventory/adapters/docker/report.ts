@@ -2,6 +2,7 @@ import type { ContainerLink, ContainerNetwork, ContainerReport } from "../../con
 import { extractIdentity } from "../../identity.ts";
 import { LIMIT } from "../../limit.ts";
 import { comparePorts, tryParsePortName } from "../../port-labels.ts";
+import type { Task } from "../../task.ts";
 import type { LocalOverlays } from "../overlays.ts";
 import {
   type ContainerInspection,
@@ -43,6 +44,14 @@ export function reportContainer(
     ...(ports.length > 0 && { ports }),
     ...(health !== "unknown" && { health }),
   };
+}
+
+/** Reports only the name of a task's container, which the label `dcos.task` has replaced in the task. */
+export function reportName(container: ContainerInspection, task: Task | undefined): ContainerReport | undefined {
+  const name = containerName(container);
+  if (task === undefined || task.name === name) return undefined;
+  const { identity } = task;
+  return { id: container.Id.slice(0, SHORT_ID_LENGTH), name, networks: [], ...(identity && { identity }) };
 }
 
 function listNetworks(

@@ -14,7 +14,7 @@ import { type ContainerInspection, containerName, isRunning } from "./container.
 import type { DockerEngine, EngineEvent } from "./engine.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
 import type { FindLocalPorts } from "./ports.ts";
-import { reportContainer } from "./report.ts";
+import { reportContainer, reportName } from "./report.ts";
 import { isStopSignal } from "./signal.ts";
 import { containerToTask } from "./task.ts";
 
@@ -208,7 +208,9 @@ export class DockerSource implements Source {
       this.#forgetSignals(id);
     const task = this.#toTask(id, container);
     const endpoint =
-      container && hasEndpoints ? reportContainer(container, overlays, this.#options.followsMesos?.()) : undefined;
+      container && hasEndpoints
+        ? (reportContainer(container, overlays, this.#options.followsMesos?.()) ?? reportName(container, task))
+        : undefined;
     if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
       this.#containers.set(id, { container, task, endpoint });
     else this.#containers.delete(id);

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { type Fact, factName } from "../../../../facts/fact.ts";
 import type { FactChange } from "../../../../facts/view.ts";
+import { matchWorkloads } from "../../../../inventory/find.ts";
 import { formatInstance, formatService, type Inventory } from "../../../../inventory/workload.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import {
@@ -160,6 +161,23 @@ describe("the inventory", () => {
       { protocol: "tcp", host: 8080, container: 80, name: "http", vips: ["/app:80"] },
       { protocol: "tcp", host: 8081, container: 81, vips: [] },
     ]);
+  });
+
+  it("finds a Mesos task by the name and the ID of its Docker container", () => {
+    const body = { ...MESOS_CONTAINER.body, id: SHORT_ID };
+    const inventory = inventoryOf(MESOS, { ...MESOS_CONTAINER, key: `n1~${SHORT_ID}`, body });
+    for (const word of ["mesos-1", SHORT_ID, SHORT_ID.slice(0, 6), ID])
+      expect(
+        matchWorkloads(inventory, word).map(({ id }) => id),
+        word,
+      ).to.deep.equal([MESOS.key]);
+  });
+
+  it("takes the instance of a renamed Docker task from a report without networks", () => {
+    const task = localTaskFact("n1", "docker", "docker", { id: ID, name: "api", mode: "host" });
+    const fact = localContainerFact("n1", "api-blue", FIRST, SHORT_ID);
+    const inventory = inventoryOf(task, { ...fact, body: { ...fact.body, networks: [] } });
+    expect(summarize(inventory)).to.deep.equal(["docker api.docker api-blue@host1"]);
   });
 
   it("lists the exposed ports of a container without a task", () => {

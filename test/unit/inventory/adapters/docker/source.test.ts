@@ -9,7 +9,7 @@ import { type FakeClock, fakeClock } from "../../../../support/fake-clock.ts";
 
 const container = (id: string, StartedAt: string): ContainerInspection => ({
   Id: id,
-  Name: `/${id}`,
+  Name: id === "renamed" ? "/renamed-blue" : `/${id}`,
   State: { Status: "running", StartedAt },
   Config: { Labels: { "dcos.task": id, ...(id === "invalid" && { VIP_0: "no port" }) }, StopSignal: "SIGQUIT" },
   HostConfig: { NetworkMode: "bridge" },
@@ -242,6 +242,15 @@ describe("Docker source race conditions", () => {
     engine.running.add("invalid");
     await start();
     expect([sink.names(), [...sink.endpoints.keys()]]).to.deep.equal([[], ["invalid"]]);
+  });
+
+  it("reports the name of a task's container on another network, if the task has another name", async () => {
+    overlays = new FakeOverlays();
+    engine.running.add("a").add("renamed");
+    await start();
+    expect([...sink.endpoints.values()].map(({ name, networks }) => [name, networks])).to.deep.equal([
+      ["renamed-blue", []],
+    ]);
   });
 
   it("follows the node's subnets without querying the engine", async () => {
