@@ -7,7 +7,6 @@ import { findReplicas, ignoreUnlessMisspelled, listUsableAddresses } from "../..
 import type { App } from "../../agent/feature.ts";
 import type { FoundWorkload } from "../../agent/http/workloads.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
-import { formatService } from "../../inventory/workload.ts";
 import { type ProbeResult, probe } from "../../kernel/sockets/probe.ts";
 import { isL4lbUnavailable } from "../../l4lb/api/error-cause.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
@@ -15,6 +14,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { formatHost } from "../../lib/net/endpoint.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
+import { listVipLabels } from "../trace/vip-labels.ts";
 import { type OriginOptions, openOrigin } from "./origin.ts";
 import { FROM_HELP, splitPort } from "./trace.ts";
 
@@ -80,7 +80,7 @@ async function fetchEndpoints(app: App, destination: string, options: Options): 
   if (found instanceof NetError && found.code !== "not-found") throw found;
   const replicas = found instanceof NetError ? [] : found;
   // A connection to the backends would hide the reason why their virtual IP is missing.
-  if (replicas.length > 0 && !replicas.some((replica) => mayNameVip(name, replica)))
+  if (replicas.length > 0 && !replicas.some((replica) => expectsVip(replica, name, port)))
     return listEndpoints(tried, prefer(replicas, isReachable), name, port);
   if (vip instanceof NetError) throw vip;
   const said = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
@@ -88,9 +88,13 @@ async function fetchEndpoints(app: App, destination: string, options: Options): 
   throw new NetError("not-found", { tried, said, remedy });
 }
 
-function mayNameVip(name: string, workload: FoundWorkload): boolean {
-  const names = [workload.service, formatService(workload), workload.selectorName];
-  return names.includes(name) && workload.ports.some(({ vips }) => vips.length > 0);
+/** A port that neither the virtual IP nor the workload has is probably a mistyped port of the virtual IP. */
+function expectsVip(workload: FoundWorkload, name: string, port: string | undefined): boolean {
+  const labels = listVipLabels(workload, name);
+  const isWanted = (protocol: string, number: number | undefined): boolean =>
+    protocol === "tcp" && (port === undefined || number === Number(port));
+  if (labels.some((label) => label.port === undefined || isWanted(label.protocol, label.port))) return true;
+  return labels.length > 0 && !workload.ports.some(({ protocol, container }) => isWanted(protocol, container));
 }
 
 function listEndpoints(
