@@ -13,6 +13,9 @@ import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { formatHost } from "../../lib/net/endpoint.ts";
+import type { NetworkSpec } from "../../overlay/api/networks.ts";
+import { type NetworkContext, preferOpenAddresses } from "../trace/closed.ts";
+import type { TraceOrigin } from "../trace/origin.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
 import { listVipLabels } from "../trace/vip-labels.ts";
 import { type OriginOptions, openOrigin } from "./origin.ts";
@@ -30,6 +33,9 @@ interface PingTarget {
   readonly port: number;
 }
 
+/** The endpoints of a virtual IP, or the workloads whose addresses depend on the origin. */
+type Found = { readonly endpoints: readonly PingTarget[] } | { readonly replicas: readonly FoundWorkload[] };
+
 /** The result of one connection attempt. */
 type Ping = PingTarget & ProbeResult;
 
@@ -43,8 +49,12 @@ export function addPing(program: Command, app: App): void {
 }
 
 async function ping(app: App, destination: string, options: Options): Promise<void> {
-  const endpoints = await fetchEndpoints(app, destination, options);
+  const found = await findDestination(app, destination, options);
   using origin = await openOrigin(app, options);
+  const endpoints =
+    "endpoints" in found
+      ? found.endpoints
+      : listEndpoints(await fetchNetworkContext(app, options), origin, destination, found.replicas);
   const { kernel } = origin;
   const pings: Ping[] = [];
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
@@ -66,22 +76,22 @@ async function ping(app: App, destination: string, options: Options): Promise<vo
   if (succeeded.length < pings.length) app.exitCode = EXIT.bad;
 }
 
-/** Returns the endpoints of the virtual IP that has this name, or else of the workloads. */
-async function fetchEndpoints(app: App, destination: string, options: Options): Promise<readonly PingTarget[]> {
+/** Finds the virtual IP that has this name, or else the workloads. */
+async function findDestination(app: App, destination: string, options: Options): Promise<Found> {
   const { name, port } = splitPort(destination);
-  const tried = `ping ${destination.slice(0, 100)}`;
+  const tried = describePing(destination);
   if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535))
     throw new UsageError("invalid", { tried, said: "expected a port from 1 to 65535" });
   const query = (path: string) => queryAgent(app, options, path);
   const vip = await fetchVipTrace(query, { name, port, protocol: "tcp" }).catch(asNetError);
   if (vip instanceof NetError && !isL4lbUnavailable(vip)) throw vip;
-  if (!(vip instanceof NetError) && vip.services.length > 0) return vip.services;
+  if (!(vip instanceof NetError) && vip.services.length > 0) return { endpoints: vip.services };
   const found = await findReplicas(app, options, name).catch(ignoreUnlessMisspelled).catch(asNetError);
   if (found instanceof NetError && found.code !== "not-found") throw found;
   const replicas = found instanceof NetError ? [] : found;
   // A connection to the backends would hide the reason why their virtual IP is missing.
   if (replicas.length > 0 && !replicas.some((replica) => expectsVip(replica, name, port)))
-    return listEndpoints(tried, prefer(replicas, isReachable), name, port);
+    return { replicas: prefer(replicas, isReachable) };
   if (vip instanceof NetError) throw vip;
   const said = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
   const remedy = (found instanceof NetError && found.remedy) || "see `dcos-net vip ls` and `dcos-net ps`";
@@ -97,16 +107,29 @@ function expectsVip(workload: FoundWorkload, name: string, port: string | undefi
   return labels.length > 0 && !workload.ports.some(({ protocol, container }) => isWanted(protocol, container));
 }
 
-function listEndpoints(
-  tried: string,
+function describePing(destination: string): string {
+  return `ping ${destination.slice(0, 100)}`;
+}
+
+async function fetchNetworkContext(app: App, options: Options): Promise<NetworkContext> {
+  // A node that has no assignment yet cannot list the networks.
+  const networks = await queryAgent(app, options, "/v1/networks").catch(() => []);
+  return { kernel: app.kernel, networks: networks as readonly NetworkSpec[] };
+}
+
+/** Lists the addresses and ports of the replicas that `destination` names. Throws a NetError if there are none. */
+export function listEndpoints(
+  context: NetworkContext,
+  origin: TraceOrigin,
+  destination: string,
   replicas: readonly FoundWorkload[],
-  name: string,
-  port: string | undefined,
 ): PingTarget[] {
-  const named = tryParseIp(name);
-  const usable = replicas.flatMap((replica) =>
-    listUsableAddresses(replica).flatMap((ip) => (named && formatIp(named) !== ip ? [] : { ip, ports: replica.ports })),
-  );
+  const { name, port } = splitPort(destination);
+  const [tried, named] = [describePing(destination), tryParseIp(name)];
+  const usable = replicas.flatMap((replica) => {
+    const addresses = listUsableAddresses(replica).filter((ip) => named === undefined || formatIp(named) === ip);
+    return preferOpenAddresses(context, origin, addresses).map((ip) => ({ ip, ports: replica.ports }));
+  });
   if (usable.length === 0) {
     const said = "the workload has no address of its own that this node can use";
     throw new NetError("not-found", { tried, said, remedy: "specify the node's address and port to `dcos-net trace`" });

@@ -1,8 +1,23 @@
-import { equalIp, formatIp, formatPrefix, hostPrefix, type Ip } from "../../lib/address.ts";
+import { prefer } from "../../inventory/reachable.ts";
+import { equalIp, formatIp, formatPrefix, hostPrefix, type Ip, parseIp } from "../../lib/address.ts";
 import { explainBlock } from "../../overlay/explain-block.ts";
 import type { TraceContext } from "./context.ts";
-import { findSource, type TraceOrigin } from "./origin.ts";
+import { findSource, listFamilies, type TraceOrigin } from "./origin.ts";
 import type { Reason } from "./reasons.ts";
+
+export type NetworkContext = Pick<TraceContext, "kernel" | "networks">;
+
+/** A container can be on several networks, of which the origin may reach only some. Returns all if it reaches none. */
+export function preferOpenAddresses(
+  context: NetworkContext,
+  origin: TraceOrigin,
+  addresses: readonly string[],
+): readonly string[] {
+  // Without a source address in its family, an address on a closed network would count as open.
+  const families = listFamilies(origin);
+  const usable = prefer(addresses, (address) => families.includes(parseIp(address).family));
+  return prefer(usable, (address) => diagnoseClosedNetwork(context, origin, parseIp(address)) === undefined);
+}
 
 /**
  * Explains why a restricted network blocks the origin's connections to `to`, if one does. The host can connect to all
@@ -10,7 +25,7 @@ import type { Reason } from "./reasons.ts";
  * interface.
  */
 export function diagnoseClosedNetwork(
-  { kernel, networks }: TraceContext,
+  { kernel, networks }: NetworkContext,
   origin: TraceOrigin,
   to: Ip,
   explain = explainBlock,

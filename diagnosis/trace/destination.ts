@@ -8,13 +8,13 @@ import { selectReach } from "../../inventory/reach.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
 import { keyOfTask } from "../../inventory/task.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
-import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { type Port, type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
-import { diagnoseClosedNetwork } from "./closed.ts";
+import { preferOpenAddresses } from "./closed.ts";
 import { ignoreDisabledVips, type TraceContext, takeFirst } from "./context.ts";
 import { allowFallback } from "./fallback.ts";
 import { asWarning, type Hop } from "./hop.ts";
@@ -124,9 +124,7 @@ async function traceWorkloads(search: Search, hops: readonly Hop[], found: Repli
   const targets = replicas.flatMap((replica) => {
     const task = tasksByKey.get(replica.tasks[0] ?? "");
     if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
-    // A container can be on several networks, of which the origin may reach only some.
-    const isOpen = (address: string) => diagnoseClosedNetwork(context, origin, parseIp(address)) === undefined;
-    const ips = selectPerFamily(origin, prefer(listUsableAddresses(replica), isOpen));
+    const ips = selectPerFamily(origin, preferOpenAddresses(context, origin, listUsableAddresses(replica)));
     return ips.map((ip) => buildAddressTarget(search, ip, tasks));
   });
   const count = replicas.length === 1 ? "a container" : `${replicas.length} containers`;

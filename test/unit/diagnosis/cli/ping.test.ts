@@ -1,6 +1,8 @@
 import { expect } from "chai";
+import { listEndpoints } from "../../../../diagnosis/cli/ping.ts";
 import { useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
 import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { API_ON_BOTH, CLOSED_NETWORKS, FRONT_ORIGIN } from "../../../support/diagnosis/closed-networks.ts";
 
 describe("dcos-net ping", () => {
   const { sample, run } = useSampleWorkloads();
@@ -36,4 +38,16 @@ describe("dcos-net ping", () => {
       expect([status, output]).to.deep.equal([1, ""]);
       expect(notes).to.include("l4lb is off");
     });
+});
+
+describe("the endpoints of a ping to a container on two closed networks", () => {
+  const list = (destination: string) => listEndpoints(CLOSED_NETWORKS, FRONT_ORIGIN, destination, [API_ON_BOTH]);
+
+  it("are on the network that the origin shares", () => {
+    expect(list("api.shop:80")).to.deep.equal([{ ip: "9.2.0.3", port: 80 }]);
+  });
+
+  it("include a closed address that the user specifies", () => {
+    expect(list("9.1.0.3")).to.deep.equal([{ ip: "9.1.0.3", port: 80 }]);
+  });
 });
