@@ -6,7 +6,7 @@ import { searchHostsFile } from "../../dns/resolv-conf.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { selectReach } from "../../inventory/reach.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
-import { keyOfTask } from "../../inventory/task.ts";
+import { keyOfTask, type TaskPort } from "../../inventory/task.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";
@@ -117,22 +117,29 @@ async function traceUnresolved(search: Search, lookup: Resolution, found: Replic
 }
 
 async function traceWorkloads(search: Search, hops: readonly Hop[], found: Replicas): Promise<Hop[]> {
-  const { context, origin, destination } = search;
-  const tasks = await search.listTasks();
-  const tasksByKey = new Map(tasks.map((task) => [keyOfTask(task), task]));
+  const { destination } = search;
   const replicas = prefer(found, isReachable);
-  const targets = replicas.flatMap((replica) => {
-    const task = tasksByKey.get(replica.tasks[0] ?? "");
-    if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
-    const ips = selectPerFamily(origin, preferOpenAddresses(context, origin, listUsableAddresses(replica)));
-    return ips.map((ip) => buildAddressTarget(search, ip, tasks));
-  });
+  const targets = buildWorkloadTargets(search, replicas, await search.listTasks());
   const count = replicas.length === 1 ? "a container" : `${replicas.length} containers`;
   const text = `${destination.host} is ${count} in this cluster`;
   if (targets.length > 0) return traceTargets(search, [...hops, { hop: "name", ok: true, text }], targets);
   const nodes = formatList([...new Set(replicas.map(({ nodeName }) => nodeName))]);
   const remedy = `run the trace on ${nodes}, or attach the container to a network from \`dcos-net network ls\``;
   return [...hops, { hop: "name", ok: false, text: `${text}, without an address that this node can use`, remedy }];
+}
+
+/** Targets the replicas' own addresses, or the node of a task that has none. */
+export function buildWorkloadTargets(search: Search, replicas: Replicas, tasks: readonly TaskEntry[]): Target[] {
+  const { context, origin, destination } = search;
+  const tasksByKey = new Map(tasks.map((task) => [keyOfTask(task), task]));
+  return replicas.flatMap((replica) => {
+    const task = tasksByKey.get(replica.tasks[0] ?? "");
+    if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
+    const ips = selectPerFamily(origin, preferOpenAddresses(context, origin, listUsableAddresses(replica)));
+    // `NAME.FRAMEWORK` is a released form, whose exit status must not depend on a port that only an image declares.
+    const ports = replica.selectorName === destination.host ? [] : replica.ports;
+    return ips.map((ip) => buildAddressTarget(search, ip, tasks, ports));
+  });
 }
 
 /** Returns the trace of a virtual IP, which fails if the virtual IP lacks the port. */
@@ -268,14 +275,21 @@ function buildTaskTargets(search: Search, task: TaskEntry, tasks: readonly TaskE
   });
 }
 
-function buildAddressTarget(search: Search, ip: Ip, all: readonly TaskEntry[]): Target {
+/** `known` adds the ports of a workload, which may have no task. */
+function buildAddressTarget(
+  search: Search,
+  ip: Ip,
+  all: readonly TaskEntry[],
+  known: readonly TaskPort[] = [],
+): Target {
   const address = formatIp(ip);
   const tasks = prefer(
     all.filter(({ addresses }) => addresses.some((each) => each.address === address)),
     isReachable,
   );
   const hosted = all.filter(({ agent, state }) => state === "running" && agent.addresses.includes(address));
-  const own = tasks.flatMap(({ ports }) => ports.map(({ protocol, container }) => ({ protocol, port: container })));
+  const ownPorts = [...tasks.flatMap(({ ports }) => ports), ...known];
+  const own = ownPorts.map(({ protocol, container }) => ({ protocol, port: container }));
   const published = hosted.flatMap(({ ports }) => ports.map(({ protocol, host }) => ({ protocol, port: host })));
   const declared = search.destination.port === undefined ? own : [...own, ...published];
   return { ip, ports: selectPorts(search, declared), tasks, hosted };
