@@ -14,7 +14,7 @@ export function addPolicyAudit(policy: Command, app: App): void {
     .description("list the cluster's refused and audited traffic, and the nodes whose records are missing")
     .addOption(new Option("--outcome <outcome>", "filter by outcome").choices(["refused", "audited"]))
     .option("--policy <name>", "filter by the responsible policy")
-    .option("--task <task>", "filter by the service, SERVICE.GROUP, group, name or address of either end")
+    .option("--task <task>", "filter by either end: a group, or a name, ID or address from `dcos-net ps`")
     .option("--port <port>", "filter by port, such as tcp/80, tcp, 80 or icmp")
     .option("--since <duration>", SINCE_HELP, parseDuration)
     .option("--limit <count>", "maximum number of entries", integerInRange(1, 10_000), 100)

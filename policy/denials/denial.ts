@@ -48,6 +48,8 @@ export interface DenialFilter {
   readonly policy?: string | undefined;
   /** A service, a group, `SERVICE.GROUP`, their legacy counterparts, or an address of either end. */
   readonly task?: string | undefined;
+  /** Further names for `task`, in the form of {@link formatPartyName}. Older releases ignore them. */
+  readonly taskAliases?: readonly string[] | undefined;
   /** `tcp/80`, `80` or `tcp`. */
   readonly port?: string | undefined;
   readonly maxAgeMs?: number | undefined;
@@ -83,6 +85,11 @@ export function formatParty(party: Party): string {
   return party.kind === "external" ? party.address : `unknown ${party.address}`;
 }
 
+/** Returns the name under which every release records a workload's denials and traffic. */
+export function formatPartyName({ name, framework }: Pick<WorkloadParty, "name" | "framework">): string {
+  return `${name}.${framework}`;
+}
+
 export function formatDeniedPort({ protocol, port }: DenialTraffic): string {
   if (hasPorts(protocol)) return `${protocol}/${port}`;
   return protocol === "icmp" ? protocol : `protocol ${protocol}`;
@@ -93,21 +100,24 @@ export function hasPorts(protocol: string): protocol is "tcp" | "udp" | "sctp" {
 }
 
 export function matchesFilter(denial: Denial, filter: DenialFilter, now: number): boolean {
-  const { outcome, policy, task, port, maxAgeMs } = filter;
+  const { outcome, policy, task, taskAliases = [], port, maxAgeMs } = filter;
   const { client, server, clientAddress, serverAddress, protocol } = denial;
+  const hasAlias = (party: Party): boolean => "labels" in party && taskAliases.includes(formatPartyName(party));
   return (
     (outcome === undefined || outcome === denial.outcome) &&
     (policy === undefined || denial.policies.includes(policy)) &&
     (maxAgeMs === undefined || now - denial.lastSeen <= maxAgeMs) &&
     (port === undefined || [protocol, `${denial.port}`, formatDeniedPort(denial)].includes(port)) &&
-    (task === undefined || [...listNames(client), ...listNames(server), clientAddress, serverAddress].includes(task))
+    (task === undefined ||
+      [...listNames(client), ...listNames(server), clientAddress, serverAddress].includes(task) ||
+      [client, server].some(hasAlias))
   );
 }
 
 function listNames(party: Party): string[] {
   if (!("labels" in party)) return "name" in party ? [party.name] : [];
   const { framework, name, service = name, serviceGroup = framework } = party;
-  return [service, serviceGroup, formatParty(party), name, framework, `${name}.${framework}`];
+  return [service, serviceGroup, formatParty(party), name, framework, formatPartyName(party)];
 }
 
 /** Judges recorded traffic in its direction, with the identities that its ends had at the time. */

@@ -4,7 +4,7 @@ import type { RegisteredTask, Task } from "../../../inventory/task.ts";
 import type { Inventory, Workload } from "../../../inventory/workload.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import type { Edge } from "../../../lib/net/edge.ts";
-import { formatPartyName } from "./services.ts";
+import { formatPartyName } from "../../../policy/denials/denial.ts";
 import { portKey, type Target } from "./targets.ts";
 
 /** A short job ends before its traffic is read, and clients keep trying a workload that has ended. */

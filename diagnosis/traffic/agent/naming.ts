@@ -1,10 +1,9 @@
 import type { Edge } from "../../../lib/net/edge.ts";
 import type { Locator } from "../../../policy/agent/locator.ts";
-import type { Party } from "../../../policy/denials/denial.ts";
+import { formatPartyName, type Party } from "../../../policy/denials/denial.ts";
 import { HISTORY_MINUTES, MINUTE_MS, type Pair, type TrafficParty, VISITORS } from "../report.ts";
 import { isVisitor } from "../table.ts";
 import type { Holders } from "./holders.ts";
-import { formatPartyName } from "./services.ts";
 import type { Target } from "./targets.ts";
 
 /** A crawler or a scan must not fill the history with addresses. */

@@ -1,19 +1,15 @@
-import { matchWorkloads } from "../../../inventory/find.ts";
 import { COMPOSE_PROJECT } from "../../../inventory/identity.ts";
-import { formatService, type Inventory, type LegacyIdentity } from "../../../inventory/workload.ts";
+import { formatService, type Inventory } from "../../../inventory/workload.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
+import { listRecordedNames } from "../../../policy/denials/aliases.ts";
+import { formatPartyName } from "../../../policy/denials/denial.ts";
 import { isNamed } from "../pairs.ts";
 import { MAX_ALIASES, type Pair, type TrafficService } from "../report.ts";
 
-/** Returns the name under which every release records a workload's traffic. */
-export function formatPartyName({ name, framework }: Pick<LegacyIdentity, "name" | "framework">): string {
-  return `${name}.${framework}`;
-}
-
 /** Lists the recorded names of the workloads that a word names, except those that the word already matches. */
 export function listAliases(inventory: Inventory, word: string): string[] {
-  const names = matchWorkloads(inventory, word).flatMap(({ legacy }) => (legacy ? formatPartyName(legacy) : []));
-  return [...new Set(names)].filter((name) => !isNamed({ kind: "service", name }, word)).slice(0, MAX_ALIASES);
+  const names = listRecordedNames(inventory, word);
+  return names.filter((name) => !isNamed({ kind: "service", name }, word)).slice(0, MAX_ALIASES);
 }
 
 /** Finds the service and group behind each recorded name in `pairs`. */

@@ -4,6 +4,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
 import type { NodeEnforcement } from "../../api/policies.ts";
 import type { AuditCoverage, IncompleteNode } from "../../api/policy-audit.ts";
+import { MAX_TASK_ALIASES } from "../../denials/aliases.ts";
 import { addDenials, type Denial, type DenialFilter, denialKey, matchesFilter } from "../../denials/denial.ts";
 import type { DenialLog } from "../../denials/log.ts";
 import { packDenials, unpackDenials } from "../../denials/packed.ts";
@@ -23,6 +24,7 @@ export const LIST_DENIALS = defineMethod({
     outcome: v.optional(v.picklist(["refused", "audited"])),
     policy: text,
     task: text,
+    taskAliases: v.optional(v.pipe(v.array(v.string()), v.maxLength(MAX_TASK_ALIASES))),
     port: text,
     maxAgeMs: v.optional(v.number()),
   }) as v.GenericSchema<unknown, DenialFilter>,
