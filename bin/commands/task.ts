@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import { hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
 import {
   findReplicas,
@@ -46,7 +47,10 @@ async function showTasks(app: App, selector: string | undefined, options: ApiOpt
   const print = (tasks: readonly TaskEntry[]) => show(app.out, json, tasks, () => tasks.flatMap(formatTaskDetails));
   const reachable = await fetchTasks(app, options, {});
   const named = matchTasks(selector, reachable);
-  if (named.length > 0) return print(named);
+  if (named.length > 0) {
+    print(named);
+    return warnOfOtherServices(app, options, selector, hasAnyTask(named.map(keyOfTask)));
+  }
   const replicas = await findReplicas(app, options, selector).catch(ignoreUnknownWorkload);
   if (replicas.length === 0) throw unknownTaskError(selector, reachable);
   const keys = new Set(replicas.flatMap(({ tasks }) => tasks));

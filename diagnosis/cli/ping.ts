@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
+import { warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { show } from "../../agent/cli/output.ts";
 import { findReplicas, ignoreUnlessMisspelled, listUsableAddresses } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
@@ -17,7 +18,7 @@ import type { NetworkSpec } from "../../overlay/api/networks.ts";
 import { type NetworkContext, preferOpenAddresses } from "../trace/closed.ts";
 import type { TraceOrigin } from "../trace/origin.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
-import { listVipLabels } from "../trace/vip-labels.ts";
+import { hasVipLabel, listVipLabels } from "../trace/vip-labels.ts";
 import { type OriginOptions, openOrigin } from "./origin.ts";
 import { FROM_HELP, splitPort } from "./trace.ts";
 
@@ -85,7 +86,10 @@ async function findDestination(app: App, destination: string, options: Options):
   const query = (path: string) => queryAgent(app, options, path);
   const vip = await fetchVipTrace(query, { name, port, protocol: "tcp" }).catch(asNetError);
   if (vip instanceof NetError && !isL4lbUnavailable(vip)) throw vip;
-  if (!(vip instanceof NetError) && vip.services.length > 0) return { endpoints: vip.services };
+  if (!(vip instanceof NetError) && vip.services.length > 0) {
+    await warnOfOtherServices(app, options, name, (replica) => hasVipLabel(replica, name));
+    return { endpoints: vip.services };
+  }
   const found = await findReplicas(app, options, name).catch(ignoreUnlessMisspelled).catch(asNetError);
   if (found instanceof NetError && found.code !== "not-found") throw found;
   const replicas = found instanceof NetError ? [] : found;

@@ -1,13 +1,14 @@
 import { type Command, Option } from "commander";
 import { queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
+import { warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { findReplicas, ignoreUnlessMisspelled } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { measureRequest } from "../trace/answer.ts";
 import { fetchTraceContext } from "../trace/context.ts";
-import { type Destination, traceDestination } from "../trace/destination.ts";
+import { type Destination, type Search, traceDestination } from "../trace/destination.ts";
 import { noteFlowCache } from "../trace/flow-cache.ts";
 import { NameTracer } from "../trace/name.ts";
 import { showHops } from "../trace/output.ts";
@@ -70,7 +71,14 @@ async function runTrace(app: App, options: Options, selector: string): Promise<v
   };
   const findWorkloads = async (name: string) =>
     context.hasAgent ? findReplicas(app, options, name).catch(ignoreUnlessMisspelled) : [];
-  const search = { context, origin, destination, listTasks, findWorkloads };
+  const search: Search = {
+    context,
+    origin,
+    destination,
+    listTasks,
+    findWorkloads,
+    warnOfOthers: (isSelected) => warnOfOtherServices(app, options, destination.host, isSelected),
+  };
   const hops = await traceDestination(search).catch((error: unknown) => explainBindError(context, origin, error));
   const proxy = destination.url === undefined ? [] : traceProxy(origin, new URL(destination.url));
   showHops(app, options.json === true, [...proxy, ...hops], context.missing, noteFlowCache(app, context, origin));

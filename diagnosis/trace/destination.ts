@@ -1,3 +1,4 @@
+import { hasAnyTask } from "../../agent/cli/other-services.ts";
 import { listUsableAddresses } from "../../agent/cli/workloads.ts";
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
@@ -22,6 +23,7 @@ import { NameTracer, type Resolution } from "./name.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
 import type { Protocol } from "./probe.ts";
 import { fetchVipTrace, traceNamedVip, traceVipBackends } from "./vip.ts";
+import { hasVipLabel } from "./vip-labels.ts";
 
 /** The maximum number of task instances or addresses to trace in each address family. */
 const MAX_TARGETS = 4;
@@ -50,6 +52,8 @@ export interface Search {
   readonly listTasks: () => Promise<readonly TaskEntry[]>;
   /** Resolves a name with the inventory. Rejects with a NetError if the name is ambiguous or seems misspelled. */
   readonly findWorkloads: (name: string) => Promise<Replicas>;
+  /** Warns about the services that the destination also names. */
+  readonly warnOfOthers: (isSelected: (replica: FoundWorkload) => boolean) => Promise<void>;
 }
 
 /** Traces the path to a virtual IP, a workload, a node or an external destination. */
@@ -82,7 +86,10 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
   const { context, origin, destination } = search;
   const { host, url } = destination;
   const vip = url === undefined ? await findVip(search, host) : undefined;
-  if (vip !== undefined) return traceNamedVip(context, origin, vip, names);
+  if (vip !== undefined) {
+    await search.warnOfOthers((replica) => hasVipLabel(replica, host));
+    return traceNamedVip(context, origin, vip, names);
+  }
   const node = context.nodes.find(({ hostname, id }) => hostname === host || id === host);
   if (node !== undefined)
     return traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
@@ -92,6 +99,7 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
     isReachable,
   );
   if (named.length === 0) return undefined;
+  await search.warnOfOthers(hasAnyTask(named.map(keyOfTask)));
   const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.

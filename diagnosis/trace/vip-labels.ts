@@ -22,3 +22,7 @@ export function listVipLabels({ ports, selectorName = "" }: FoundWorkload, word:
     vips.flatMap((label) => frameworks.flatMap((framework) => read(protocol, label, framework)).slice(0, 1)),
   );
 }
+
+export function hasVipLabel(workload: FoundWorkload, word: string): boolean {
+  return listVipLabels(workload, word).length > 0;
+}

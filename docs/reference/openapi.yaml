@@ -322,7 +322,7 @@ paths:
         { name: from, in: query, required: true, schema: { type: string }, example: "192.0.2.1" },
         { name: to, in: query, required: true, schema: { type: string }, example: "9.0.0.2" },
         { name: port, in: query, required: true, schema: { type: string }, example: tcp/80 }],
-      responses: { "200": { $ref: "#/components/responses/Object", description: "`result`, the number of `omitted` instances, and `paths`. Each path has `client`, `server` and `port` after NAT, `allowed`, `warnings`, any blocking `network`, and `egress` and `ingress` with an `explanation` and the `outcome` open, exempt, allowed, refused or audited." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Object", description: "`result`, the number of `omitted` instances, and `paths`. Each path has `client`, `server` and `port` after NAT, `allowed`, `warnings`, any blocking `network`, and `egress` and `ingress` with an `explanation` and the `outcome` open, exempt, allowed, refused or audited. If a `word` of the query also names `services` that were not checked, `otherServices` lists them." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policy/denials:
     get: { operationId: policyDenials, tags: [Network policies], summary: List the cluster's refused and audited traffic,
       description: "`task` matches either end, `port` has a form such as `tcp/80`, `tcp` or `80`, and `since` is in seconds.",

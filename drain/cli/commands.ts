@@ -3,6 +3,7 @@ import { type ApiOptions, queryAgent, queryAgentPages, toCliError, withApi } fro
 import { EXIT } from "../../agent/cli/app.ts";
 import { parseDuration, resolveNodeId } from "../../agent/cli/arguments.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
+import { hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
 import { findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App, Examples } from "../../agent/feature.ts";
@@ -149,7 +150,10 @@ async function findTaskKeys(app: App, selector: string, options: Options): Promi
     const key = keyOfTask(task);
     return [task.id, key, shortenKey(key)].includes(selector) ? key : [];
   });
-  if (keys.length === 1) return keys;
+  if (keys.length === 1) {
+    await warnOfOtherServices(app, options, selector, hasAnyTask(keys));
+    return keys;
+  }
   if (keys.length > 1) {
     const said = `${keys.length} frameworks have a task with this ID`;
     throw new NetError("not-found", { tried, said, remedy: `use one of ${formatList(keys)}` });

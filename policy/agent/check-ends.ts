@@ -58,6 +58,25 @@ export function findTargets(directory: Directory, word: string, port: ProbedPort
   return servers.map((party) => ({ party, port }));
 }
 
+/** Lists the services that a word also names, but that lost to the meaning which selected `parties`. */
+export function listOtherServices(directory: Directory, word: string, parties: readonly Party[]): string[] {
+  if (tryParseIp(word) !== undefined) return [];
+  const selected = new Set(parties.flatMap(listService));
+  // The party of a pod has the service of the pod's first task.
+  const isSelected = (workload: Workload): boolean =>
+    selected.has(formatService(workload)) ||
+    listParties(directory, [workload], "server")
+      .flatMap(listService)
+      .some((service) => selected.has(service));
+  const workloads = matchWorkloads(directory.state.facts().inventory, word);
+  return [...new Set(workloads.filter((each) => each.state !== "terminal" && !isSelected(each)).map(formatService))];
+}
+
+function listService(party: Party): string[] {
+  const subject = party.kind === "workload" ? party.workload : party.kind === "node" ? party.task : undefined;
+  return subject === undefined ? [] : [formatSubject(subject)];
+}
+
 /** A virtual IP is often named like its tasks. The port shows which of the two the user means. */
 function hasOnlyVipPort(parties: readonly Party[], port: ProbedPort): boolean {
   const ports = parties.flatMap((party) => (party.kind === "workload" ? party.workload.ports : []));

@@ -11,7 +11,15 @@ import { explainDecision } from "../explain.ts";
 import { PolicyError } from "../fields.ts";
 import type { Connection, ConnectionEnd, Decision, Policy } from "../model.ts";
 import { formatProbedPort, type ProbedPort, readProbedPort, resolvePort } from "../port.ts";
-import { type Directory, findClients, findPublished, findTargets, type Party, type Target } from "./check-ends.ts";
+import {
+  type Directory,
+  findClients,
+  findPublished,
+  findTargets,
+  listOtherServices,
+  type Party,
+  type Target,
+} from "./check-ends.ts";
 
 export interface CheckContext extends Directory {
   readonly policies: readonly Policy[];
@@ -37,11 +45,23 @@ export async function checkConnection(context: CheckContext, query: CheckQuery):
     throw new NetError("not-found", { tried: TRIED, said: `${problem}the two ends have no common address family` });
   }
   const allowed = paths.filter((path) => path.allowed).length;
+  const otherServices = [
+    { word: query.from, services: listOtherServices(context, query.from, clients) },
+    { word: query.to, services: listOtherServers(context, query.to, targets) },
+  ].filter(({ services }) => services.length > 0);
   return {
     result: allowed === paths.length ? "allowed" : allowed === 0 ? "refused" : "mixed",
     paths,
     omitted: Math.max(0, clients.length - MAX_PARTIES) + Math.max(0, targets.length - MAX_PARTIES),
+    ...(otherServices.length > 0 && { otherServices }),
   };
+}
+
+function listOtherServers(context: CheckContext, word: string, targets: readonly Target[]): string[] {
+  // A backend on a host port appears as its node, which does not show whose backend it is.
+  if (targets.some(({ vip, party }) => vip !== undefined && party.kind !== "workload")) return [];
+  const servers = targets.map(({ party }) => party);
+  return listOtherServices(context, word, servers);
 }
 
 function parsePort(text: string): ProbedPort {

@@ -37,4 +37,6 @@ export interface CheckBody {
   readonly paths: readonly CheckedPath[];
   /** The number of clients and servers that match but were not checked. */
   readonly omitted: number;
+  /** Set if `from` or `to` also names services that were not checked, because another meaning takes precedence. */
+  readonly otherServices?: readonly { readonly word: string; readonly services: readonly string[] }[];
 }

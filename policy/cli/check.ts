@@ -1,5 +1,6 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
+import { formatOtherServices } from "../../agent/cli/other-services.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { truncateList } from "../../lib/log.ts";
@@ -14,6 +15,7 @@ export function fetchCheck(app: App, options: ApiOptions, query: CheckQuery): Pr
 export async function checkConnection(app: App, options: ApiOptions, query: CheckQuery): Promise<void> {
   const body = await fetchCheck(app, options, query);
   show(app.out, options.json === true, body, formatCheck);
+  for (const { word, services } of body.otherServices ?? []) app.out.note(formatOtherServices(word, services));
   if (body.result !== "allowed") app.exitCode = EXIT.bad;
 }
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Fact } from "../../../../facts/fact.ts";
 import { FactView } from "../../../../facts/view.ts";
-import { type Directory, findClients } from "../../../../policy/agent/check-ends.ts";
+import { type Directory, findClients, listOtherServices } from "../../../../policy/agent/check-ends.ts";
 import { POLICY_STATE } from "../../../../policy/api/policies.ts";
 import { listSelectingPolicies } from "../../../../policy/api/selecting.ts";
 import { parsePolicy } from "../../../../policy/document.ts";
@@ -46,6 +46,12 @@ describe("the ends of a policy check", () => {
 
   it("are all tasks with a name, even if a service has that name too", () => {
     expect(find("db")).to.deep.equal(["db.ops db.ops", "db.shop db.shop"]);
+  });
+
+  it("report the services that lose to such tasks", () => {
+    const listOthers = (word: string) => listOtherServices(directory, word, findClients(directory, word));
+    expect(listOthers("db")).to.deep.equal(["db.hello"]);
+    for (const word of ["db.hello", "db.shop", "web"]) expect(listOthers(word), word).to.deep.equal([]);
   });
 
   it("must be unambiguous and known", () => {
