@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import { hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
+import { fetchMatches, hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
 import {
   findReplicas,
@@ -15,6 +15,7 @@ import { discoveryName, keyOfTask } from "../../inventory/task.ts";
 import { shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
+import { quoteWord } from "../../lib/text/shell.ts";
 
 interface Options extends ApiOptions {
   readonly framework?: string;
@@ -119,7 +120,11 @@ async function list(app: App, options: Options): Promise<void> {
   const filters = { framework, name, node, all: all ? "true" : undefined };
   const tasks = await fetchTasks(app, options, filters);
   show(app.out, options.json === true, tasks, formatTasks);
-  if (tasks.length === 0 && options.json !== true) app.out.note(EMPTY_LIST_HINT);
+  if (tasks.length > 0 || options.json === true) return;
+  // Programs rely on the filter's exact result, so it does not accept the other names of a workload.
+  if (name && (await fetchMatches(app, options, name)).length > 0)
+    app.out.note(`no task matches, but a workload has this name; run \`dcos-net ps ${quoteWord(name)}\``);
+  else app.out.note(EMPTY_LIST_HINT);
 }
 
 /** Formats one line per task, then the total. */

@@ -21,6 +21,20 @@ describe("dcos-net task show", () => {
   });
 });
 
+describe("dcos-net task ls --name", () => {
+  const { run } = useSampleWorkloads();
+
+  it("points to ps for another name of a workload, and keeps its JSON", async () => {
+    for (const word of ["db", "db.shop", API_ID.slice(0, 12)]) {
+      const { output, notes } = await run("task", "ls", "--name", word);
+      expect(output).to.equal("0 tasks");
+      expect(notes).to.include(`run \`dcos-net ps ${word}\``);
+      expect(await run("task", "ls", "--name", word, "--json")).to.deep.equal({ status: 0, output: "[]", notes: "" });
+    }
+    expect((await run("task", "ls", "--name", "nothing")).notes).to.include("`dcos-net ps` lists every container");
+  });
+});
+
 describe("dcos-net task", () => {
   let api: Api;
   const request = (...args: string[]) => runCommand(["task", ...args, "--api", `127.0.0.1:${api.port}`]);
