@@ -17,13 +17,14 @@ import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved/clu
 import { readCluster } from "../../cluster/static/nodes.ts";
 import type { Fact } from "../../facts/fact.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
-import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
+import { formatIp, formatPrefix, type Ip } from "../../lib/address.ts";
 import { readAllocated } from "../allocated-file.ts";
 import { type DirectRoute, findDirectRoute } from "../direct/cli/route.ts";
 import { WIREGUARD_DEVICE } from "../encryption/model.ts";
 import { isEmpty, type Plan } from "../plan.ts";
 import { subnetGateway } from "../table.ts";
 import { type TraceInput, type TraceStep, traceAddress } from "../trace.ts";
+import { findOverlayAddress, parseAddressOrName } from "./destination.ts";
 import { buildOverlayView, buildPeerViews, withoutRangeRejections } from "./overlay-view.ts";
 
 interface Options {
@@ -50,8 +51,8 @@ export function addOverlay(program: Command, app: App): void {
     .action((options: Options) => showPeers(app, options));
   withNodeOptions(overlay.command("explain"))
     .description("show an address's owner and the kernel objects on its path; exits 1 if an object is missing")
-    .argument("<address>", "an IPv4 or IPv6 address", withUsageErrors(parseIp))
-    .action((address: Ip, options: Options) => explain(app, address, options));
+    .argument("<address>", "an IPv4 or IPv6 address, or a name from `dcos-net ps`", withUsageErrors(parseAddressOrName))
+    .action((target: Ip | string, options: Options) => explain(app, target, options));
 }
 
 async function loadView(app: App, options: Options): Promise<TraceInput> {
@@ -218,7 +219,8 @@ async function showPeers(app: App, options: Options): Promise<void> {
   if (peers.some(({ missing }) => missing.length > 0)) app.exitCode = EXIT.bad;
 }
 
-async function explain(app: App, address: Ip, options: Options): Promise<void> {
+async function explain(app: App, target: Ip | string, options: Options): Promise<void> {
+  const address = typeof target === "string" ? await findOverlayAddress(app, options, target) : target;
   const trace = traceAddress(address, await loadView(app, options));
   const direct = findDirectRoute(app.kernel, address);
   show(app.out, options.json === true, { ...trace, ...(direct && { direct }) }, ({ about, steps, missing }) => [

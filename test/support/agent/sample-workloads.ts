@@ -25,6 +25,7 @@ export const API_TASK: Task = sampleTask({
 
 export interface SampleWorkloads {
   readonly sample: () => SampleState;
+  readonly port: () => number;
   /** Runs a command against the sample's API. */
   readonly run: (...args: string[]) => Promise<Outcome>;
 }
@@ -47,7 +48,11 @@ export function useSampleWorkloads(): SampleWorkloads {
     api = await sampleApi(sample.state);
   });
   afterEach(() => api.stop());
-  return { sample: () => sample, run: (...args) => runCommand([...args, "--api", `127.0.0.1:${api.port}`]) };
+  return {
+    sample: () => sample,
+    port: () => api.port,
+    run: (...args) => runCommand([...args, "--api", `127.0.0.1:${api.port}`]),
+  };
 }
 
 /** `name` has the form `PROJECT-SERVICE-NUMBER`. */
