@@ -1,3 +1,4 @@
+import { hasAnyTask } from "../../agent/cli/other-services.ts";
 import { listUsableAddresses } from "../../agent/cli/workloads.ts";
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
@@ -6,15 +7,15 @@ import { searchHostsFile } from "../../dns/resolv-conf.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { selectReach } from "../../inventory/reach.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
-import { keyOfTask } from "../../inventory/task.ts";
+import { keyOfTask, type TaskPort } from "../../inventory/task.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
-import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { type Port, type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
-import { diagnoseClosedNetwork } from "./closed.ts";
+import { preferOpenAddresses } from "./closed.ts";
 import { ignoreDisabledVips, type TraceContext, takeFirst } from "./context.ts";
 import { allowFallback } from "./fallback.ts";
 import { asWarning, type Hop } from "./hop.ts";
@@ -22,6 +23,7 @@ import { NameTracer, type Resolution } from "./name.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
 import type { Protocol } from "./probe.ts";
 import { fetchVipTrace, traceNamedVip, traceVipBackends } from "./vip.ts";
+import { hasVipLabel } from "./vip-labels.ts";
 
 /** The maximum number of task instances or addresses to trace in each address family. */
 const MAX_TARGETS = 4;
@@ -50,6 +52,8 @@ export interface Search {
   readonly listTasks: () => Promise<readonly TaskEntry[]>;
   /** Resolves a name with the inventory. Rejects with a NetError if the name is ambiguous or seems misspelled. */
   readonly findWorkloads: (name: string) => Promise<Replicas>;
+  /** Warns about the services that the destination also names. */
+  readonly warnOfOthers: (isSelected: (replica: FoundWorkload) => boolean) => Promise<void>;
 }
 
 /** Traces the path to a virtual IP, a workload, a node or an external destination. */
@@ -82,7 +86,10 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
   const { context, origin, destination } = search;
   const { host, url } = destination;
   const vip = url === undefined ? await findVip(search, host) : undefined;
-  if (vip !== undefined) return traceNamedVip(context, origin, vip, names);
+  if (vip !== undefined) {
+    await search.warnOfOthers((replica) => hasVipLabel(replica, host));
+    return traceNamedVip(context, origin, vip, names);
+  }
   const node = context.nodes.find(({ hostname, id }) => hostname === host || id === host);
   if (node !== undefined)
     return traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
@@ -92,6 +99,7 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
     isReachable,
   );
   if (named.length === 0) return undefined;
+  await search.warnOfOthers(hasAnyTask(named.map(keyOfTask)));
   const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.
@@ -117,24 +125,29 @@ async function traceUnresolved(search: Search, lookup: Resolution, found: Replic
 }
 
 async function traceWorkloads(search: Search, hops: readonly Hop[], found: Replicas): Promise<Hop[]> {
-  const { context, origin, destination } = search;
-  const tasks = await search.listTasks();
-  const tasksByKey = new Map(tasks.map((task) => [keyOfTask(task), task]));
+  const { destination } = search;
   const replicas = prefer(found, isReachable);
-  const targets = replicas.flatMap((replica) => {
-    const task = tasksByKey.get(replica.tasks[0] ?? "");
-    if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
-    // A container can be on several networks, of which the origin may reach only some.
-    const isOpen = (address: string) => diagnoseClosedNetwork(context, origin, parseIp(address)) === undefined;
-    const ips = selectPerFamily(origin, prefer(listUsableAddresses(replica), isOpen));
-    return ips.map((ip) => buildAddressTarget(search, ip, tasks));
-  });
+  const targets = buildWorkloadTargets(search, replicas, await search.listTasks());
   const count = replicas.length === 1 ? "a container" : `${replicas.length} containers`;
   const text = `${destination.host} is ${count} in this cluster`;
   if (targets.length > 0) return traceTargets(search, [...hops, { hop: "name", ok: true, text }], targets);
   const nodes = formatList([...new Set(replicas.map(({ nodeName }) => nodeName))]);
   const remedy = `run the trace on ${nodes}, or attach the container to a network from \`dcos-net network ls\``;
   return [...hops, { hop: "name", ok: false, text: `${text}, without an address that this node can use`, remedy }];
+}
+
+/** Targets the replicas' own addresses, or the node of a task that has none. */
+export function buildWorkloadTargets(search: Search, replicas: Replicas, tasks: readonly TaskEntry[]): Target[] {
+  const { context, origin, destination } = search;
+  const tasksByKey = new Map(tasks.map((task) => [keyOfTask(task), task]));
+  return replicas.flatMap((replica) => {
+    const task = tasksByKey.get(replica.tasks[0] ?? "");
+    if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
+    const ips = selectPerFamily(origin, preferOpenAddresses(context, origin, listUsableAddresses(replica)));
+    // `NAME.FRAMEWORK` is a released form, whose exit status must not depend on a port that only an image declares.
+    const ports = replica.selectorName === destination.host ? [] : replica.ports;
+    return ips.map((ip) => buildAddressTarget(search, ip, tasks, ports));
+  });
 }
 
 /** Returns the trace of a virtual IP, which fails if the virtual IP lacks the port. */
@@ -270,14 +283,21 @@ function buildTaskTargets(search: Search, task: TaskEntry, tasks: readonly TaskE
   });
 }
 
-function buildAddressTarget(search: Search, ip: Ip, all: readonly TaskEntry[]): Target {
+/** `known` adds the ports of a workload, which may have no task. */
+function buildAddressTarget(
+  search: Search,
+  ip: Ip,
+  all: readonly TaskEntry[],
+  known: readonly TaskPort[] = [],
+): Target {
   const address = formatIp(ip);
   const tasks = prefer(
     all.filter(({ addresses }) => addresses.some((each) => each.address === address)),
     isReachable,
   );
   const hosted = all.filter(({ agent, state }) => state === "running" && agent.addresses.includes(address));
-  const own = tasks.flatMap(({ ports }) => ports.map(({ protocol, container }) => ({ protocol, port: container })));
+  const ownPorts = [...tasks.flatMap(({ ports }) => ports), ...known];
+  const own = ownPorts.map(({ protocol, container }) => ({ protocol, port: container }));
   const published = hosted.flatMap(({ ports }) => ports.map(({ protocol, host }) => ({ protocol, port: host })));
   const declared = search.destination.port === undefined ? own : [...own, ...published];
   return { ip, ports: selectPorts(search, declared), tasks, hosted };
