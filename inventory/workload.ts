@@ -91,6 +91,8 @@ export interface Inventory {
   containersSince(before: Inventory): string[];
   /** Returns the overlay whose range contains a canonical address. */
   overlayOf(address: string): string | undefined;
+  /** Visits the workloads to which their nodes forward one of these host ports, with each such port. */
+  atHostPorts(numbers: ReadonlySet<number>): Generator<{ readonly workload: Workload; readonly port: TaskPort }>;
   /** Adds the host ports that a node forwards to these addresses. `Workload.ports` covers all of its addresses. */
   withHostPorts(declared: readonly TaskPort[], node: string, addresses: readonly string[]): readonly TaskPort[];
 }

@@ -8,7 +8,15 @@ import { TrieIndex } from "../../lib/collections/trie-index.ts";
 import { type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
 import { findContainerId, nameTask } from "./names.ts";
 import { findOverlay, listHostKeys, listOverlayPrefixes, type NodeTable, type Site } from "./site.ts";
-import { addHostPorts, type FindHostPorts, findNode, listTaskAddresses, type Reports, translate } from "./translate.ts";
+import {
+  addHostPorts,
+  type FindHostPorts,
+  findNode,
+  listTaskAddresses,
+  type Reports,
+  selectHostPorts,
+  translate,
+} from "./translate.ts";
 
 const REPORT_TABLES = ["tasks", "endpoints", "localEndpoints", "attachments"] as const;
 type ReportTable = (typeof REPORT_TABLES)[number];
@@ -152,6 +160,14 @@ export class FactInventory implements Inventory {
 
   overlayOf(address: string): string | undefined {
     return findOverlay(this.#site, address);
+  }
+
+  *atHostPorts(numbers: ReadonlySet<number>): Generator<{ readonly workload: Workload; readonly port: TaskPort }> {
+    for (const { owner, body } of this.#tables.hostPorts.values()) {
+      const ports = body.ranges.flatMap((range) => selectHostPorts(range, numbers));
+      const workload = ports.length === 0 ? undefined : chooseHolder(this.claimants(body.address), body.address, owner);
+      if (workload?.node === owner) for (const port of ports) yield { workload, port };
+    }
   }
 
   withHostPorts(declared: readonly TaskPort[], node: string, addresses: readonly string[]): readonly TaskPort[] {

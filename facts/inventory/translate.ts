@@ -126,6 +126,15 @@ export function addHostPorts(ports: readonly TaskPort[], ranges: readonly HostPo
   return [...ports.filter((port) => !replaced.has(port)), ...added];
 }
 
+/** Returns the ports of a range whose host port is one of `numbers`, without expanding the range. */
+export function selectHostPorts(range: HostPortRange, numbers: ReadonlySet<number>): TaskPort[] {
+  const { protocol, host: first, container, count } = range;
+  const hosts = (count === 1 ? [first] : [...numbers]).filter(
+    (host) => numbers.has(host) && host >= first && host < first + count,
+  );
+  return hosts.map((host) => ({ protocol, host, container: container + host - first, vips: NONE }));
+}
+
 function expandRange({ protocol, host, container, count }: HostPortRange): Omit<HostPortRange, "count">[] {
   return Array.from({ length: count }, (_, offset) => ({
     protocol,

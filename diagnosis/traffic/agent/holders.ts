@@ -59,7 +59,8 @@ export class HolderFinder {
     };
     const endedTasks = ended.flatMap(({ tasks }) => tasks);
     const past = yield* findHostPorts(endedTasks, search, snapshot.inventory);
-    return new Map([...holders, ...past, ...(yield* this.#findCurrentHostPorts(search, snapshot))]);
+    const published = yield* findPublishedPorts(search, snapshot);
+    return new Map([...holders, ...past, ...published, ...(yield* this.#findCurrentHostPorts(search, snapshot))]);
   }
 
   #rememberEnded(previous: Inventory, inventory: Inventory): void {
@@ -104,6 +105,21 @@ export class HolderFinder {
     this.#last = { tasks, search, holders };
     return holders;
   }
+}
+
+/** Covers the containers whose host ports no task declares. */
+function* findPublishedPorts({ keys, ports }: PortSearch, { inventory, nodes }: Snapshot): Generator<void, Holders> {
+  const holders = new Map<string, Holder>();
+  for (const { workload, port } of inventory.atHostPorts(ports)) {
+    const { protocol, host = 0, container = 0 } = port;
+    for (const address of nodes.get(workload.node)?.fact.body.addresses ?? []) {
+      const key = portKey(address, protocol, host);
+      if (keys.has(key) && workload.legacy)
+        holders.set(key, { name: formatPartyName(workload.legacy), port: container });
+    }
+    yield;
+  }
+  return holders;
 }
 
 function* findHostPorts(

@@ -75,6 +75,23 @@ describe("naming traffic", () => {
     expect(nameServer("198.51.100.1", 53)).to.deep.equal(["DNS:53"]);
   });
 
+  it("finds an unlabeled container by a published port of its node", () => {
+    const { view, nameServer } = setUp();
+    const node = nodeFact("b");
+    const body = { address: "9.0.2.2", ranges: [{ protocol: "tcp", host: 8080, container: 80, count: 2 }] } as const;
+    const facts = [
+      { ...node, version: 2, body: { ...node.body, addresses: ["10.0.0.2"] } },
+      endpointFact("b", "db", { overlay: "dcos", addresses: ["9.0.2.2"] }),
+      { kind: "host-ports", owner: "b", key: "b~9.0.2.2", version: 1, observedAt: 1000, body } as const,
+    ];
+    view.apply(facts.map((fact) => ({ type: "put", fact })));
+    expect([8081, 8082].flatMap((port) => nameServer("10.0.0.2", port))).to.deep.equal([
+      "db.docker:81",
+      "external 10.0.0.2:8082",
+    ]);
+    expect(nameServer("10.0.0.1", 8081)).to.deep.equal(["node a:8081"]);
+  });
+
   it("lists a limited number of addresses separately", () => {
     const { time, nameServer } = setUp();
     for (let host = 1; host <= MAX_NAMED_ADDRESSES; host++) nameServer(`203.0.113.${host}`);
