@@ -4,6 +4,7 @@ import { pollUntil } from "../lib/scheduling/poll.ts";
 import { RCODE } from "./codes.ts";
 import { u16 } from "./message.ts";
 import { type Name, parseName } from "./name.ts";
+import { reverseName } from "./reverse.ts";
 import { encodeAddressQuery } from "./short-name-reply.ts";
 import type { DnsClient, ShortNames } from "./short-names.ts";
 
@@ -20,7 +21,9 @@ export const MAX_WAITS_PER_CLIENT = 32;
 /** The addresses at which containers can start. */
 export interface OverlayLayout {
   readonly ranges: readonly { readonly overlay: string; readonly subnet: string }[];
-  /** This node's own addresses in these ranges, in canonical text. */
+  /** This node's subnets of the overlays and of single-host networks. Absent in the tables of earlier releases. */
+  readonly subnets?: OverlayLayout["ranges"];
+  /** This node's own addresses in the ranges and subnets, in canonical text. */
   readonly gateways: readonly string[];
   /** False if the cluster has only this node. */
   readonly hasPeers: boolean;
@@ -29,6 +32,8 @@ export interface OverlayLayout {
 export interface RecordWaitsOptions {
   readonly shortNames: Pick<ShortNames, "lookup" | "isInUse" | "listCandidateNetworks">;
   readonly settings: () => { readonly layout?: OverlayLayout; readonly searchDomains?: readonly string[] } | undefined;
+  /** Returns true if the zones have the name. A task's reverse name arrives there, and not in the short names. */
+  readonly hasRecord: (name: Name) => boolean;
   /** Returns false while the agent is away, so that no record can arrive. */
   readonly isLive: () => boolean;
   readonly clock: Clock;
@@ -61,7 +66,9 @@ export class RecordWaits {
 
   awaitAddress(client: DnsClient, address: string | undefined): Promise<void> | undefined {
     if (address === undefined || !this.isUnknownPeer(client, address)) return undefined;
-    return this.#wait(client, address, MAX_ADDRESS_WAIT_MS, () => () => !this.isUnknownPeer(client, address));
+    const isKnown = (): boolean =>
+      !this.isUnknownPeer(client, address) || this.#options.hasRecord(reverseName(address));
+    return this.#wait(client, address, MAX_ADDRESS_WAIT_MS, () => isKnown);
   }
 
   /**

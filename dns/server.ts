@@ -147,6 +147,11 @@ export class DnsServer {
     return alias !== undefined || this.#options.zones.zoneOf(name) !== undefined;
   }
 
+  /** Returns true if a local zone has records with exactly this name. */
+  hasRecord(name: Name): boolean {
+    return this.#options.zones.get(name) !== undefined;
+  }
+
   /** Answers a query that another listener received. Returns undefined to drop the query. Never throws or rejects. */
   answer(
     message: Uint8Array,
@@ -326,7 +331,7 @@ export class DnsServer {
       const waited = isDenied && stage !== "awaited" ? this.#awaitRecord(query, from) : undefined;
       if (waited !== undefined) return waited.then(() => this.#answer(message, transport, from, "awaited"));
       const canHold = stage === "new" && this.#heldQueries < MAX_HELD_QUERIES;
-      const own = isUnknown ? this.#answerClient(query, from) : undefined;
+      const own = isUnknown ? this.#answerClient(query, from, canHold) : undefined;
       if (typeof own === "object")
         return this.#applyRateLimit(encode(query, own, transport, this.#authority), query, source);
       if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, from);
@@ -335,7 +340,7 @@ export class DnsServer {
       const forwarded = this.#forward(query, transport, client ?? from ?? "").then(async (reply) => {
         // A network can be named like a top-level domain, so the upstream servers are queried before any wait.
         const late = isDenial(reply)
-          ? await this.#awaitRecord(query, from)?.then(() => this.#answerClient(query, from))
+          ? await this.#awaitRecord(query, from)?.then(() => this.#answerClient(query, from, false))
           : undefined;
         const final = typeof late === "object" ? encode(query, late, transport, this.#authority) : reply;
         return this.#applyRateLimit(final, query, source);
@@ -346,8 +351,8 @@ export class DnsServer {
     }
   }
 
-  #answerClient(query: Query, from: QuerySource | undefined): ReturnType<ClientNames> {
-    return from === undefined ? undefined : this.#clientNames?.(query, () => formatSource(from));
+  #answerClient(query: Query, from: QuerySource | undefined, canHold: boolean): ReturnType<ClientNames> {
+    return from === undefined ? undefined : this.#clientNames?.(query, () => formatSource(from), canHold);
   }
 
   #awaitRecord(query: Query, from: QuerySource | undefined): Promise<void> | undefined {
@@ -368,7 +373,7 @@ export class DnsServer {
     const clientDeadline = clock.monotonic() + MAX_CLIENT_HOLD_MS;
     this.#heldQueries++;
     const isReady = (): boolean => {
-      const own = this.#answerClient(query, from);
+      const own = this.#answerClient(query, from, true);
       if (this.#state !== "serving" || typeof own === "object") return true;
       return this.#authority.isLoading?.() !== true && (own === undefined || clock.monotonic() >= clientDeadline);
     };

@@ -23,6 +23,8 @@ export interface DnsClient {
   readonly networks: readonly string[];
   /** The container's own addresses in canonical text. They select its links. */
   readonly addresses: readonly string[];
+  /** Set if the client has no record, such as a Mesos task, so that only its address reveals its network. */
+  readonly isInferred?: true;
 }
 
 /** The addresses of a name in canonical text. One of the lists may be empty. */
@@ -66,6 +68,8 @@ export class ShortNames {
   /** The containers of this node by address. */
   readonly #clients = new Map<string, { readonly key: string; readonly client: DnsClient }>();
   readonly #containers = new Map<string, NamedContainer>();
+  /** The number of Podman and nerdctl containers, by overlay and runtime network. */
+  readonly #cniNetworks = new Map<string, Map<string, number>>();
   /** Every query needs its client's state, which changes only with this node's containers. */
   #states = new WeakMap<DnsClient, ClientState>();
 
@@ -111,7 +115,7 @@ export class ShortNames {
 
   /** Resolves `NAME`, `NAME.NETWORK` or `CONTAINER.NODE.NETWORK`, in any case. Returns undefined if it is unknown. */
   lookup(client: DnsClient, name: string): ShortNameAddresses | undefined {
-    const found = this.find(this.#scopesOf(client), name);
+    const found = this.#findFor(client, name);
     if (found.length === 0) return undefined;
     const addresses = [...new Set(found.flatMap(({ network }) => network.addresses))];
     return {
@@ -119,6 +123,11 @@ export class ShortNames {
       ipv6: addresses.filter((address) => address.includes(":")),
       isLocal: found.some(this.#isLocal),
     };
+  }
+
+  /** Returns true if a client without a record could mean a container on the overlay, unless the overlay is closed. */
+  mayResolve(overlay: string, name: string): boolean {
+    return !this.#options.isClosed(overlay) && this.find(this.#guessScopes(overlay, name), name).length > 0;
   }
 
   /** Returns the containers that a name resolves to for a local container on these networks. */
@@ -141,29 +150,63 @@ export class ShortNames {
     return NONE;
   }
 
-  /** Returns a name that resolves only to the holder of a canonical address on one of the client's networks. */
-  reverse(client: DnsClient, address: string): string | undefined {
-    const scopes = this.#scopesOf(client);
-    for (const scope of scopes) {
-      const holder = prefer(this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address)), isReachable).at(-1);
-      if (holder !== undefined) return this.#nameUniquely(scopes, scope, holder);
+  /**
+   * Returns a name that resolves only to the holder of a canonical address on one of the client's networks. The name
+   * ends in `suffix`, which `lookup` does not accept.
+   */
+  reverse(client: DnsClient, address: string, suffix = ""): string | undefined {
+    for (const scope of this.#scopesOf(client)) {
+      const members = this.#byAddress.get(scope.overlay, address);
+      const holder = prefer(client.isInferred ? members : this.#visibleIn(scope, members), isReachable).at(-1);
+      if (holder !== undefined)
+        return this.#nameUniquely(client, client.isInferred ? holder.network : scope, holder, suffix);
     }
     return undefined;
   }
 
+  #findFor(client: DnsClient, name: string): readonly NetworkMember[] {
+    if (!client.isInferred) return this.find(this.#scopesOf(client), name);
+    return client.networks.flatMap((overlay) => {
+      const instances = this.#findInstances(overlay, normalize(name));
+      const scopes = this.#guessScopes(overlay, name);
+      // A wrong guess would lead the client to another project's container.
+      return instances.length === 0 && scopes.length === 1 ? this.find(scopes, name) : instances;
+    });
+  }
+
+  /** Lists the runtime networks that a container without a record may be on, given that it looks up this name. */
+  #guessScopes(overlay: string, name: string): Scope[] {
+    if (this.#options.isClosed(overlay)) return [{ overlay, network: overlay }];
+    const withName = this.#byName.get(overlay, normalize(name)).map(({ network }) => network.network);
+    const networks = new Set([...(this.#cniNetworks.get(overlay)?.keys() ?? [overlay]), ...withName]);
+    return [...networks].map((network) => ({ overlay, network }));
+  }
+
+  /**
+   * A Mesos task is on no runtime network, so it needs a reverse name for the containers of all of them. Only
+   * `CONTAINER.NODE.NETWORK` and `ID.NETWORK` cross these networks, because they cannot mix two projects.
+   */
+  #findInstances(overlay: string, name: string): readonly NetworkMember[] {
+    const prefixes = [...name.matchAll(/\./g)].map(({ index }) => name.slice(0, index));
+    const hasName = ({ container, network }: NetworkMember): boolean =>
+      listInstanceNames(container).some((each) => normalize(`${each}.${network.network}`) === name);
+    const named = prefixes.flatMap((prefix) => this.#byName.get(overlay, prefix)).filter(hasName);
+    return prefer(named, isReachable).filter((each) => !this.#isSuperseded(each));
+  }
+
   /** A program may pass the name to its peers, so it must not rely on a preference for local or reachable replicas. */
-  #nameUniquely(scopes: readonly Scope[], scope: Scope, { container }: NetworkMember): string | undefined {
+  #nameUniquely(client: DnsClient, scope: Scope, { container }: NetworkMember, suffix: string): string | undefined {
     const { id, name } = container.body;
     const isHolder = ({ container: { owner, body } }: NetworkMember) => owner === container.owner && body.id === id;
-    const isUnique = this.#visibleIn(scope, this.#byName.get(scope.overlay, normalize(name))).every(isHolder);
-    // Two nodes can have the same name, as can two runtimes' containers on one node. The short ID is an alias.
-    const prefixes = [...(isUnique ? [name] : []), `${name}.${labelNode(container)}`, id.slice(id.indexOf(".") + 1)];
-    const names = prefixes.map((prefix) => `${prefix}.${scope.network}`).filter(isSendableName);
+    const replicas = this.#visibleIn(scope, this.#byName.get(scope.overlay, normalize(name)));
+    const isUnique = !client.isInferred && replicas.every(isHolder);
+    const prefixes = [...(isUnique ? [name] : []), ...listInstanceNames(container)];
+    const names = prefixes.map((each) => `${each}.${scope.network}`).filter((each) => isSendableName(each + suffix));
     const leadsBack = (each: string): boolean => {
-      const found = this.find(scopes, each);
+      const found = this.#findFor(client, each);
       return found.length > 0 && found.every(isHolder);
     };
-    return names.find(leadsBack) ?? names[0];
+    return (names.find(leadsBack) ?? names[0])?.concat(suffix);
   }
 
   /** Resolves `CONTAINER.NODE`. Ignores aliases, because another container on that node can have the name as one. */
@@ -239,12 +282,21 @@ export class ShortNames {
 
   readonly #isLocal = ({ container }: NetworkMember): boolean => container.owner === this.#options.self;
 
+  #countCniNetwork({ overlay, network }: Scope, change: 1 | -1): void {
+    const counts = this.#cniNetworks.getOrInsertComputed(overlay, () => new Map());
+    const count = (counts.get(network) ?? 0) + change;
+    if (count > 0) counts.set(network, count);
+    else counts.delete(network);
+    if (counts.size === 0) this.#cniNetworks.delete(overlay);
+  }
+
   #index(key: string, container: NamedContainer, operation: "add" | "delete"): void {
     const { name, networks } = container.body;
     for (const member of listMembers(key, container)) {
       for (const each of new Set([name, ...member.network.aliases].map(normalize)))
         this.#byName[operation](each, member);
       for (const address of member.network.addresses) this.#byAddress[operation](address, member);
+      if (container.body.id.startsWith("cni.")) this.#countCniNetwork(member.network, operation === "add" ? 1 : -1);
     }
     if (container.owner !== this.#options.self) return;
     this.#states = new WeakMap();
@@ -298,13 +350,19 @@ export function toNamedContainer(workload: Workload | undefined, self: string): 
 }
 
 /** The stand-in for the overlay name of a single-host network has a slash, which no overlay name can have. */
-export function isSingleHost({ overlay }: Scope): boolean {
-  return overlay.includes("/");
+export function isSingleHost({ overlay }: Scope, driver?: "docker" | "cni"): boolean {
+  return driver === undefined ? overlay.includes("/") : overlay.startsWith(`${driver}/`);
 }
 
 export function listMembers(key: string, container: NamedContainer): NetworkMember[] {
   const flag = !isReachable(container) && { reachable: false as const };
   return container.body.networks.map((network) => ({ key, container, network, ...flag }));
+}
+
+/** Two nodes can have the same name, as can two runtimes' containers on one node. The short ID is an alias. */
+function listInstanceNames(container: NamedContainer): string[] {
+  const { id, name } = container.body;
+  return [`${name}.${labelNode(container)}`, id.slice(id.indexOf(".") + 1)];
 }
 
 function labelNode({ nodeName, owner }: NamedContainer): string {

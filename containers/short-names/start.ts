@@ -3,11 +3,12 @@ import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { JoinedEndpoint } from "../../cnm-driver/attachment.ts";
+import { buildLayout } from "../../dns/agent/layout.ts";
 import type { RunningDns } from "../../dns/agent/start.ts";
 import { createTable } from "../../dns/process/tables.ts";
 import { isMounted, type SandboxEndpoint } from "../../dns/sandbox/resolver.ts";
-import { type NamedContainer, toNamedContainer } from "../../dns/short-names.ts";
-import { contains, formatIp, formatPrefix } from "../../lib/address.ts";
+import { isSingleHost, type NamedContainer, toNamedContainer } from "../../dns/short-names.ts";
+import type { ClusterNetwork } from "../../inventory/container.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { DockerService } from "../docker/start.ts";
 import { locateEndpoints } from "./namespaces.ts";
@@ -29,11 +30,15 @@ export class RunningShortNames implements RunningFeature {
   readonly #containers = createTable<SandboxEndpoint>((endpointId) =>
     this.#process.feed.mark("containers", endpointId),
   );
+  /** The single-host networks of this node's CNI containers, by workload ID. */
+  readonly #singleHostNetworks = new Map<string, readonly ClusterNetwork[]>();
+  #cluster: AppliedOverlay["cluster"] | undefined;
 
   constructor(dependencies: ShortNamesDependencies) {
     const { config, kernel, clock, retries, source, dns, docker, own } = dependencies;
     this.#dependencies = dependencies;
-    this.#setOverlays(source.current()?.cluster, kernel.addresses());
+    this.#cluster = source.current()?.cluster;
+    this.#sendSettings(kernel.addresses());
     own(this.#followInventory());
     this.#process.feed.provide("containers", this.#containers);
     void retries.attempt(RESTORE_OPERATION, () => this.#attachRunning());
@@ -56,7 +61,8 @@ export class RunningShortNames implements RunningFeature {
   }
 
   overlayApplied({ cluster, addresses }: AppliedOverlay): void {
-    this.#setOverlays(cluster, addresses);
+    this.#cluster = cluster;
+    this.#sendSettings(addresses);
   }
 
   stateChanged(): void {
@@ -73,21 +79,13 @@ export class RunningShortNames implements RunningFeature {
     for (const table of ["containers", "endpoints"] as const) this.#process.feed.provide(table, undefined);
   }
 
-  #setOverlays(cluster: AppliedOverlay["cluster"] | undefined, addresses: AppliedOverlay["addresses"]): void {
-    const { config, dns } = this.#dependencies;
-    const { overlays = [], nodes = [] } = cluster ?? {};
-    const ranges = overlays.flatMap(({ name, v4, v6 }) =>
-      [v4, v6].flatMap((range) => (range === undefined ? [] : { overlay: name, subnet: range.subnet })),
-    );
-    const gateways = addresses.filter(({ address }) => ranges.some(({ subnet }) => contains(subnet, address.ip)));
+  #sendSettings(addresses: AppliedOverlay["addresses"]): void {
+    const { config, dns, source } = this.#dependencies;
+    const overlays = this.#cluster?.overlays ?? [];
     dns.dns.setShortNames({
       closedOverlays: overlays.filter(({ closed }) => closed === true).map(({ name }) => name),
       dockerSocket: config.docker_socket,
-      layout: {
-        ranges: ranges.map(({ overlay, subnet }) => ({ overlay, subnet: formatPrefix(subnet) })),
-        gateways: gateways.map(({ address }) => formatIp(address.ip)),
-        hasPeers: nodes.length > 1,
-      },
+      layout: buildLayout(this.#cluster, source.self.id, addresses, [...this.#singleHostNetworks.values()].flat()),
     });
   }
 
@@ -107,15 +105,34 @@ export class RunningShortNames implements RunningFeature {
   }
 
   #followInventory(): () => void {
-    const { facts, self } = this.#dependencies.source;
+    const { source, kernel } = this.#dependencies;
+    const { facts, self } = source;
     const { feed } = this.#process;
-    const named = createTable<NamedContainer>((id) => feed.mark("endpoints", id));
+    let hasNetworkChanges = false;
+    const named = createTable<NamedContainer>((id, container) => {
+      feed.mark("endpoints", id);
+      if (this.#trackNetworks(id, container)) hasNetworkChanges = true;
+    });
+    const syncSubnets = (): void => {
+      if (hasNetworkChanges) this.#sendSettings(kernel.addresses());
+      hasNetworkChanges = false;
+    };
     let known = facts.view.snapshot().inventory;
     for (const workload of known.containers()) named.set(workload.id, toNamedContainer(workload, self.id));
     feed.provide("endpoints", named);
+    syncSubnets();
     return facts.view.subscribe((_delta, { inventory }) => {
       for (const id of inventory.containersSince(known)) named.set(id, toNamedContainer(inventory.get(id), self.id));
       known = inventory;
+      syncSubnets();
     });
+  }
+
+  /** Returns true if the container is or was on a single-host CNI network. Docker's have their own sockets. */
+  #trackNetworks(id: string, container: NamedContainer | undefined): boolean {
+    const networks = container?.body.networks.filter((each) => isSingleHost(each, "cni")) ?? [];
+    if (networks.length === 0) return this.#singleHostNetworks.delete(id);
+    this.#singleHostNetworks.set(id, networks);
+    return true;
   }
 }

@@ -27,11 +27,13 @@ export class ShortNameService {
     const shortNames = new ShortNames({ self: settings().node, isClosed });
     this.#shortNames = shortNames;
     for (const key of this.endpoints.keys()) shortNames.set(key, this.endpoints.get(key));
-    const waits = new RecordWaits({ shortNames, settings: () => settings().shortNames, isLive: isAgentPresent, clock });
-    const clientNames = createClientNames({ shortNames, waits, isLoading, isLive: isAgentPresent });
+    const sources = { shortNames, settings: () => settings().shortNames, isLive: isAgentPresent };
+    const waits = new RecordWaits({ ...sources, hasRecord: (name) => server.hasRecord(name), clock });
+    const options = { ...sources, waits, isLoading, serves: (name: string) => server.serves(name) };
+    const clientNames = createClientNames(options);
     server.setClientNames(
-      (query, address) => settings().shortNames && clientNames(query, address),
-      createClientWait(shortNames, waits, (message) => server.answer(message, "udp")),
+      (query, address, canHold) => settings().shortNames && clientNames(query, address, canHold),
+      createClientWait(options, (message) => server.answer(message, "udp")),
     );
     return createSandboxServers({
       ...this.#environment,

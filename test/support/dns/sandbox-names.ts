@@ -24,7 +24,13 @@ export function nameSources(facts: readonly EndpointFact[]): NameSources & { rea
   );
   return {
     shortNames,
-    waits: new RecordWaits({ shortNames, settings: () => undefined, isLive: () => true, clock: systemClock }),
+    waits: new RecordWaits({
+      shortNames,
+      settings: () => undefined,
+      hasRecord: () => false,
+      isLive: () => true,
+      clock: systemClock,
+    }),
     cluster: {
       serves: (name) => zones.zoneOf(name) !== undefined,
       answer(message, transport) {

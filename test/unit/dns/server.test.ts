@@ -183,10 +183,12 @@ describe("the server", () => {
     );
     const clock = fakeClock();
     const layout = { ranges: [{ overlay: "shop", subnet: "9.0.0.0/16" }], gateways: [], hasPeers: true };
-    const waits = new RecordWaits({ shortNames, settings: () => ({ layout }), isLive: () => true, clock });
-    const known = createClientNames({ shortNames, waits, isLoading: () => false, isLive: () => true });
+    const sources = { shortNames, settings: () => ({ layout }), isLive: () => true };
+    const waits = new RecordWaits({ ...sources, hasRecord: () => false, clock });
+    const options = { ...sources, waits, isLoading: () => false, serves: () => true };
+    const known = createClientNames(options);
     const empty = new ShortNames({ self: "here", isClosed: () => true });
-    const unknown = createClientNames({ shortNames: empty, waits, isLoading: () => false, isLive: () => true });
+    const unknown = createClientNames({ ...options, shortNames: empty });
     server.setClientNames((...words) => {
       server.setClientNames(known);
       return unknown(...words);
@@ -201,7 +203,7 @@ describe("the server", () => {
     expect(await resolve("mail")).to.deep.equal(["NXDOMAIN"]);
 
     // The record arrives during the wait.
-    const wait = createClientWait(shortNames, waits, () => undefined);
+    const wait = createClientWait(options, () => undefined);
     server.setClientNames(known, (...words) => {
       const waited = wait(...words);
       shortNames.set("late", endpointFact("there", "late", { overlay: "shop", addresses: ["9.0.2.3"] }));

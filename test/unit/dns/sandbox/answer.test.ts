@@ -145,7 +145,13 @@ describe("lookups of a container that has just started on another node", () => {
   function setUpWaits(runtime: Readonly<Record<string, string>> = {}) {
     const [sources, clock] = [nameSources([APP]), fakeClock()];
     const settings = () => ({ layout: LAYOUT, searchDomains: ["lan.test"] });
-    const waits = new RecordWaits({ shortNames: sources.shortNames, settings, isLive: () => true, clock });
+    const waits = new RecordWaits({
+      shortNames: sources.shortNames,
+      settings,
+      hasRecord: () => false,
+      isLive: () => true,
+      clock,
+    });
     const { ask } = setUp({ ...sources, waits }, runtime);
     const askFor = async (ms: number, name: string, type = "A") => {
       const reply = ask(name, type);
