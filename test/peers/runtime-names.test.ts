@@ -225,8 +225,19 @@ for (const runtime of [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME]) {
 
     // Docker is installed on this host but not running, so the Docker source never reports.
     it("catch up with the changes made while the agent was stopped", async () => {
+      if (runtime === PODMAN_5) {
+        for (const network of ["left", "right"]) {
+          await local.do(`network create --driver dcos ${network}`);
+          await local.serve(`${network}_db`, `--network ${network}`, "db");
+          await local.expectAnswer(`${network}_db`, "db", `${network}_db`);
+        }
+      }
       await hosts.a.must("systemctl stop dcos-net-agent");
       await local.serve("late", "--network shop");
+      expect(await local.fetch("late", "db")).to.equal("shop_db");
+      expect(await local.runOnce("--network dcos", "busybox wget -qO- http://open")).to.equal("open");
+      for (const network of runtime === PODMAN_5 ? ["left", "right"] : [])
+        expect(await local.runOnce(`--network ${network}`, "busybox wget -qO- http://db")).to.equal(`${network}_db`);
       await local.do("rm --force blog_web");
       expect(await local.fetch("shop_web", "db")).to.equal("shop_db");
       await hosts.a.must("systemctl start dcos-net-agent");

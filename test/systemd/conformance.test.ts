@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { SHORT_NAME_DOMAIN } from "../../lib/host/container-records.ts";
 import type { CheckBody } from "../../policy/api/policy-check.ts";
 import { waitForStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
@@ -111,6 +112,15 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
       },
       "DNS name",
     );
+
+    itForEachRuntime("resolves an unlabeled container's address to a name that leads back to it", async (client) => {
+      const { runtime } = client.driver;
+      const isTask = runtime === "mesos" || runtime === "file";
+      const name = isTask ? `friend.${pair().master.name}.${OVERLAY}.${SHORT_NAME_DOMAIN}` : `friend.${OVERLAY}`;
+      await retry(async () => expect(await resolve(client, friend.address)).to.deep.equal([name]));
+      expect(await resolve(client, name)).to.deep.equal([friend.address]);
+      if (isTask) expect(await resolve(client, "friend")).to.be.empty;
+    });
 
     itForEachRuntime("is selected by `service`, as a server and as a client", async (server) => {
       const { service, group } = server;

@@ -7,6 +7,7 @@ import { type Driver, PORT, type Started } from "./drivers.ts";
 
 // Starts and observes the suite's workloads in the same way for every runtime.
 
+const NODE_DNS = "198.51.100.1";
 const CURL_CONNECTION_REFUSED = 7;
 /** Below the ephemeral ports, and unlike any other number in the ruleset. */
 let nextHostPort = 28_401;
@@ -46,10 +47,17 @@ export async function queryWorkloads(host: SystemdHost, command: string): Promis
   return (await host.json<WorkloadPage>(`dcos-net ${command} --json`)).workloads;
 }
 
-/** Returns the addresses of a name, or the names of an address, in a Docker container. Throws without a response. */
+/** Returns the addresses of a name, or the names of an address, as a workload sees them. Throws without a response. */
 export async function resolve(client: Server, word: string): Promise<string[]> {
   const query = /^[\d.]+$/.test(word) ? `ptr ${word.split(".").reverse().join(".")}.in-addr.arpa` : `a ${word}`;
-  const { stdout, stderr } = await client.host.run(`docker exec ${client.name} busybox nslookup -type=${query}`);
+  // The other drivers write no resolv.conf, so their workloads name the server.
+  const { driver, host, pid } = client;
+  const lookUp = `busybox nslookup -type=${query}`;
+  const { stdout, stderr } = await host.run(
+    ["docker", "podman"].includes(driver.runtime)
+      ? `${driver.runtime} exec ${client.instance} ${lookUp}`
+      : `nsenter --target ${pid} --net ${lookUp} ${NODE_DNS}`,
+  );
   const answers = [...stdout.matchAll(/(?:^Name:.*\nAddress: |\tname = )(\S+)/gm)].map(([, answer = ""]) => answer);
   // The host's resolver gets the short names that the cluster lacks, and refuses them.
   if (answers.length === 0) expect(stdout + stderr, word).to.match(/NXDOMAIN|SERVFAIL|REFUSED/);
