@@ -512,7 +512,7 @@ describeLab("network policy with real agents", function () {
     await retry(async () => {
       const { nodes } = await lab.api<EnforcementBody>(2, "/v1/policy/nodes");
       expect(nodes.map(({ problem }) => problem?.cause)).to.deep.equal([
-        "policies are enforced only on overlays, and these selected tasks are on another network: legacy",
+        "policies are enforced only on overlays, and these selected tasks are on another network: legacy.local",
         undefined,
       ]);
     });
