@@ -1,7 +1,8 @@
+import type { NomadSettings } from "../inventory/adapters/nomad/api.ts";
 import type { NatSettings } from "./nat/support.ts";
 
 /** Task source settings. All settings in this file are described in docs/reference/settings.md. */
-export interface TaskSettings {
+export interface TaskSettings extends NomadSettings {
   readonly task_dir: string;
   readonly task_reach: "detected" | "declared";
   readonly run_dir: string;

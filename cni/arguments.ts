@@ -5,6 +5,8 @@ import { CNI_ERROR, CniError } from "./error.ts";
  * has exactly one `=`, and the last duplicate wins. A key outside `known` is an error unless `IgnoreUnknown` is 1 or
  * true, which Kubernetes always sends. Throws CNI error code 4 for invalid input.
  *
+ * Nomad passes job names and the job's own arguments unescaped, so its values can contain `=`.
+ *
  * CNI_ARGS is deprecated, and `args` in the configuration overrides it. Plugins that take no arguments never parse
  * CNI_ARGS.
  */
@@ -13,14 +15,19 @@ export function parseArguments(text: string, known: readonly string[]): Readonly
   const unknown: string[] = [];
   let ignoreUnknown = false;
   for (const pair of text === "" ? [] : text.split(";")) {
-    const [key = "", value, ...excess] = pair.split("=");
-    if (value === undefined || excess.length > 0) throw argumentError(`invalid pair ${JSON.stringify(pair)}`);
+    const [key = "", value] = pair.split(/=(.*)/s);
+    if (value === undefined || (value.includes("=") && !isFromNomad(text)))
+      throw argumentError(`invalid pair ${JSON.stringify(pair)}`);
     if (key === "IgnoreUnknown") ignoreUnknown = parseFlag(pair, value);
     else if (known.includes(key)) values.set(key, value);
     else unknown.push(pair);
   }
   if (unknown.length === 0 || ignoreUnknown) return values;
   throw argumentError(`unknown args [${unknown.map((pair) => JSON.stringify(pair)).join(" ")}]`);
+}
+
+export function isFromNomad(text: string): boolean {
+  return `;${text}`.includes(";NOMAD_ALLOC_ID=");
 }
 
 function parseFlag(pair: string, value: string): boolean {

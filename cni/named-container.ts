@@ -12,6 +12,7 @@ import {
 import {
   type ContainerRecord,
   MAX_RECORD_BYTES,
+  NOMAD_RUNTIME,
   type RecordExtension,
   recordFileName,
   releasedDirectory,
@@ -25,15 +26,17 @@ import { type ContainerIdentity, identifyContainer } from "./container-identity.
 import { attachmentNumber, type NetworkAttachment } from "./container-link.ts";
 import { setNameserver } from "./container-resolv-conf.ts";
 import { MAX_NAMESERVERS, selectReachableServers } from "./nameservers.ts";
+import { buildAllocationDns, identifyAllocation } from "./nomad-allocation.ts";
 import type { Call } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
 /**
- * Returns undefined unless the caller is Podman or nerdctl. `settings` is the configuration's `dcosNet.names`, with the
- * record `directory`, the `nameservers`, and the flags `local` for a single-host network and `unnamed` for no DNS.
+ * Returns undefined unless the caller is Nomad, Podman or nerdctl. `settings` is the configuration's `dcosNet.names`,
+ * with the record `directory`, the `nameservers`, and the flags `local` for a single-host network and `unnamed` for no
+ * DNS.
  */
 export function findNamedContainer(call: Call, files: Files, settings: ConfigObject): NamedContainer | undefined {
-  const identity = identifyContainer(call, files);
+  const identity = identifyAllocation(call) ?? identifyContainer(call, files);
   return identity && new NamedContainer(call, files, settings, identity);
 }
 
@@ -65,7 +68,8 @@ export class NamedContainer {
       ...(!optional(settings, "local", asFlag) && { overlay: call.network }),
       ...(optional(settings, "unnamed", asFlag) && { isUnnamed: true }),
     };
-    this.#paths = locateRecord(call, required(settings, "directory", asAbsolutePath), selectExtension(this.#scope));
+    const extension = selectExtension({ ...identity, ...this.#scope });
+    this.#paths = locateRecord(call, required(settings, "directory", asAbsolutePath), extension);
     this.#nameservers = readList(settings, "nameservers", asIp);
   }
 
@@ -91,10 +95,12 @@ export class NamedContainer {
   withDns(allocation: Result): Result {
     const server = this.#chooseNameserver(allocation);
     if (server === undefined) return allocation;
-    const route = { dst: hostPrefix(server) };
+    const routes = [...allocation.routes, { dst: hostPrefix(server) }];
+    if (this.#identity.runtime === NOMAD_RUNTIME)
+      return { ...allocation, routes, dns: buildAllocationDns(this.#files, this.#identity, formatIp(server)) };
     // Podman 4 appends the host's servers. musl queries all servers in parallel and accepts their NXDOMAIN responses.
     const nameservers = Array.from({ length: MAX_NAMESERVERS }, () => formatIp(server));
-    return { ...allocation, routes: [...allocation.routes, route], dns: { nameservers, search: [SHORT_NAME_DOMAIN] } };
+    return { ...allocation, routes, dns: { nameservers, search: [SHORT_NAME_DOMAIN] } };
   }
 
   /** Publishes the names. `link` is the host end of the veth pair. */

@@ -1,5 +1,15 @@
 import { DEFAULT_DOCKER_SOCKET } from "../../lib/clients/docker-presence.ts";
-import { choice, list, optionalPath, path, since, text } from "./kinds.ts";
+import { choice, list, optionalPath, path, type Setting, since, text } from "./kinds.ts";
+
+/** An HTTP or HTTPS URL without a path. Credentials are refused, because messages quote the URL. */
+function optionalOrigin(doc: string): Setting<string> {
+  const setting = text("", doc);
+  const accept = (value: unknown): string | undefined => {
+    const url = setting.accept(value);
+    return url === "" || (url && /^https?:\/\/[^/@?#\s]+\/?$/.test(url) && URL.canParse(url)) ? url : undefined;
+  };
+  return { ...setting, type: "URL of the form http[s]://host:port", accept };
+}
 
 /** Task source settings. */
 export const TASKS_SETTINGS = {
@@ -48,5 +58,16 @@ export const TASKS_SETTINGS = {
         alsoFrom: "0.3.0",
       },
     }),
+  }),
+  ...since("0.5.0", {
+    nomad_address: optionalOrigin(
+      "URL of this node's Nomad client, if any, such as http://127.0.0.1:4646. It provides services, tags and health.",
+    ),
+    nomad_token_file: optionalPath(
+      "Optional file with the secret ID of a Nomad ACL token. It is read for each request.",
+    ),
+    nomad_ca_file: optionalPath("CA certificates (PEM) for verifying Nomad. If empty, the system trust store is used."),
+    nomad_cert_file: optionalPath("Optional client certificate (PEM) for Nomad."),
+    nomad_key_file: optionalPath("Private key (PEM) for nomad_cert_file."),
   }),
 };

@@ -7,7 +7,7 @@ const SWITCH = /^(?:on|off)$/;
 
 /**
  * The entries of `join_defaults` that a new host applies. The patterns keep a member from choosing a file for the host
- * to overwrite, or a server to which the host would send its Mesos credentials.
+ * to overwrite, or a server to which the host would send its Mesos or Nomad credentials.
  */
 const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
   ["docker", SWITCH],
@@ -19,6 +19,7 @@ const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
   ["l7_application_port", /^0$/],
   ["l7_forwarded_headers", /^trusted$/],
   ["mesos_agent", /^https?:\/\/\{address\}:[1-9]\d{0,4}$/],
+  ["nomad_address", /^http:\/\/127\.0\.0\.1:4646$/],
 ]);
 
 /** Returns the value of `join_defaults` that passes these settings to new hosts. */

@@ -1,3 +1,4 @@
+import { DEFAULT_NOMAD_ADDRESS } from "../../inventory/adapters/nomad/api.ts";
 import type { Settings } from "./settings-file.ts";
 
 /** The settings for a new cluster of one kind. In a URL, `{address}` stands for the host that gets the setting. */
@@ -35,6 +36,17 @@ export const PRESETS = {
       // Tasks in host mode and on Docker's own bridge use the host's name servers.
       dns_resolv_conf: "/etc/resolv.conf",
       l7_application_ids: "marathon",
+    },
+  },
+  nomad: {
+    privateRanges: true,
+    master: {},
+    everyNode: {
+      ...COMMON,
+      nomad_address: DEFAULT_NOMAD_ADDRESS,
+      // Allocations in Nomad's host and bridge modes use the host's name servers.
+      dns_resolv_conf: "/etc/resolv.conf",
+      l7_application_port: 0,
     },
   },
 } as const satisfies Readonly<Record<string, Preset>>;

@@ -2,6 +2,7 @@ import { CniSource } from "../../inventory/adapters/cni/source.ts";
 import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
 import { DockerSource } from "../../inventory/adapters/docker/source.ts";
 import { FileSource } from "../../inventory/adapters/file/source.ts";
+import { NomadSource } from "../../inventory/adapters/nomad/source.ts";
 import type { Source } from "../../inventory/adapters/source.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
@@ -12,13 +13,16 @@ import { type SourceOptions, TaskSources, type TaskSourcesOptions } from "./sour
 /** Timeout for Docker Engine API requests. */
 const DOCKER_TIMEOUT_MS = 10_000;
 
+/** The CNI source passes records to the Nomad source, and the Docker source reads its allocations. */
+type FactoryOptions = SourceOptions & { readonly nomad: NomadSource };
+
 /** Task source factories. Each returns undefined if its source is disabled. */
-const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
+const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
   ({ config, agent, bootId, files, clock, random }) =>
     config.task_dir === ""
       ? undefined
       : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, overlays, findLocalPorts, clock, random, hasMasterStream }) =>
+  ({ config, agent, overlays, findLocalPorts, clock, random, hasMasterStream, nomad }) =>
     config.docker_tasks === "on"
       ? new DockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
@@ -26,16 +30,25 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
           agent,
           overlays,
           findLocalPorts,
+          allocations: nomad,
           hasEndpoints: config.migration_mode !== "dcos",
           followsMesos: () => config.mesos_agent !== "" || hasMasterStream(),
           clock,
           random,
         })
       : undefined,
-  ({ config, files, clock, random }) =>
+  ({ config, files, clock, random, nomad }) =>
     config.migration_mode === "dcos"
       ? undefined
-      : new CniSource({ directory: recordDirectory(config.run_dir), files, watch: watchDirectory, clock, random }),
+      : new CniSource({
+          directory: recordDirectory(config.run_dir),
+          files,
+          watch: watchDirectory,
+          onAllocations: (records) => nomad.setRecords(records),
+          clock,
+          random,
+        }),
+  ({ nomad }) => nomad,
   createMesosAgentSource,
   createMesosMasterSource,
 ];
@@ -49,8 +62,13 @@ export function createTaskSources(
   const prefersOverlays = !assumesRouted && options.config.migration_mode !== "dcos";
   options.member.view.setReach({ assumesRouted, prefersOverlays });
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
+  const { member, previousBoot } = options;
+  // No allocation outlives a reboot.
+  const listPrevious = () => (previousBoot ? [] : member.view.ownedBy(member.id, "task").map(({ body }) => body));
+  const nomad = new NomadSource({ ...options, listPrevious });
+  if (options.config.migration_mode === "dcos") nomad.setRecords([]);
   return new TaskSources({
     ...options,
-    sources: SOURCES.flatMap((make) => make({ ...options, hasMasterStream }) ?? []),
+    sources: SOURCES.flatMap((make) => make({ ...options, hasMasterStream, nomad }) ?? []),
   });
 }

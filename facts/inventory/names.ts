@@ -1,5 +1,6 @@
 import { PODMAN_FRAMEWORK } from "../../inventory/adapters/file/podman-files.ts";
 import { readComposeTaskName } from "../../inventory/adapters/mesos/task-ports.ts";
+import { findAllocationId, shortenAllocationId } from "../../inventory/adapters/nomad/ids.ts";
 import type { ContainerReport } from "../../inventory/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity } from "../../inventory/identity.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
@@ -14,10 +15,12 @@ export type Names = Omit<WorkloadNames, "id" | "tasks" | "container">;
 const CNI_PREFIX = "cni.";
 const PODMAN_TASK_ID = /^[0-9a-f]{12}\.\d+$/;
 
-/** Returns the ID that a Docker or Podman task's container has in its own report. */
+/** Returns the ID that a Docker or Podman task's container has in its own report, or the ID of a Nomad allocation. */
 export function findContainerId(task: Task): string | undefined {
   const { id, framework } = task;
   if (framework.id.startsWith("docker.") && shortenId(id) !== id) return shortenId(id);
+  const allocationId = findAllocationId(task);
+  if (allocationId !== undefined) return allocationId;
   // The Podman plugin registers a container as the task `ID.0`, and each of its aliases as a further task.
   return framework.name === PODMAN_FRAMEWORK && PODMAN_TASK_ID.test(id) ? CNI_PREFIX + id.split(".")[0] : undefined;
 }
@@ -25,6 +28,11 @@ export function findContainerId(task: Task): string | undefined {
 export function nameTask({ body: task }: RegisteredTask, container: ContainerReport | undefined): Names {
   const [framework, name] = [task.framework.name, discoveryName(task)];
   const legacy: LegacyIdentity = { kind: "task", id: task.id, framework, name };
+  const allocationId = findAllocationId(task);
+  if (allocationId !== undefined) {
+    const instance = shortenAllocationId(allocationId);
+    return { runtime: findSource(task), group: framework, service: name, instance, runtimeId: allocationId, legacy };
+  }
   const containerId = findContainerId(task);
   if (containerId === undefined) {
     const runtime = findSource(task);

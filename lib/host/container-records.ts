@@ -1,15 +1,18 @@
 /**
- * The CNI plugin writes a record for each Podman or nerdctl container on each network, and the agent publishes the
- * records. Files let ADD and DEL work without a running agent.
+ * The CNI plugin writes a record for each Podman, nerdctl or Nomad container on each network, and the agent publishes
+ * the records. Files let ADD and DEL work without a running agent.
  */
 export interface ContainerRecord {
-  /** The container's short ID. */
+  /** The container's short ID, or the whole ID of a Nomad allocation. */
   readonly id: string;
   readonly name: string;
   /** Absent in the records of older releases. */
   readonly runtime?: string;
-  /** The containerd namespace, unless it is `default`. */
+  /** The Nomad namespace, or the containerd namespace unless it is `default`. */
   readonly group?: string;
+  /** The job ID and the task group of a Nomad allocation. */
+  readonly job?: string;
+  readonly taskGroup?: string;
   /** Absent on a single-host network. */
   readonly overlay?: string;
   /** The container runtime's name for the network. */
@@ -33,6 +36,9 @@ export type RecordExtension = (typeof RECORD_EXTENSIONS)[number];
 /** Contains `NAMESPACE/ID` for each running container of containerd. */
 export const CONTAINERD_BUNDLES = "/run/containerd/io.containerd.runtime.v2.task";
 
+export const NOMAD_RUNTIME = "nomad";
+export const ALLOCATION_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
 export const MAX_RECORD_BYTES = 256 * 1024;
 
 /** The search domain under which the node's DNS server resolves the short names of the client's networks. */
@@ -45,8 +51,9 @@ export function recordDirectory(runDir: string): string {
 export function selectExtension({
   overlay,
   isUnnamed,
-}: Pick<ContainerRecord, "overlay" | "isUnnamed">): RecordExtension {
-  return overlay === undefined || isUnnamed ? "record" : "json";
+  runtime,
+}: Pick<ContainerRecord, "overlay" | "isUnnamed" | "runtime">): RecordExtension {
+  return overlay === undefined || isUnnamed || runtime === NOMAD_RUNTIME ? "record" : "json";
 }
 
 /** `key` identifies the container and the network. `variant` distinguishes its interfaces on that network. */

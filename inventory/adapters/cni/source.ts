@@ -4,6 +4,7 @@ import {
   type ContainerRecord,
   isRecordFileName,
   MAX_RECORD_BYTES,
+  NOMAD_RUNTIME,
   releasedDirectory,
   releasedPath,
 } from "../../../lib/host/container-records.ts";
@@ -33,6 +34,8 @@ const parseRecord = object<ContainerRecord>({
   name: anyText,
   runtime: maybe(text(LIMIT.word)),
   group: maybe(anyText),
+  job: maybe(anyText),
+  taskGroup: maybe(anyText),
   overlay: maybe(anyText),
   network: anyText,
   addresses: list(ipText, LIMIT.addresses, 1),
@@ -44,6 +47,8 @@ const parseRecord = object<ContainerRecord>({
 export interface CniSourceOptions extends Pick<Services, "files" | "clock" | "random"> {
   readonly directory: string;
   readonly watch: WatchDirectory;
+  /** Receives the records of Nomad allocations after each scan. They are not published as containers. */
+  readonly onAllocations?: (records: readonly ContainerRecord[]) => void;
 }
 
 interface Entry {
@@ -115,7 +120,8 @@ export class CniSource implements Source {
       const names = new Set(files.list(directory).filter(isRecordFileName));
       for (const name of this.#entries.keys()) if (!names.has(name)) this.#forget(name);
       const live = [...names].slice(0, MAX_RECORDS).flatMap((name) => this.#readLiveRecord(name) ?? []);
-      this.#report(mergeRecords(live));
+      this.#report(mergeRecords(live.filter(({ runtime }) => runtime !== NOMAD_RUNTIME)));
+      this.#options.onAllocations?.(live.filter(({ runtime }) => runtime === NOMAD_RUNTIME));
     }
     this.#pruneReleased();
     this.#problems.clear("");

@@ -7,6 +7,7 @@ import type { Services } from "../../../lib/services.ts";
 import type { ContainerReport } from "../../container.ts";
 import { keyOfTask, type Task } from "../../task.ts";
 import type { LocalAgent } from "../agent.ts";
+import { findSharedAllocation, joinAllocation, type LocalAllocations } from "../nomad/docker-task.ts";
 import type { LocalOverlays } from "../overlays.ts";
 import { Problems } from "../problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "../source.ts";
@@ -34,6 +35,7 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
   readonly findLocalPorts?: FindLocalPorts | undefined;
+  readonly allocations?: LocalAllocations | undefined;
   /** Whether to report endpoints. Default: true. */
   readonly hasEndpoints?: boolean;
   /** Returns true if another source reports the Mesos tasks of this host. */
@@ -76,7 +78,7 @@ export class DockerSource implements Source {
   #controller: Controller | undefined;
   #close: (() => void) | undefined;
   #cancelPoll: Cancel | undefined;
-  #unsubscribe: (() => void) | undefined;
+  #subscriptions: readonly (Cancel | undefined)[] = [];
 
   constructor(options: DockerSourceOptions) {
     this.#options = options;
@@ -85,9 +87,13 @@ export class DockerSource implements Source {
   start(sink: SourceSink): void {
     const { clock, random, listEveryMs = 60_000, maxRetryMs = 5000 } = this.#options;
     this.#sink = sink;
-    this.#unsubscribe = this.#options.overlays.subscribe(() => {
+    const updateAll = (): void => {
       for (const [id, { container }] of this.#containers) this.#update(id, container);
-    });
+    };
+    this.#subscriptions = [
+      this.#options.overlays.subscribe(updateAll),
+      this.#options.allocations?.subscribe(updateAll),
+    ];
     this.#controller = startController(clock, {
       name: "docker-tasks",
       run: () => this.#runPass(),
@@ -101,7 +107,7 @@ export class DockerSource implements Source {
 
   async stop(): Promise<void> {
     this.#sink = undefined;
-    this.#unsubscribe?.();
+    for (const cancel of this.#subscriptions) cancel?.();
     this.#disconnect();
     await this.#controller?.stop();
     this.#cancelPoll?.();
@@ -208,7 +214,7 @@ export class DockerSource implements Source {
       this.#forgetSignals(id);
     const task = this.#toTask(id, container);
     const endpoint =
-      container && hasEndpoints
+      container && hasEndpoints && findSharedAllocation(container) === undefined
         ? (reportContainer(container, overlays, this.#options.followsMesos?.()) ?? reportName(container, task))
         : undefined;
     if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
@@ -225,16 +231,22 @@ export class DockerSource implements Source {
     if (!isEmptyDelta(delta)) this.#sink?.change(delta);
   }
 
-  /** Records a problem, and returns undefined, if the container has an invalid label. */
+  /** Records a problem, and returns undefined, if the container has an invalid label or an unknown allocation. */
   #toTask(id: string, container: ContainerInspection | undefined): Task | undefined {
-    const { agent, overlays, findLocalPorts } = this.#options;
+    const { agent, overlays, findLocalPorts, allocations } = this.#options;
     try {
       const signals = [...(this.#signals.get(id) ?? [])];
       const isStopping = container !== undefined && signals.some((signal) => isStopSignal(signal, container));
       const task = container && containerToTask(container, agent, isStopping, overlays, findLocalPorts);
+      const allocationId = container && findSharedAllocation(container);
+      const joined = task && allocationId ? joinAllocation(task, container, allocations?.find(allocationId)) : task;
       this.#problems.clear(id);
-      return task;
+      return joined;
     } catch (error) {
+      if (error instanceof NetError) {
+        this.#problems.note(id, error);
+        return undefined;
+      }
       if (!(error instanceof ShapeError)) throw error;
       const tried = `use the labels of container ${container === undefined ? id : containerName(container)}`;
       const remedy = "recreate the container with valid labels to register it";
