@@ -36,7 +36,9 @@ import type { Result } from "./result.ts";
  * DNS.
  */
 export function findNamedContainer(call: Call, files: Files, settings: ConfigObject): NamedContainer | undefined {
-  const identity = identifyAllocation(call) ?? identifyContainer(call, files);
+  // The other nodes cannot reach an allocation at its address on a single-host network.
+  const allocation = optional(settings, "local", asFlag) ? undefined : identifyAllocation(call);
+  const identity = allocation ?? identifyContainer(call, files);
   return identity && new NamedContainer(call, files, settings, identity);
 }
 
