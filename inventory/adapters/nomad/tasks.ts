@@ -67,7 +67,8 @@ export function buildTasks(
     }
   };
   const describe = (task: Task, isGone: boolean): Task => {
-    const health = judgeHealth(task.name, checks, allocation?.hasChecks, task.health);
+    const last = previous.find(({ id }) => id === task.id)?.health;
+    const health = judgeHealth(task.name, checks, allocation?.hasChecks, last);
     // Without a server, only the checks show that a pending allocation has started.
     const isWaiting = task.state === "preparing" && (context.isCurrent || health !== "healthy");
     const isStopping = isGone || own.state === "killing";
@@ -214,17 +215,17 @@ function moveTask(task: Task, { agent, mode, addresses }: Task): Task {
   return { ...task, agent, ...(mode !== "host" && task.mode === mode && { addresses }) };
 }
 
-/** `hasChecks` is undefined for an allocation of the previous run, and `last` is then the service's health in that run. */
+/** `hasChecks` is undefined until Nomad lists the allocation. `last` is the health in the agent's previous run. */
 function judgeHealth(
   service: string,
   checks: readonly Check[] | undefined,
   hasChecks: boolean | undefined,
-  last: Health,
+  last: Health | undefined,
 ): Health {
   if (hasChecks === false) return "unknown";
-  if (checks === undefined && last !== "unknown") return last;
+  if (checks === undefined && last !== undefined) return last;
   // The checks have not started yet, or have stopped with the allocation.
-  if (!checks?.length) return hasChecks || last !== "unknown" ? "unhealthy" : "unknown";
+  if (!checks?.length) return (hasChecks ?? last !== "unknown") ? "unhealthy" : "unknown";
   const named = checks.filter((check) => check.service === service);
   // A check's service name can contain variables that only the task's environment defines.
   const own = named.length > 0 ? named : checks.filter((check) => check.service.includes("${"));

@@ -15,7 +15,7 @@ export interface AllocationState {
   /** Undefined until the first response. */
   readonly services: readonly KnownService[] | undefined;
   readonly checks: readonly Check[] | undefined;
-  /** The tasks that the agent's previous run published, until `services` replaces them. */
+  /** The tasks that the agent's previous run published. They stand in for the responses that are missing. */
   readonly previous: readonly Task[];
 }
 
@@ -64,6 +64,8 @@ export class AllocationWatcher {
   readonly #checkRequests = new KeyedQueue((id) => this.#readChecks(id), MAX_CONCURRENT_REQUESTS);
   #nodeId: string | undefined;
   #index = 0;
+  /** The checks are polled once in each interval, however often the list changes. */
+  #checkRound = -1;
   #listError: NetError | undefined;
   /** Monotonic time since which each recorded allocation has been missing from a current list. */
   #unlistedSince = new Map<string, number>();
@@ -168,7 +170,7 @@ export class AllocationWatcher {
       if (entry.allocation?.modifyIndex !== allocation.modifyIndex)
         [entry.changedAt, entry.servicesDueAt] = [clock.monotonic(), clock.monotonic()];
       [entry.allocation, entry.isListed] = [allocation, true];
-      if (!allocation.hasServices && entry.services === undefined) [entry.services, entry.previous] = [[], []];
+      if (!allocation.hasServices) entry.services ??= [];
     }
     for (const [id, { allocation }] of this.#entries)
       if (allocation?.phase === "ended" && !recorded.has(id)) this.#entries.delete(id);
@@ -178,11 +180,15 @@ export class AllocationWatcher {
 
   #poll(): void {
     const now = this.#options.clock.monotonic();
+    const round = Math.floor(now / CHECK_INTERVAL_MS);
+    const isNewRound = round !== this.#checkRound;
+    this.#checkRound = round;
     for (const [id, entry] of this.#entries) {
-      const { allocation, services = [], isListed, changedAt, servicesDueAt, errors } = entry;
+      const { allocation, services = [], checks, isListed, changedAt, servicesDueAt, errors } = entry;
       // The request for checks also shows whether an allocation that is not listed still exists.
-      if (!isListed || allocation?.hasChecks) void this.#checkRequests.request(id);
-      else if (errors.delete("checks")) this.#options.onChange();
+      if (!isListed || allocation?.hasChecks) {
+        if (isNewRound || checks === undefined) void this.#checkRequests.request(id);
+      } else if (errors.delete("checks")) this.#options.onChange();
       if (isListed && (allocation?.hasServices || services.length > 0)) {
         if (now < servicesDueAt) continue;
         entry.servicesDueAt = now + Math.min(MAX_SERVICE_INTERVAL_MS, Math.max(1, now - changedAt));
@@ -218,7 +224,7 @@ export class AllocationWatcher {
         .filter((service) => !current.some((each) => each.id === service.id))
         .map((service) => ({ goneSince: now, ...service }))
         .filter(({ goneSince }) => entry.allocation?.phase === "stopping" || now - goneSince < DRAIN_MS);
-      [entry.services, entry.previous] = [[...current, ...gone], []];
+      entry.services = [...current, ...gone];
     });
   }
 

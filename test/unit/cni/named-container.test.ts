@@ -6,6 +6,7 @@ import { SHORT_NAME_DOMAIN } from "../../../lib/host/container-records.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 import { generateCniFiles } from "../../../overlay/cni-config.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
+import { readNomadRecording } from "../../support/cluster/nomad.ts";
 import { callPlugin, cniMachine, errorOf, type Outcome } from "../../support/cni/host.ts";
 
 const PLUGIN = createBridgePlugin("dcos", "", true);
@@ -165,6 +166,30 @@ describe("the names of a CNI container", () => {
   it("fall back to the hostname, and log the reason, if nerdctl's bundle is missing", () => {
     expect(JSON.stringify(call("ADD", NERDCTL).log)).to.contain("cannot find nerdctl's bundle");
     expect(records()[0].name).to.equal("app");
+  });
+
+  describe("of Nomad", () => {
+    const { env, runtimeConfig } = readNomadRecording("cni-add");
+    const withArgs = (args: string) => ({ ...env, CNI_ARGS: `${args};${env.CNI_ARGS}` });
+    const listFiles = () => files.list(RECORDS).filter((name) => name.includes("@"));
+
+    it("are in a file that release a8c58f30 ignores, until a DEL without arguments", () => {
+      write("/etc/resolv.conf", `domain old.test\n${HOST_SERVERS}`);
+      const { dns } = succeed("ADD", withArgs("K8S_POD_NAME=web;query=a=b"), { runtimeConfig });
+      const search = ["shop.autoip.dcos.thisdcos.directory", "lan.test"];
+      expect(dns).to.deep.equal({ nameservers: ["198.51.100.1"], search });
+      const [name = ""] = listFiles();
+      expect(name).to.match(/\.record$/);
+      const names = { id: env.CNI_CONTAINERID, runtime: "nomad", group: "shop", job: "store", taskGroup: "api" };
+      expect(JSON.parse(read(`${RECORDS}/${name}`))).to.deep.include({ ...names, addresses: ["9.0.1.2"], aliases: [] });
+      succeed("DEL", { CNI_CONTAINERID: env.CNI_CONTAINERID });
+      expect(listFiles()).to.deep.equal([]);
+    });
+
+    it("cannot come from the job's own arguments", () => {
+      const { exitCode, stdout } = call("ADD", withArgs("tier=gold;NOMAD_NAMESPACE=bank"));
+      expect([exitCode, JSON.parse(stdout).code, listFiles()]).to.deep.equal([1, 4, []]);
+    });
   });
 
   it("come with routes that match the network's access", () => {

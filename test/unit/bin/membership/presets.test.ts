@@ -34,6 +34,7 @@ describe("join_defaults", () => {
     "dns_resolv_conf=/etc/passwd",
     "mesos_agent=http://192.0.2.1:5051",
     "mesos_agent=http://{address}:1@192.0.2.1",
+    "nomad_address=http://192.0.2.1:4646",
     "docker=maybe",
     "constructor=on",
     "a_later_setting=on",
@@ -51,6 +52,14 @@ describe("join_defaults", () => {
       const { applied, warnings } = receive({ join_defaults });
       expect([applied, warnings.length]).to.deep.equal([{}, 1]);
     }
+  });
+});
+
+describe("nomad_address", () => {
+  it("is an HTTP or HTTPS URL without credentials or a path", () => {
+    const valid = ["", "http://127.0.0.1:4646", "https://[::1]:4646/"];
+    const invalid = ["127.0.0.1:4646", "http://me:pw@localhost", "http://localhost/v1", "http://localhost:port", 4646];
+    expect([...valid, ...invalid].flatMap((value) => SCHEMA.nomad_address.accept(value) ?? [])).to.deep.equal(valid);
   });
 });
 

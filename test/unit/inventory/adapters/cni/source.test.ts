@@ -4,6 +4,7 @@ import type { ContainerRecord } from "../../../../../lib/host/container-records.
 import type { Files } from "../../../../../lib/storage/files.ts";
 import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
+import { allocationRecord, OLD_ALLOCATION } from "../../../../support/cluster/nomad.ts";
 import { type FakeClock, fakeClock } from "../../../../support/fake-clock.ts";
 
 const DIRECTORY = "/run/containers";
@@ -14,6 +15,7 @@ describe("the CNI source", () => {
   let clock: FakeClock;
   let sink: RecordingSink;
   let source: CniSource;
+  let allocations: readonly ContainerRecord[] = [];
   let notify = (): void => {};
 
   beforeEach(() => {
@@ -23,7 +25,10 @@ describe("the CNI source", () => {
       notify = onChange;
       return () => {};
     };
-    source = new CniSource({ directory: DIRECTORY, files, watch, clock, random: () => 0.5 });
+    const onAllocations = (records: readonly ContainerRecord[]): void => {
+      allocations = records;
+    };
+    source = new CniSource({ directory: DIRECTORY, files, watch, onAllocations, clock, random: () => 0.5 });
     source.start(sink);
   });
   afterEach(() => source.stop());
@@ -60,6 +65,15 @@ describe("the CNI source", () => {
     files.remove(`${DIRECTORY}/web-blog@0.json`);
     files.remove(`${DIRECTORY}/db-shop@0.json`);
     expect([await scan(), source.isIdle]).to.deep.equal([{ web: ["shop"] }, false]);
+  });
+
+  it("passes on a Nomad allocation while it has a link, and gives it no short name", async () => {
+    const record = allocationRecord(OLD_ALLOCATION, "9.0.0.2");
+    files.makeDirectory(`${LINKS}/${record.link}`);
+    files.replace(`${DIRECTORY}/a@0.record`, JSON.stringify(record));
+    expect([await scan(), allocations]).to.deep.equal([{}, [record]]);
+    files.replace(`${DIRECTORY}/a@0.record`, JSON.stringify({ ...record, link: "gone" }));
+    expect([await scan(), allocations]).to.deep.equal([{}, []]);
   });
 
   it("reports a single-host network, a network without names and a namespace", async () => {
