@@ -182,7 +182,7 @@ function buildServiceTask(own: Task, allocation: Allocation, service: KnownServi
   return withPorts({ ...own, id, name, mode, addresses, state, ...(l7 && { l7 }) }, ports, own);
 }
 
-/** On an overlay, a service is reached at its container port, because Nomad maps ports whether or not that is needed. */
+/** On an overlay, clients use the container port, because Nomad maps every port whether or not that is needed. */
 function placeService(own: Task, { ports }: Allocation, { address, port }: KnownService, context: TaskContext) {
   const { agent, overlays } = context;
   const atAllocation = (container: number | undefined, declared: AllocatedPort | undefined) => {
