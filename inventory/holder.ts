@@ -1,3 +1,4 @@
+import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { prefer } from "./reachable.ts";
 import type { Inventory, LegacyIdentity, Workload } from "./workload.ts";
@@ -41,6 +42,8 @@ export function listPodMembers(inventory: Inventory, workload: Workload, address
   return members.length === 0 ? [workload] : members.sort((a, b) => compareText(a.id, b.id));
 }
 
-function detailOf({ legacy }: Workload): number {
+/** A task file that describes a Nomad allocation takes precedence, as it does over any other CNI container. */
+function detailOf({ legacy, runtime }: Workload): number {
+  if (runtime === NOMAD_RUNTIME) return DETAIL.container;
   return legacy === undefined ? -1 : DETAIL[legacy.kind];
 }

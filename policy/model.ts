@@ -65,6 +65,8 @@ export interface Identity {
   /** The workload's service and group. `groups` has the Mesos network groups. */
   readonly service?: string;
   readonly serviceGroup?: string;
+  /** Set for a Nomad allocation, which the framework `cni` has always selected, and still does. */
+  readonly wasCni?: true;
   /** The workload's `legacy` names. */
   readonly framework?: string;
   readonly name?: string;

@@ -1,3 +1,4 @@
+import { UNKNOWN_RUNTIME } from "../inventory/container.ts";
 import { formatService } from "../inventory/workload.ts";
 import { formatInline } from "./format.ts";
 import type { Identity, Match, Selector } from "./model.ts";
@@ -10,7 +11,8 @@ export function selects(selector: Selector, identity: Identity): boolean {
   if (service !== undefined && service.values.some((each) => matchesService(each, identity)) === service.negated) {
     return false;
   }
-  if (!matches(framework, identity.framework) || !matches(name, identity.name)) return false;
+  const isCni = identity.wasCni === true && framework?.values.includes(UNKNOWN_RUNTIME) === true;
+  if (!matches(framework, isCni ? UNKNOWN_RUNTIME : identity.framework) || !matches(name, identity.name)) return false;
   if (!matches(network, identity.network)) return false;
   if (group !== undefined && identity.groups.some((each) => group.values.includes(each)) === group.negated) {
     return false;

@@ -1,6 +1,7 @@
 import { listPodMembers } from "../inventory/holder.ts";
 import type { TaskPort } from "../inventory/task.ts";
 import type { Inventory, LegacyIdentity, Workload, WorkloadAddress } from "../inventory/workload.ts";
+import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import type { Subject, SubjectPort } from "./model.ts";
 
 /** A subject that stands for a running workload. */
@@ -58,6 +59,7 @@ export function describeWorkload(workload: Workload): IndexedSubject {
     name: legacy?.name ?? service,
     service,
     serviceGroup: group,
+    ...(workload.runtime === NOMAD_RUNTIME && { wasCni: true }),
     node,
     groups: networkGroups,
     labels,

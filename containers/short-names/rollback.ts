@@ -1,7 +1,12 @@
 import { bootId } from "../../agent/host/process.ts";
 import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
 import { podmanFileName } from "../../inventory/adapters/file/podman-files.ts";
-import { isRecordFileName, recordDirectory } from "../../lib/host/container-records.ts";
+import {
+  ALLOCATION_ID,
+  ALLOCATION_ID_LENGTH,
+  isRecordFileName,
+  recordDirectory,
+} from "../../lib/host/container-records.ts";
 import { isBefore } from "../../lib/releases.ts";
 
 export function listRollbackEffects({ config, files }: RollbackContext): RollbackEffect[] {
@@ -32,11 +37,16 @@ export function handOverRecords({
     for (const name of listRecords()) files.remove(`${directory}/${name}`);
   };
   const removal: RollbackEffect = {
-    resource: { what: "container records of single-host networks", since: "0.5.0", remove },
+    resource: { what: "container records that the earlier release does not update", since: "0.5.0", remove },
   };
   // The name of a record begins with the container ID, and only Podman 5 containers with DNS have a task file.
   const hasNames = (name: string): boolean =>
     files.stat(`${config.task_dir}/${podmanFileName(bootId(), name)}`) !== undefined;
-  if (config.short_names === "off" || config.task_dir === "" || !listRecords().some(hasNames)) return [removal];
-  return [{ loss: "short names on single-host Podman networks, until you restart the containers" }, removal];
+  const hasPodman = config.short_names !== "off" && config.task_dir !== "" && listRecords().some(hasNames);
+  const hasNomad = listRecords().some((name) => ALLOCATION_ID.test(name.slice(0, ALLOCATION_ID_LENGTH)));
+  return [
+    ...(hasPodman ? [{ loss: "short names on single-host Podman networks, until you restart the containers" }] : []),
+    ...(hasNomad ? [{ loss: "Nomad: allocations lose their names, services and policy identities" }] : []),
+    removal,
+  ];
 }

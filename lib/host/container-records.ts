@@ -37,6 +37,7 @@ export type RecordExtension = (typeof RECORD_EXTENSIONS)[number];
 export const CONTAINERD_BUNDLES = "/run/containerd/io.containerd.runtime.v2.task";
 
 export const NOMAD_RUNTIME = "nomad";
+export const ALLOCATION_ID_LENGTH = 36;
 export const ALLOCATION_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 export const MAX_RECORD_BYTES = 256 * 1024;

@@ -1,3 +1,4 @@
+import { UNKNOWN_RUNTIME } from "../../inventory/container.ts";
 import type { Identity, Match, Selector } from "../model.ts";
 import { listRequiredServices } from "../service-selector.ts";
 
@@ -23,7 +24,8 @@ export function listSelectorTerms(selector: Selector): string[] {
   const conditions: (readonly [string, Match | undefined])[] = [
     ["name", name],
     ...Object.entries(labels).map(([key, match]) => [JSON.stringify(key), match] as const),
-    ["framework", framework],
+    // The framework `cni` also selects Nomad allocations, whose term has their namespace.
+    ["framework", framework?.values.includes(UNKNOWN_RUNTIME) ? undefined : framework],
   ];
   const [field, match] = conditions.find(([, each]) => each?.negated === false) ?? [];
   return match === undefined ? [ANY_TERM] : [...new Set(match.values)].map((value) => `${field}=${value}`);

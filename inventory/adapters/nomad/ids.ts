@@ -1,10 +1,9 @@
-import { ALLOCATION_ID, NOMAD_RUNTIME } from "../../../lib/host/container-records.ts";
+import { ALLOCATION_ID, ALLOCATION_ID_LENGTH, NOMAD_RUNTIME } from "../../../lib/host/container-records.ts";
 import type { Task } from "../../task.ts";
 
 // An allocation's own task has the allocation ID. The IDs of its other tasks extend that ID, so the own task sorts
 // first and names the workload. Older releases treat the tasks as a pod, which its first task names too.
 
-const ID_LENGTH = 36;
 const SHORT_ID_LENGTH = 8;
 
 export type TaskOrigin = "service" | "docker";
@@ -14,14 +13,14 @@ export function formatTaskId(allocationId: string, origin: TaskOrigin, name: str
 }
 
 export function hasOrigin({ id }: Task, origin: TaskOrigin): boolean {
-  return id.startsWith(`.${origin}.`, ID_LENGTH);
+  return id.startsWith(`.${origin}.`, ALLOCATION_ID_LENGTH);
 }
 
 /** Returns undefined for a task of another runtime. */
 export function findAllocationId({ id, framework, agent }: Task): string | undefined {
   if (!framework.id.startsWith(NOMAD_RUNTIME) || !framework.id.startsWith(`.${agent.id}.`, NOMAD_RUNTIME.length))
     return undefined;
-  const allocationId = id.slice(0, ID_LENGTH);
+  const allocationId = id.slice(0, ALLOCATION_ID_LENGTH);
   return ALLOCATION_ID.test(allocationId) ? allocationId : undefined;
 }
 
