@@ -1,7 +1,7 @@
 import { LOCK_DIRECTORY } from "../firewall/lock-directory.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { type Family, formatIp, type Ip, networkPrefix, offsetIp, parsePrefix } from "../lib/address.ts";
-import { messageOf, runAllSteps } from "../lib/error.ts";
+import { messageOf, NetError, runAllSteps } from "../lib/error.ts";
 import { asAbsolutePath, asObject, type ConfigObject, child, optional, required } from "../lib/formats/go-json.ts";
 import { recordDirectory } from "../lib/host/container-records.ts";
 import { lockAttachment } from "./attachment-lock.ts";
@@ -42,7 +42,7 @@ export function createBridgePlugin(name: string, about: string, isAllInOne: bool
     del: (call, host) => del(call, host, isAllInOne),
     check: (call, host) => loadRare().checkBridge(call, host, isAllInOne ? readPortMappings(call) : []),
     gc: (call, host) => loadRare().gcBridge(call, host),
-    status,
+    status: (call, host) => status(call, host, isAllInOne),
   };
 }
 
@@ -277,12 +277,21 @@ function removeMesosHostPorts(call: Call, host: Host, { bridge }: BridgeConfig):
   runAllSteps([() => removeNftMappings(call, host, chain), () => removeIptablesMappings(call, host, chain, false)]);
 }
 
-function status(call: Call, host: Host): void {
+/**
+ * Nomad skips DEL if STATUS fails, so a pool that failed STATUS would stay full. The all-in-one plugin therefore leaves
+ * a full pool and missing isolation rules for ADD to report.
+ */
+function status(call: Call, host: Host, isAllInOne: boolean): void {
   const config = readConfig(call);
   // Querying any table verifies that nftables works.
   if (config.ipMasq) host.kernel().nftables.chains("ip", "dcos_masquerade");
-  if (config.guard !== undefined) loadRare().awaitGuard(call, host, config.guard, config.bridge, 0);
+  if (config.guard !== undefined && !isAllInOne) loadRare().awaitGuard(call, host, config.guard, config.bridge, 0);
   const link = host.kernel().link(config.bridge);
   if (link !== undefined && link.kind !== "bridge") ensureBridge(host.kernel(), config);
-  if (config.ipam !== undefined) ipamStatus(call, host, config.ipam.type);
+  try {
+    if (config.ipam !== undefined) ipamStatus(call, host, config.ipam.type);
+  } catch (error) {
+    if (!isAllInOne || !(error instanceof NetError) || error.code !== "exhausted") throw error;
+    call.note(messageOf(error));
+  }
 }

@@ -3,6 +3,7 @@ import type { executeCall } from "./answer.ts";
 import { DEFAULT_LOG_FILE, logCall } from "./call-log.ts";
 import { type Environment, readEnvironment } from "./environment.ts";
 import { type CniError, formatError, OWN_ERROR, toCniError } from "./error.ts";
+import { REFERENCE_PLUGINS, REFERENCE_RELEASE } from "./names.ts";
 import type { CallRecord, Host, Plugin } from "./protocol.ts";
 import { CNI_VERSIONS, formatVersionResponse, NEWEST_VERSION } from "./version.ts";
 
@@ -44,10 +45,14 @@ function runPlugin(program: Program, environment: Environment, host: Host, recor
 
 /**
  * A missing CNI_COMMAND means that the plugin was run manually. Like the Go CNI library, this function prints a
- * description of the plugin and succeeds.
+ * description of the plugin and succeeds. Nomad takes the first word that is a version number for the plugin's release,
+ * and restores networks after a reboot only if that of `bridge` is at least 1.3.0.
  */
-function printAbout(program: Program, host: Host): number {
-  printStderr(host, `${program.load().plugin.about}\nCNI protocol versions supported: ${CNI_VERSIONS.join(", ")}`);
+function printAbout({ name, load }: Program, host: Host): number {
+  const { about } = load().plugin;
+  const isReference = REFERENCE_PLUGINS.some((known) => known === name);
+  const title = isReference ? `CNI ${name} plugin ${REFERENCE_RELEASE} compatible: ${about}` : about;
+  printStderr(host, `${title}\nCNI protocol versions supported: ${CNI_VERSIONS.join(", ")}`);
   return 0;
 }
 

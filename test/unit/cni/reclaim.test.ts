@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { lockAttachment } from "../../../cni/attachment-lock.ts";
 import { hostLocal } from "../../../cni/host-local.ts";
+import { pluginFor } from "../../../cni/plugins.ts";
 import { reclaimAttachments } from "../../../cni/reclaim.ts";
 import type { Netns } from "../../../kernel/kernel.ts";
 import { AttachmentHost, DATA_DIR, NAMES, publish } from "../../support/cni/attachment-host.ts";
@@ -80,7 +81,7 @@ describe("an attachment that got no DEL", () => {
       prepare();
       node.succeed("ADD", "other");
       expect(reclaimAttachments(node.host)).to.deep.include({ attachments: [], failures: [] });
-      expect(errorOf(node.call("STATUS", "")).code).to.equal(50);
+      expect(errorOf(node.call("STATUS", "", {}, pluginFor("bridge"))).code).to.equal(50);
       expect(errorOf(node.call("ADD", "next")).code).to.equal(111);
       expect(node.leases()).to.deep.equal({ "10.1.0.2": "old", "10.1.0.3": "other" });
     });
