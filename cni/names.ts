@@ -1,7 +1,7 @@
 /** The plugins that only dcos-net and DC/OS provide. */
 export const OWN_PLUGINS = ["dcos", "dcos-ipam", "dcos-l4lb", "dcos-portmap", "mesos-cni-port-mapper"] as const;
 /** The reference plugins that dcos-net also implements. */
-export const REFERENCE_PLUGINS = ["bridge", "host-local", "loopback", "portmap"] as const;
+export const REFERENCE_PLUGINS = ["bridge", "firewall", "host-local", "loopback", "portmap"] as const;
 /** The release of the reference plugins whose configurations these plugins accept. */
 export const REFERENCE_RELEASE = "v1.9.1";
 

@@ -18,6 +18,7 @@ const PLUGINS: Readonly<Record<PluginName, () => Plugin>> = {
   // The delegate must not map host ports, so `dcos` is replaced with `bridge`.
   "mesos-cni-port-mapper": () =>
     loadRare().createPortMapperPlugin((type) => (type === "bridge" || type === "dcos" ? bridge : undefined)),
+  firewall: () => (require("./firewall.ts") as typeof import("./firewall.ts")).firewall,
   loopback: () => loadRare().loopback,
 };
 

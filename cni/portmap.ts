@@ -21,7 +21,7 @@ import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, Plugin } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
 import { checkConvertible, type Result } from "./result.ts";
-import { readPrevResult } from "./result-reader.ts";
+import { requirePrevResult } from "./result-reader.ts";
 
 /** The portmap options (cni.dev, "portmap"). */
 type Settings = Pick<HostPortsRequest, "snat" | "masqAll" | "conditions">;
@@ -37,7 +37,7 @@ export function createPortmapPlugin(name: string): Plugin {
     about: "dcos-net portmap plugin: forwards host ports to the container",
 
     add(call, host) {
-      const previous = requirePrevResult(call);
+      const previous = requirePrevResult(call.config, call.version);
       checkConvertible(call.version, previous.ips);
       openHostPorts(host.kernel(), host.files, buildFirewallEntries(call, previous));
       return previous;
@@ -51,7 +51,7 @@ export function createPortmapPlugin(name: string): Plugin {
     },
 
     check(call, host) {
-      checkFirewall(host.kernel(), buildFirewallEntries(call, requirePrevResult(call)));
+      checkFirewall(host.kernel(), buildFirewallEntries(call, requirePrevResult(call.config, call.version)));
     },
 
     gc({ network, attachments }, host) {
@@ -63,12 +63,6 @@ export function createPortmapPlugin(name: string): Plugin {
       host.kernel().nftables.chains(HOST_PORTS[4].family, HOST_PORTS[4].name);
     },
   };
-}
-
-function requirePrevResult(call: Call): Result {
-  const previous = readPrevResult(call.config, call.version);
-  if (previous !== undefined) return previous;
-  throw new CniError(CNI_ERROR.invalidConfig, "must be called as chained plugin", "prevResult is missing");
 }
 
 function buildFirewallEntries(call: Call, previous: Result): FirewallEntry[] {

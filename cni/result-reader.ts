@@ -104,3 +104,9 @@ const asRoute: Parser<ResultRoute> = (value, at) => {
     scope: optional(route, "scope", asInteger(0, 255)),
   };
 };
+
+export function requirePrevResult(config: ConfigObject, version: CniVersion): Result {
+  const previous = readPrevResult(config, version);
+  if (previous !== undefined) return previous;
+  throw new CniError(CNI_ERROR.invalidConfig, "must be called as chained plugin", "prevResult is missing");
+}

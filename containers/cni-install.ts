@@ -6,6 +6,7 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   realpathSync,
   renameSync,
   rmSync,
@@ -13,22 +14,16 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { identifyProcess } from "../agent/host/process.ts";
+import { OWN_PLUGINS, PLUGIN_NAMES, REFERENCE_PLUGINS } from "../cni/names.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { readText } from "../lib/storage/text-file.ts";
+import { innerBackupPath, moveBackupsIn, moveBackupsOut } from "./plugin-backups.ts";
 
 export const DEFAULT_PLUGIN_DIR = "/opt/cni/bin";
-/** The plugin names that are always installed. */
-export const OWN_PLUGINS = [
-  "dcos",
-  "dcos-ipam",
-  "dcos-l4lb",
-  "dcos-portmap",
-  "mesos-cni-port-mapper",
-  "loopback",
-] as const;
-/** The reference plugins that dcos-net can replace. */
-export const REFERENCE_PLUGINS = ["bridge", "host-local", "portmap"] as const;
+export { OWN_PLUGINS };
+/** The reference plugins that dcos-net can replace. Its `firewall` has fewer functions than the original. */
+export const REPLACEABLE_PLUGINS = REFERENCE_PLUGINS.filter((name) => name !== "firewall");
 
 /** Records an installation, so that it can be undone. */
 interface Manifest {
@@ -48,6 +43,8 @@ export interface InstallStep {
 const MANIFEST = ".dcos-net.json";
 /** The executable name that cni/relay/relay.c expects. */
 const PROGRAM = ".dcos-net-program";
+/** packaging/steps.sh recognizes a relay in the same way. */
+const MAX_RELAY_BYTES = 128 << 10;
 const PACKAGED_PROGRAM = /\/dcos-net(?:\/cni-relay)?$/;
 
 /** The compiled relay in base64. The build defines it only if a C compiler is available. */
@@ -63,9 +60,17 @@ export function builtInRelay(): Uint8Array | undefined {
  * build has no relay, each plugin name links to the executable instead. Existing plugins are backed up for {@link
  * uninstallPlugins}, and reinstalling keeps those backups. Each link is replaced atomically, so a concurrent call runs
  * either the old or the new plugin.
+ *
+ * Also provides each reference plugin that `dir` lacks. These are not in the manifest, because earlier releases
+ * overwrite all of its entries, even after the reference plugins have been installed.
  */
-export function installPlugins(files: Files, executable: string, dir: string, names: readonly string[]): InstallStep[] {
-  const relay = builtInRelay();
+export function installPlugins(
+  files: Files,
+  executable: string,
+  dir: string,
+  names: readonly string[],
+  relay = builtInRelay(),
+): InstallStep[] {
   mkdirSync(dir, { recursive: true });
   removeUnfinished(dir);
   const stagedFile = join(dir, `.dcos-net.${process.pid}.tmp`);
@@ -73,6 +78,7 @@ export function installPlugins(files: Files, executable: string, dir: string, na
     copyFileSync(executable, stagedFile);
     chmodSync(stagedFile, 0o755);
     const previousManifest = readManifest(dir);
+    moveBackupsIn(dir);
     if (relay !== undefined) {
       renameSync(stagedFile, join(dir, PROGRAM));
       files.write(stagedFile, relay);
@@ -80,13 +86,78 @@ export function installPlugins(files: Files, executable: string, dir: string, na
     }
     const { ino: inode } = statSync(stagedFile);
     const entries = names.map((name) => ({ name, saved: saveOriginal(dir, name, previousManifest) }));
-    const others = previousManifest?.entries.filter(({ name }) => !names.includes(name)) ?? [];
+    const others = keepEarlierEntries(dir, names, previousManifest);
     // Write the manifest first, so that an interrupted installation can be undone.
     writeManifest(files, dir, { version: 1, inode, entries: [...entries, ...others] });
     for (const { name } of [...entries, ...others]) replaceWithLink(stagedFile, join(dir, name));
-    return entries.map(({ name, saved }) => ({ name, did: saved ? "installed, original saved" : "installed" }));
+    // DC/OS replaces and deletes its package directories as a whole, and has the plugins that Mesos needs.
+    const isDcosPackage = realpathSync(dir).startsWith("/opt/mesosphere/");
+    if (!isDcosPackage) moveBackupsOut(dir);
+    const provided = (isDcosPackage ? ["loopback"] : REFERENCE_PLUGINS)
+      .filter((name) => ![...entries, ...others].some((entry) => entry.name === name))
+      .map((name): InstallStep => {
+        const path = join(dir, name);
+        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined;
+        if (!isFree && !isOwnFile(path, previousManifest)) return { name, did: "left alone" };
+        // `cp` writes into an existing file, so a later copy of the reference plugin must not reach the other names.
+        replaceWithLink(stagedFile, path, relay === undefined ? linkSync : copyFileSync);
+        return { name, did: "installed" };
+      });
+    const describe = ({ name, saved }: Manifest["entries"][number]): InstallStep => ({
+      name,
+      did: saved ? "installed, original saved" : "installed",
+    });
+    return [...entries.map(describe), ...provided];
   } finally {
     rmSync(stagedFile, { force: true });
+  }
+}
+
+/** Returns the entries that an installation of other `names` updates, and deletes the backups of the rest. */
+function keepEarlierEntries(
+  dir: string,
+  names: readonly string[],
+  manifest: Manifest | undefined,
+): Manifest["entries"] {
+  return (manifest?.entries ?? []).filter(({ name, saved }) => {
+    // Releases before 0.5.0 always listed `loopback`.
+    if (names.includes(name) || (name === "loopback" && !saved)) return false;
+    if (!isReplacedByOther(dir, name, manifest)) return true;
+    rmSync(innerBackupPath(dir, name), { force: true });
+    return false;
+  });
+}
+
+/** Returns true for a file that an installation or the package has put into the plugin directory. */
+function isOwnFile(path: string, manifest: Manifest | undefined): boolean {
+  const file = lstatSync(path, { throwIfNoEntry: false });
+  if (file === undefined || !file.isFile()) return false;
+  return file.ino === manifest?.inode || (file.size < MAX_RELAY_BYTES && readFileSync(path).includes(PROGRAM));
+}
+
+function isReplacedByOther(dir: string, name: string, manifest: Manifest | undefined): boolean {
+  const path = join(dir, name);
+  return existsSync(path) && !isOwnFile(path, manifest) && !isOriginal(dir, name);
+}
+
+/** Lists the reference names that dcos-net has filled without replacing a file. */
+export function listProvidedPlugins(dir: string): string[] {
+  const manifest = readManifest(dir);
+  return REFERENCE_PLUGINS.filter(
+    (name) => !manifest?.entries.some((entry) => entry.name === name) && isOwnFile(join(dir, name), manifest),
+  );
+}
+
+/** Converts `dir` for a release before 0.5.0, which has no `firewall` plugin and maintains only the manifest's names. */
+export function restoreEarlierLayout(files: Files, dir: string): void {
+  moveBackupsIn(dir);
+  const manifest = readManifest(dir);
+  for (const name of listProvidedPlugins(dir)) {
+    if (name !== "loopback") rmSync(join(dir, name));
+    else if (existsSync(join(dir, "dcos"))) {
+      if (manifest) writeManifest(files, dir, { ...manifest, entries: [...manifest.entries, { name, saved: false }] });
+      replaceWithLink(join(dir, "dcos"), join(dir, name));
+    }
   }
 }
 
@@ -125,24 +196,31 @@ export function uninstallPlugins(dir: string): InstallStep[] {
       remedy: "specify the installation directory with --dir",
     });
   }
+  moveBackupsIn(dir);
   const steps = manifest.entries.map(({ name, saved }): InstallStep => {
     const path = join(dir, name);
-    const present = existsSync(path);
-    if (present && statSync(path).ino !== manifest.inode && !isOriginal(dir, name)) {
-      rmSync(savedPath(dir, name), { force: true });
+    if (isReplacedByOther(dir, name, manifest)) {
+      rmSync(innerBackupPath(dir, name), { force: true });
       return { name, did: "left alone" };
     }
     // The backup may be missing. If the original plugin was a link from the dcos-net package, removing the package
     // deletes the backup too.
-    if (saved && lstatSync(savedPath(dir, name), { throwIfNoEntry: false }) !== undefined) {
-      renameSync(savedPath(dir, name), path);
+    if (saved && lstatSync(innerBackupPath(dir, name), { throwIfNoEntry: false }) !== undefined) {
+      renameSync(innerBackupPath(dir, name), path);
       // After an interrupted installation, both names may refer to the original. rename(2) then does nothing.
-      rmSync(savedPath(dir, name), { force: true });
+      rmSync(innerBackupPath(dir, name), { force: true });
       return { name, did: "original put back" };
     }
     rmSync(path, { force: true });
     return { name, did: "removed" };
   });
+  // If the package's plugins are back, the package still provides the reference names.
+  const main = join(dir, "dcos");
+  const isPackaged = existsSync(main) && PACKAGED_PROGRAM.test(realpathSync(main));
+  for (const name of isPackaged ? [] : listProvidedPlugins(dir)) {
+    rmSync(join(dir, name));
+    steps.push({ name, did: "removed" });
+  }
   removeUnfinished(dir);
   rmSync(join(dir, PROGRAM), { force: true });
   rmSync(join(dir, MANIFEST));
@@ -151,7 +229,7 @@ export function uninstallPlugins(dir: string): InstallStep[] {
 
 /** Removes temporary files left by killed installations. Each can be as large as the executable. */
 function removeUnfinished(dir: string): void {
-  const managedNames: readonly string[] = [".dcos-net", MANIFEST, ...OWN_PLUGINS, ...REFERENCE_PLUGINS];
+  const managedNames: readonly string[] = [".dcos-net", MANIFEST, ...PLUGIN_NAMES];
   for (const file of readdirSync(dir)) {
     const [, name = "", pid] = /^(.+)\.(\d+)\.tmp$/.exec(file) ?? [];
     if (managedNames.includes(name) && identifyProcess(Number(pid)) === undefined)
@@ -164,27 +242,24 @@ function saveOriginal(dir: string, name: string, previousManifest: Manifest | un
   const path = join(dir, name);
   const entry = previousManifest?.entries.find((candidate) => candidate.name === name);
   if (!existsSync(path)) return entry?.saved ?? false;
-  if (entry !== undefined && statSync(path).ino === previousManifest?.inode) return entry.saved;
-  rmSync(savedPath(dir, name), { force: true });
-  linkSync(path, savedPath(dir, name));
+  if (isOwnFile(path, previousManifest)) return entry?.saved ?? false;
+  rmSync(innerBackupPath(dir, name), { force: true });
+  linkSync(path, innerBackupPath(dir, name));
   return true;
 }
 
 function isOriginal(dir: string, name: string): boolean {
-  const saved = savedPath(dir, name);
+  const saved = innerBackupPath(dir, name);
   return existsSync(saved) && statSync(saved).ino === statSync(join(dir, name)).ino;
 }
 
-/** Backups are hidden files, so that runtimes do not treat them as plugins. */
-function savedPath(dir: string, name: string): string {
-  return join(dir, `.${name}.dcos-net-saved`);
-}
-
-function replaceWithLink(stagedFile: string, path: string): void {
+function replaceWithLink(stagedFile: string, path: string, link: (from: string, to: string) => void = linkSync): void {
   const temporary = `${path}.${process.pid}.tmp`;
   rmSync(temporary, { force: true });
-  linkSync(stagedFile, temporary);
+  link(stagedFile, temporary);
   renameSync(temporary, path);
+  // rename(2) does nothing if both names refer to the same file.
+  rmSync(temporary, { force: true });
 }
 
 function readManifest(dir: string): Manifest | undefined {
@@ -199,7 +274,7 @@ function readManifest(dir: string): Manifest | undefined {
       tried: `read ${path}`,
       said: messageOf(error),
       remedy:
-        "remove the dcos-net plugins and this file manually; each plugin that dcos-net replaced is saved in the same directory as .NAME.dcos-net-saved",
+        "remove the dcos-net plugins and this file manually; each plugin that dcos-net replaced is saved in ../.DIRECTORY.dcos-net-saved, or in the same directory as .NAME.dcos-net-saved",
     });
   }
 }

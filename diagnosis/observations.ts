@@ -277,4 +277,6 @@ export interface DisconnectedContainer extends Pick<ContainerFault, "container" 
   readonly change: string;
   /** Set if the change is on the host. */
   readonly command?: string;
+  /** Set if the container cannot have made the change on purpose, and no command on the host undoes it. */
+  readonly remedy?: string;
 }

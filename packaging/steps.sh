@@ -30,6 +30,23 @@ before_first_install() {
 # The default plugin directory of containerd, CRI-O and Mesos. The package owns no files there, because dpkg would
 # remove /opt along with the last one.
 plugin_dir=/opt/cni/bin
+relay=/usr/lib/dcos-net/cni-relay
+reference_plugins="bridge firewall host-local loopback portmap"
+
+is_relay_copy() { [ -n "$(find "$1" -type f -size -128k 2>/dev/null)" ] && grep -qF .dcos-net-program "$1"; }
+
+# Adds the reference plugins that are missing, and updates those added earlier. They are copies, because a later `cp` of
+# the reference plugins would write through a link. If `cni install` manages the directory, it does the same.
+provide_reference_plugins() {
+  [ ! -e "$plugin_dir/.dcos-net.json" ] || return 0
+  for name in $reference_plugins; do
+    plugin=$plugin_dir/$name
+    if [ -e "$plugin" ] || [ -L "$plugin" ]; then is_relay_copy "$plugin" || continue; fi
+    if [ -f "$relay" ]; then cp "$relay" "$plugin.$$.tmp"; else ln -s /usr/bin/dcos-net "$plugin.$$.tmp"; fi
+    [ -L "$plugin.$$.tmp" ] || chmod 755 "$plugin.$$.tmp"
+    mv -f "$plugin.$$.tmp" "$plugin"
+  done
+}
 
 link_plugins() {
   mkdir -p "$plugin_dir"
@@ -40,14 +57,21 @@ link_plugins() {
 
 unlink_plugins() {
   [ -d "$plugin_dir" ] || return 0
-  find "$plugin_dir" -maxdepth 1 \( -lname /usr/bin/dcos-net -o -lname /usr/lib/dcos-net/cni-relay \) -delete
-  rmdir "$plugin_dir" "${plugin_dir%/*}" 2>/dev/null || true
+  backup_dir=${plugin_dir%/*}/.${plugin_dir##*/}.dcos-net-saved
+  for directory in "$plugin_dir" "$backup_dir"; do
+    [ ! -d "$directory" ] || find "$directory" -maxdepth 1 \( -lname /usr/bin/dcos-net -o -lname "$relay" \) -delete
+  done
+  for name in $reference_plugins; do
+    if [ ! -e "$plugin_dir/.dcos-net.json" ] && is_relay_copy "$plugin_dir/$name"; then rm "$plugin_dir/$name"; fi
+  done
+  rmdir "$backup_dir" "$plugin_dir" "${plugin_dir%/*}" 2>/dev/null || true
 }
 
 # Restarts the agent only if it is running.
 after_install() {
   rm -f "$cleanup_program"
   link_plugins
+  provide_reference_plugins
   if [ -f "$local_units/$unit" ]; then
     echo "$local_units/$unit overrides the packaged unit; delete it to use the packaged one"
   fi

@@ -22,8 +22,6 @@ const FAILOVER_UNIT = "dcos-net-dns-failover.service";
 const ROOT = join(import.meta.dir, "..");
 const RELAY = "lib/dcos-net/cni-relay";
 export const DOC = "usr/share/doc/dcos-net";
-/** The plugins to package. `loopback` is omitted, because the distribution's CNI plugin package owns that file. */
-const PLUGINS = OWN_PLUGINS.filter((name) => name !== "loopback");
 
 /** Paths that differ between distributions. */
 export interface Layout {
@@ -128,7 +126,8 @@ export function stage(
   }
   const plugin = relay === undefined ? "bin/dcos-net" : RELAY;
   mkdirSync(join(directory, layout.plugins), { recursive: true });
-  for (const name of PLUGINS) {
+  // The distribution's CNI plugin package owns the reference names in this directory.
+  for (const name of OWN_PLUGINS) {
     symlinkSync(relative(layout.plugins, `usr/${plugin}`), join(directory, layout.plugins, name));
     paths.push(`${layout.plugins}/${name}`);
   }

@@ -1,5 +1,6 @@
 import { linkSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { PLUGIN_NAMES } from "../cni/names.ts";
 import { compile } from "./compile.ts";
 import { generateNotices, NOTICES } from "./notices.ts";
 import { buildPage } from "./page.ts";
@@ -10,9 +11,6 @@ import { buildPage } from "./page.ts";
 const ROOT = join(import.meta.dir, "..");
 const EXECUTABLE = join(ROOT, "dist/dcos-net");
 const LINKS = join(ROOT, "dist/cni");
-const OWN_NAMES = ["dcos", "dcos-ipam", "dcos-l4lb", "dcos-portmap", "mesos-cni-port-mapper"];
-const REFERENCE_NAMES = ["bridge", "host-local", "loopback", "portmap"];
-const PLUGINS = [...OWN_NAMES, ...REFERENCE_NAMES];
 
 /**
  * Creates the plugin links. They are hard links, so `cp -a` and `tar` store the executable only once. Each link is
@@ -20,7 +18,7 @@ const PLUGINS = [...OWN_NAMES, ...REFERENCE_NAMES];
  */
 function link(): void {
   mkdirSync(LINKS, { recursive: true });
-  for (const name of PLUGINS) {
+  for (const name of PLUGIN_NAMES) {
     const temporary = join(LINKS, `.${name}.${process.pid}.tmp`);
     linkSync(EXECUTABLE, temporary);
     renameSync(temporary, join(LINKS, name));
@@ -34,4 +32,4 @@ const bundledFiles = [...(await buildPage()), ...compile(EXECUTABLE)];
 writeFileSync(join(ROOT, NOTICES), generateNotices(bundledFiles));
 link();
 const megabytes = Math.round(statSync(EXECUTABLE).size / 1e6);
-console.log(`built dist/dcos-net (${megabytes} MB) and the plugin links in dist/cni: ${PLUGINS.join(", ")}`);
+console.log(`built dist/dcos-net (${megabytes} MB) and the plugin links in dist/cni: ${PLUGIN_NAMES.join(", ")}`);

@@ -23,6 +23,8 @@ const PROCESS_RELATIVE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|st
 export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   const { name, env, stdin } = call;
   if (!isPluginName(name) || !canRunInServer(call, shared)) return DECLINED;
+  // With several plugin directories, `firewall` can run an external plugin.
+  if (name === "firewall" && call.env["CNI_PATH"]?.includes(":")) return DECLINED;
   const printed = { stdout: "", stderr: "" };
   const status = serve(
     { name, via: "server", load: () => ({ plugin: pluginFor(name), answer: executeCall }) },

@@ -13,9 +13,10 @@ import {
   type InstallStep,
   installPlugins,
   OWN_PLUGINS,
-  REFERENCE_PLUGINS,
+  REPLACEABLE_PLUGINS,
   uninstallPlugins,
 } from "../cni-install.ts";
+import { listInnerBackups } from "../plugin-backups.ts";
 import { buildSampleConfig, RUNTIMES, type Runtime } from "./cni-samples.ts";
 import { chooseBridgeName, findFreeSubnet, findSubnetConflicts } from "./cni-subnet.ts";
 
@@ -33,15 +34,20 @@ export function addCni(program: Command, app: App): void {
     .option("--dir <dir>", "the runtime's plugin directory", DEFAULT_PLUGIN_DIR)
     .option(
       "--as <names>",
-      "also replace these reference plugins: bridge,host-local,portmap",
+      "also replace these reference plugins: bridge,host-local,loopback,portmap",
       withUsageErrors(parseReferenceNames),
     )
     .option("--json", "print JSON")
-    .addHelpText("after", "\nExisting files are backed up. To restore them, run `dcos-net cni uninstall`.")
+    .addHelpText(
+      "after",
+      "\nThe command also adds the reference plugins that the directory lacks. Replaced\nfiles are backed up. To restore them, run `dcos-net cni uninstall`.",
+    )
     .action(({ dir, as = [], json = false }: InstallOptions) => {
       const names = [...OWN_PLUGINS, ...as];
       const steps = installPlugins(app.files, executable(), resolve(dir), names);
       show(app.out, json, steps, formatSteps);
+      const inside = listInnerBackups(dir);
+      if (inside.length > 0) app.out.note(`the backups of ${inside.join(", ")} stay in ${dir} as hidden files`);
     });
   cni
     .command("uninstall")
@@ -102,11 +108,11 @@ function parseNetworkName(name: string): string {
 function parseReferenceNames(list: string): string[] {
   const names = list.split(",").map((name) => name.trim());
   for (const name of names) {
-    if (REFERENCE_PLUGINS.some((known) => known === name)) continue;
-    const suggestion = findClosestMatch(name, REFERENCE_PLUGINS);
+    if (REPLACEABLE_PLUGINS.some((known) => known === name)) continue;
+    const suggestion = findClosestMatch(name, REPLACEABLE_PLUGINS);
     throw new NetError("invalid", {
       tried: `install as ${JSON.stringify(name.slice(0, 60))}`,
-      said: `the supported names are ${REFERENCE_PLUGINS.join(", ")}`,
+      said: `the supported names are ${REPLACEABLE_PLUGINS.join(", ")}`,
       remedy: suggestion === undefined ? "use a supported name" : `did you mean "${suggestion}"?`,
     });
   }

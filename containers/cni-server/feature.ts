@@ -3,6 +3,7 @@ import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { counter, labelled, type Metric } from "../../agent/http/metric.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import { CHILD_LISTENERS } from "../../agent/listeners/feature.ts";
+import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
 import { CNI_SERVER_RULES, type CniServerObservations, type CniServerReport } from "./rules.ts";
 import { isCniServerEnabled, spawnCniServer } from "./start.ts";
 import { CniServerSupervisor } from "./supervisor.ts";
@@ -42,6 +43,10 @@ const FINDINGS: FeatureFindings<CniServerObservations> = {
   observe: (state) => ({ cniServer: CNI_SERVER_STATE.read(state) }),
 };
 
+async function listRollbackEffects(context: RollbackContext): Promise<RollbackEffect[]> {
+  return (await import("./rollback.ts")).listRollbackEffects(context);
+}
+
 /**
  * The CNI server: a child process that executes the CNI calls that the relay (cni/relay/relay.c) forwards to it. The
  * server exits with the agent, so this feature has no managed resources.
@@ -55,6 +60,9 @@ export const cniServerFeature: Feature = {
     const supervisor = new CniServerSupervisor({ spawn: spawnCniServer, retries, clock, log });
     return { state: CNI_SERVER_STATE.provide(() => supervisor.report()), stop: () => supervisor.stop() };
   },
+  // The plugin directory needs the same conversion for releases with and without this feature.
+  rollback: listRollbackEffects,
+  handOver: listRollbackEffects,
   metrics: METRICS,
   findings: FINDINGS,
   extensions: [CHILD_LISTENERS.add((state) => CNI_SERVER_STATE.read(state)?.status?.listener)],

@@ -26,13 +26,14 @@ import { ContainerChanges } from "./container-changes.ts";
 import { ContainerFaults } from "./container-faults.ts";
 import { ContainerInspector } from "./container-inspector.ts";
 import type { ContainerInspection } from "./containers.ts";
+import { UnlinkedAllocations } from "./unlinked-allocations.ts";
 
 /** Grace period for a new task to start listening. */
 const LISTEN_GRACE_MS = 10_000;
 const RECHECK_MS = 1000;
 const CONNECT_MS = 1000;
 
-type Host = Pick<FeatureContext, "kernel" | "clock" | "config">;
+type Host = Pick<FeatureContext, "kernel" | "files" | "clock" | "config">;
 
 /** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
 export class ContainerProblems {
@@ -40,6 +41,7 @@ export class ContainerProblems {
   exist = false;
   readonly #host: Host;
   readonly #inspector: ContainerInspector;
+  readonly #unlinked: UnlinkedAllocations;
   readonly #changes = new ContainerChanges();
   readonly #faults = new ContainerFaults();
   readonly #checks = new BackendChecks(
@@ -49,6 +51,7 @@ export class ContainerProblems {
   constructor(host: Host) {
     this.#host = host;
     this.#inspector = new ContainerInspector(host.kernel);
+    this.#unlinked = new UnlinkedAllocations(host.kernel, host.files);
   }
 
   async find(cluster: Cluster, state: ApiState): Promise<Observations> {
@@ -61,7 +64,10 @@ export class ContainerProblems {
     const isSuspect = this.#changes.update(inspections).length > 0;
     if (isSuspect) await Bun.sleep(RECHECK_MS);
     const problems = {
-      disconnectedContainers: isSuspect ? this.#changes.update(await this.#inspector.inspect(bridges, true)) : [],
+      disconnectedContainers: [
+        ...(isSuspect ? this.#changes.update(await this.#inspector.inspect(bridges, true)) : []),
+        ...(await this.#unlinked.find()),
+      ],
       containerFaults: await this.#faults.update(kernel, inspections),
       missingListeners: await this.#checks.confirmMissing(
         findMissingListeners(inspections, state),

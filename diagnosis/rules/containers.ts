@@ -54,17 +54,17 @@ export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "container-disconnected",
     severity: "failing",
     *find({ disconnectedContainers = [], containerHolders = [] }) {
-      for (const { container, address, change, command } of disconnectedContainers) {
+      for (const { container, address, change, command, remedy } of disconnectedContainers) {
         yield addWorkload(containerHolders, address, {
           object: describeContainer({ container, address }),
           cause: `the container's network has changed: ${change}`,
           remedy:
             command === undefined
-              ? "unless the change is intended, undo it in the container or restart the container"
+              ? (remedy ?? "unless the change is intended, undo it in the container or restart the container")
               : `bring the link up: \`${command}\``,
           impact: `connections from and to container ${container} fail`,
           // A workload may change its own namespace on purpose.
-          ...(command === undefined && { severity: "degraded", area: "application" }),
+          ...((command ?? remedy) === undefined && { severity: "degraded", area: "application" }),
         });
       }
     },

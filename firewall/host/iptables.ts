@@ -6,9 +6,11 @@ import type { AllowedTraffic } from "./opening.ts";
 const TABLE = "filter";
 /** Maps built-in chains to the chains that dcos-net adds, which follow iptables naming conventions. */
 export const OWN_CHAINS = { FORWARD: "DCOS-NET", INPUT: "DCOS-NET-INPUT" } as const;
+/** The chains of the `firewall` plugin, which FORWARD calls first and last. */
+export const CNI_CHAINS = { admin: "DCOS-NET-CNI-ADMIN", accept: "DCOS-NET-CNI" } as const;
 type BuiltInChain = keyof typeof OWN_CHAINS;
 /** Docker's bridge names. */
-const DOCKER_BRIDGES = ["docker0", "br-*"];
+export const DOCKER_BRIDGES = ["docker0", "br-*"];
 /** The final ufw chains, which log and reject unmatched packets. */
 const UFW_END = /^ufw6?-(?:after-logging|reject|track)-/;
 
@@ -43,7 +45,8 @@ export function openIptables(kernel: Kernel, opening: AllowedTraffic): boolean {
 export function buildIptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): string[] {
   const chains = nftables.chains(family, TABLE) ?? [];
   const tableRef = `${family} ${TABLE}`;
-  return Object.entries(OWN_CHAINS).flatMap(([caller, name]) => {
+  const pluginChains = Object.values(CNI_CHAINS).map((name) => ["FORWARD", name] as const);
+  return [...Object.entries(OWN_CHAINS), ...pluginChains].flatMap(([caller, name]) => {
     if (!chains.includes(name)) return [];
     const calls = nftables.rules(family, TABLE, caller).filter(({ target }) => target === name);
     return [
@@ -79,7 +82,7 @@ export function buildIptablesCommands(
 }
 
 /** Places the jump after all rules except ufw's final chains. */
-function buildJumpCommands(chain: string, name: string, rules: readonly NftRule[]): string[] {
+export function buildJumpCommands(chain: string, name: string, rules: readonly NftRule[]): string[] {
   const jumpIndex = rules.findLastIndex(({ target }) => target === name);
   const isEnd = ({ target }: NftRule): boolean => target !== undefined && UFW_END.test(target);
   if (jumpIndex >= 0 && rules.slice(jumpIndex + 1).every(isEnd)) return [];

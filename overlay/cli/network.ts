@@ -152,6 +152,12 @@ async function change(app: App, action: keyof typeof VERBS, name: string, option
           ...(action === "delete" ? [] : [`For details, run: dcos-net network inspect ${network.name}`]),
         ]),
   ]);
+  if (action === "create" && !result.dryRun && hasNomad(app))
+    app.out.note(`Nomad finds cni/${name} only after you send SIGHUP to each client: systemctl reload nomad`);
+}
+
+function hasNomad({ files }: App): boolean {
+  return Bun.which("nomad") !== null || files.stat("/etc/nomad.d") !== undefined;
 }
 
 function formatRanges({ subnet, prefix, subnet6, prefix6 }: NetworkSpec): string {

@@ -44,7 +44,7 @@ describePeer(
       await machine.script(`ip link add eth0 up type veth peer name switch; ip link set switch up
         ip address add 10.0.0.1/24 dev eth0; iptables-legacy -t nat -N M-DCOS
         mkdir -p ${ROOT}/active ${ROOT}/packages/cni--{1,2}; ln -s ${ROOT}/packages/cni--1 ${ACTIVE}
-        echo original >${ROOT}/packages/cni--2/loopback; chown -R 1000 ${ROOT}/packages
+        echo original >${ROOT}/packages/cni--2/dcos-l4lb; chown -R 1000 ${ROOT}/packages
         setpriv --bounding-set ${CAPABILITIES} ${DCOS_NET} agent >/run/agent.log 2>&1 &`);
       await waitFor(`test -x ${ACTIVE}/loopback && ${DCOS_NET} status`);
     });
@@ -55,7 +55,7 @@ describePeer(
       await waitFor(`${DCOS_NET} status | grep 'NOT HEALTHY: Mesos cannot start'`);
       await machine.script(`test ! -e ${ACTIVE}; ln -s ${ROOT}/packages/cni--2 ${ACTIVE}`);
       await waitFor(`test -x ${ACTIVE}/dcos && test -z "$(ls -A ${ROOT}/packages/cni--1)" && ${DCOS_NET} status`);
-      expect(await machine.read(`${ROOT}/packages/cni--2/.loopback.dcos-net-saved`)).to.equal("original\n");
+      expect(await machine.read(`${ROOT}/packages/cni--2/.dcos-l4lb.dcos-net-saved`)).to.equal("original\n");
     });
 
     for (const config of [{ ...BRIDGE, type: "dcos" }, MAPPER]) {

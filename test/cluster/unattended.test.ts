@@ -63,10 +63,13 @@ describeLab("unattended installation", function () {
     await retry(() => b.must("grep 'waiting: cannot resolve' /run/join.log"));
     await b.must(`echo ${a.address} node-a >/etc/hosts`);
     await retry(() => b.must("grep 'waiting: cannot connect' /run/join.log"));
-    await a.must("rm -rf /opt/cni/bin; mkdir -p /opt/cni/bin; cp /bin/true /opt/cni/bin/loopback");
+    await a.must(
+      "rm -rf /opt/cni/bin; mkdir -p /opt/cni/bin; cd /opt/cni/bin; cp /bin/true loopback; cp loopback dcos-l4lb",
+    );
     expect(await a.must(`${INIT} 2>&1`))
-      .to.contain("replaced the host's own loopback;")
+      .to.contain("replaced the host's own dcos-l4lb;")
       .and.not.contain(token);
+    await a.must("cmp /bin/true /opt/cni/bin/loopback");
     expect((await joining).code, await b.must("cat /run/join.log")).to.equal(0);
     expect(JSON.parse(await b.must(`cat ${CONFIG}`)).join).to.equal(`node-a,${a.address}`);
   });
