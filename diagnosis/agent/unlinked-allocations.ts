@@ -28,10 +28,10 @@ export class UnlinkedAllocations {
     Bun.file(`/proc/${pid}/environ`).slice(0, MAX_ENVIRONMENT_BYTES).text(),
   );
 
-  constructor(kernel: Kernel, files: Pick<Files, "list">, resultDir = RESULT_DIR) {
+  constructor(kernel: Kernel, files: Pick<Files, "list">) {
     this.#kernel = kernel;
     this.#scan = memoUntilChange(kernel, () => ({
-      networks: listResultsWithoutLink(kernel, files.list(resultDir)),
+      networks: listResultsWithoutLink(kernel, files.list(RESULT_DIR)),
       isClear: false,
     }));
   }

@@ -164,7 +164,12 @@ write_agent_config() {
   for name in dcos bridge host-local loopback; do
     echo '{"cniVersion":"1.0.0"}' | CNI_COMMAND=VERSION "plugins/$name" | jq -e '.supportedVersions | index("1.1.0")'
   done
+  for name in bridge firewall host-local loopback portmap; do
+    [[ "$("plugins/$name" 2>&1)" == "CNI $name plugin v1."* ]]
+  done
+  [ "$(cat .plugins.dcos-net-saved/bridge)" = original ]
   "$PROGRAM" cni uninstall --dir plugins
+  [ ! -e .plugins.dcos-net-saved ]
   [ "$(ls -A plugins)" = bridge ]
   [ "$(cat plugins/bridge)" = original ]
 }

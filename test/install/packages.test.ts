@@ -161,6 +161,8 @@ describe("packages on a bare host that was set up with the archive of the first 
     };
     await rpm("--install", file(1));
     await rpm("--verify", "dcos-net");
+    for (const name of ["bridge", "firewall", "host-local", "loopback", "portmap"])
+      expect(await root.must(`test ! -L /opt/cni/bin/${name}; /opt/cni/bin/${name} 2>&1`)).to.include(`CNI ${name} `);
     await root.must(`
       mkdir -p /etc/dcos-net/tasks
       (umask 077; head -c 32 /dev/urandom | base64 >/etc/dcos-net/secret)

@@ -11,7 +11,13 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { installPlugins, listForeignPlugins, uninstallPlugins } from "../../../containers/cni-install.ts";
+import { REFERENCE_PLUGINS } from "../../../cni/names.ts";
+import {
+  installPlugins,
+  listForeignPlugins,
+  restoreEarlierLayout,
+  uninstallPlugins,
+} from "../../../containers/cni-install.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 
@@ -37,7 +43,7 @@ describe("installing the CNI plugins", () => {
       readdirSync(dir)
         .filter((name) => !name.startsWith("."))
         .sort(),
-    ).to.deep.equal(["dcos", "loopback"]);
+    ).to.deep.equal(["dcos", ...REFERENCE_PLUGINS].sort());
     expect(statSync(join(dir, "dcos")).ino).to.equal(statSync(join(dir, "loopback")).ino);
     expect(statSync(join(dir, "dcos")).mode & 0o777).to.equal(0o755);
   });
@@ -50,6 +56,7 @@ describe("installing the CNI plugins", () => {
     expect(install(["dcos", "bridge"])).to.deep.equal([
       { name: "dcos", did: "installed" },
       { name: "bridge", did: "installed, original saved" },
+      ...["firewall", "host-local", "loopback", "portmap"].map((name) => ({ name, did: "installed" })),
     ]);
     expect(content("bridge")).to.equal("one");
     uninstallPlugins(dir);
@@ -62,13 +69,13 @@ describe("installing the CNI plugins", () => {
     install(["dcos"]);
     writeFileSync(join(directory, "dcos-net"), "packaged");
     symlinkSync(join(directory, "dcos-net"), join(dir, "dcos-ipam"));
-    writeFileSync(join(dir, "loopback"), "original");
+    linuxFiles.replace(join(dir, "loopback"), "original");
     expect(listForeignPlugins(dir, ["dcos", "dcos-ipam", "dcos-l4lb", "loopback"])).to.deep.equal(["loopback"]);
   });
 
   it("removes only the temporary files of killed installations", () => {
     const beyondPidMax = 2 ** 23;
-    const kept = [`bridge.${process.pid}.tmp`, `other.${beyondPidMax}.tmp`];
+    const kept = [`bridge.${process.ppid}.tmp`, `other.${beyondPidMax}.tmp`];
     linuxFiles.makeDirectory(dir);
     for (const step of [() => install(["dcos"]), () => uninstallPlugins(dir)]) {
       const left = [".dcos-net", ".dcos-net.json", "dcos"].map((name) => `${name}.${beyondPidMax}.tmp`);
@@ -95,7 +102,9 @@ describe("installing the CNI plugins", () => {
     writeFileSync(join(dir, "bridge"), "original");
     install(["bridge"]);
     linuxFiles.replace(join(dir, "bridge"), "newer package");
-    expect(uninstallPlugins(dir)).to.deep.equal([{ name: "bridge", did: "left alone" }]);
+    expect(uninstallPlugins(dir).filter(({ did }) => did !== "removed")).to.deep.equal([
+      { name: "bridge", did: "left alone" },
+    ]);
     expect(readdirSync(dir)).to.deep.equal(["bridge"]);
     expect(content("bridge")).to.equal("newer package");
   });
@@ -115,6 +124,80 @@ describe("installing the CNI plugins", () => {
     uninstallPlugins(dir);
     expect(readdirSync(dir)).to.deep.equal(["bridge"]);
     expect(content("bridge")).to.equal("original");
+  });
+
+  describe("with the relay", () => {
+    const OUTER = "../.bin.dcos-net-saved";
+    const relay = (release: number) => `relay ${release} for .dcos-net-program`;
+    const installRelay = (release: number, ...replaced: string[]) =>
+      installPlugins(linuxFiles, executable, dir, ["dcos", ...replaced], new TextEncoder().encode(relay(release)));
+    const listBackups = () => readdirSync(dir).filter((name) => name.endsWith("-saved"));
+    beforeEach(() => {
+      linuxFiles.makeDirectory(dir);
+      writeFileSync(join(dir, "bridge"), "original");
+    });
+
+    it("adds and updates the missing reference plugins, but no file or link of another vendor", () => {
+      symlinkSync("/nonexistent", join(dir, "portmap"));
+      installRelay(1);
+      const skipped = installRelay(2).filter(({ did }) => did === "left alone");
+      expect(skipped.map(({ name }) => name)).to.deep.equal(["bridge", "portmap"]);
+      expect(["bridge", "firewall", "loopback"].map(content)).to.deep.equal(["original", relay(2), relay(2)]);
+      expect(statSync(join(dir, "firewall")).mode & 0o777).to.equal(0o755);
+      uninstallPlugins(dir);
+      expect(readdirSync(dir)).to.have.members(["bridge", "portmap"]);
+    });
+
+    it("survives and keeps reference plugins that are later copied over its own", () => {
+      installRelay(1, "bridge");
+      writeFileSync(join(dir, "firewall"), "reference");
+      linuxFiles.replace(join(dir, "bridge"), "reference");
+      expect(["dcos", "loopback"].map(content)).to.deep.equal([relay(1), relay(1)]);
+      installRelay(2);
+      uninstallPlugins(dir);
+      expect(readdirSync(dir).map(content)).to.deep.equal(["reference", "reference"]);
+      expect(readdirSync(directory)).to.have.members(["bin", "program"]);
+    });
+
+    it("does not back up a plugin that it has added", () => {
+      installRelay(1);
+      expect(installRelay(1, "portmap")).to.deep.include({ name: "portmap", did: "installed" });
+      uninstallPlugins(dir);
+      expect(readdirSync(dir)).to.deep.equal(["bridge"]);
+    });
+
+    it("converts the directory for an earlier release and back", () => {
+      installRelay(1, "bridge");
+      expect([listBackups(), content(`${OUTER}/bridge`)]).to.deep.equal([[], "original"]);
+      restoreEarlierLayout(linuxFiles, dir);
+      expect(content(".bridge.dcos-net-saved")).to.equal("original");
+      expect(readdirSync(dir).filter((name) => !name.startsWith("."))).to.have.members(["bridge", "dcos", "loopback"]);
+      const { inode, entries } = JSON.parse(content(".dcos-net.json"));
+      expect(entries).to.deep.include({ name: "loopback", saved: false });
+      expect(statSync(join(dir, "loopback")).ino).to.equal(inode);
+      installRelay(2);
+      expect([listBackups(), content(`${OUTER}/bridge`)]).to.deep.equal([[], "original"]);
+      expect(statSync(join(dir, "loopback")).nlink).to.equal(1);
+    });
+
+    for (const place of ["inside", "outside", "inside because no other place is usable"]) {
+      it(`restores a backup from ${place}`, () => {
+        if (place.endsWith("usable")) writeFileSync(join(dir, OUTER), "");
+        installRelay(1, "bridge");
+        if (place === "inside") restoreEarlierLayout(linuxFiles, dir);
+        expect(listBackups()).to.have.length(place === "outside" ? 0 : 1);
+        uninstallPlugins(dir);
+        expect(readdirSync(dir).map(content)).to.deep.equal(["original"]);
+      });
+    }
+
+    it("keeps the reference names if the package's plugins return", () => {
+      writeFileSync(join(directory, "dcos-net"), "packaged");
+      symlinkSync("../dcos-net", join(dir, "dcos"));
+      installRelay(1);
+      uninstallPlugins(dir);
+      expect(["dcos", "loopback"].map(content)).to.deep.equal(["packaged", relay(1)]);
+    });
   });
 
   it("fails to uninstall if nothing is installed", () => {
