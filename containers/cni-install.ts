@@ -6,7 +6,6 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   realpathSync,
   renameSync,
   rmSync,
@@ -97,7 +96,7 @@ export function installPlugins(
       .filter((name) => ![...entries, ...others].some((entry) => entry.name === name))
       .map((name): InstallStep => {
         const path = join(dir, name);
-        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined;
+        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined && !wouldHideFromNomad(dir, name);
         if (!isFree && !isOwnFile(path, previousManifest)) return { name, did: "left alone" };
         // `cp` writes into an existing file, so a later copy of the reference plugin must not reach the other names.
         replaceWithLink(stagedFile, path, relay === undefined ? linkSync : copyFileSync);
@@ -111,6 +110,11 @@ export function installPlugins(
   } finally {
     rmSync(stagedFile, { force: true });
   }
+}
+
+/** Nomad searches /usr/libexec/cni second. Runtimes that do not search it need only `loopback` for their own setup. */
+function wouldHideFromNomad(dir: string, name: string): boolean {
+  return dir === DEFAULT_PLUGIN_DIR && name !== "loopback" && existsSync(`/usr/libexec/cni/${name}`);
 }
 
 /** Returns the entries that an installation of other `names` updates, and deletes the backups of the rest. */
@@ -132,7 +136,7 @@ function keepEarlierEntries(
 function isOwnFile(path: string, manifest: Manifest | undefined): boolean {
   const file = lstatSync(path, { throwIfNoEntry: false });
   if (file === undefined || !file.isFile()) return false;
-  return file.ino === manifest?.inode || (file.size < MAX_RELAY_BYTES && readFileSync(path).includes(PROGRAM));
+  return file.ino === manifest?.inode || (file.size < MAX_RELAY_BYTES && readText(path)?.includes(PROGRAM) === true);
 }
 
 function isReplacedByOther(dir: string, name: string, manifest: Manifest | undefined): boolean {

@@ -41,7 +41,12 @@ provide_reference_plugins() {
   [ ! -e "$plugin_dir/.dcos-net.json" ] || return 0
   for name in $reference_plugins; do
     plugin=$plugin_dir/$name
-    if [ -e "$plugin" ] || [ -L "$plugin" ]; then is_relay_copy "$plugin" || continue; fi
+    if [ -e "$plugin" ] || [ -L "$plugin" ]; then
+      is_relay_copy "$plugin" || continue
+    elif [ "$name" != loopback ] && [ -e "/usr/libexec/cni/$name" ]; then
+      # Nomad searches that directory second, so a copy would hide the plugin that it uses.
+      continue
+    fi
     if [ -f "$relay" ]; then cp "$relay" "$plugin.$$.tmp"; else ln -s /usr/bin/dcos-net "$plugin.$$.tmp"; fi
     [ -L "$plugin.$$.tmp" ] || chmod 755 "$plugin.$$.tmp"
     mv -f "$plugin.$$.tmp" "$plugin"

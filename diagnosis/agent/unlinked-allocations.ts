@@ -1,3 +1,4 @@
+import { open } from "node:fs/promises";
 import { listActiveNetns, listProcessesIn, netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inNamespace } from "../../kernel/netns/in-namespace.ts";
@@ -24,9 +25,7 @@ export class UnlinkedAllocations {
   /** Returns the same object until the kernel's revision changes, which happens at least once a minute. */
   readonly #scan;
   /** Reading a process's memory can hang, like reading its files. */
-  readonly #environments = new ResolvConfReader((pid) =>
-    Bun.file(`/proc/${pid}/environ`).slice(0, MAX_ENVIRONMENT_BYTES).text(),
-  );
+  readonly #environments = new ResolvConfReader(readEnvironment);
 
   constructor(kernel: Kernel, files: Pick<Files, "list">) {
     this.#kernel = kernel;
@@ -78,7 +77,7 @@ export class UnlinkedAllocations {
   }
 }
 
-/** Returns the networks by allocation ID. The links of other vendors' plugins have no alias, so they count as missing. */
+/** Returns the networks by allocation ID. Other vendors' links have no alias, so they count as missing. */
 function listResultsWithoutLink(kernel: Kernel, fileNames: readonly string[]): Map<string, string> {
   const results = fileNames.flatMap((name) => {
     const [, network, id] = RESULT_NAME.exec(name) ?? [];
@@ -91,4 +90,10 @@ function listResultsWithoutLink(kernel: Kernel, fileNames: readonly string[]): M
 /** Tunnel modules add a device such as `sit0` to every namespace, which stays down. */
 function hasLink(inside: Kernel): boolean {
   return inside.links().some(({ name, up, kind }) => name !== "lo" && (up || kind === "veth"));
+}
+
+async function readEnvironment(pid: number): Promise<string> {
+  await using file = await open(`/proc/${pid}/environ`);
+  const { buffer, bytesRead } = await file.read(new Uint8Array(MAX_ENVIRONMENT_BYTES), 0, MAX_ENVIRONMENT_BYTES, 0);
+  return new TextDecoder().decode(buffer.subarray(0, bytesRead));
 }
