@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { identifyProcess } from "../agent/host/process.ts";
 import { OWN_PLUGINS, PLUGIN_NAMES, REFERENCE_PLUGINS } from "../cni/names.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { isNomadInstalled } from "../lib/host/nomad.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { readText } from "../lib/storage/text-file.ts";
 import { innerBackupPath, moveBackupsIn, moveBackupsOut } from "./plugin-backups.ts";
@@ -96,7 +97,7 @@ export function installPlugins(
       .filter((name) => ![...entries, ...others].some((entry) => entry.name === name))
       .map((name): InstallStep => {
         const path = join(dir, name);
-        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined && !wouldHideFromNomad(dir, name);
+        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined && !wouldHide(files, dir, name);
         if (!isFree && !isOwnFile(path, previousManifest)) return { name, did: "left alone" };
         // `cp` writes into an existing file, so a later copy of the reference plugin must not reach the other names.
         replaceWithLink(stagedFile, path, relay === undefined ? linkSync : copyFileSync);
@@ -112,9 +113,14 @@ export function installPlugins(
   }
 }
 
-/** Nomad searches /usr/libexec/cni second. Runtimes that do not search it need only `loopback` for their own setup. */
-function wouldHideFromNomad(dir: string, name: string): boolean {
-  return dir === DEFAULT_PLUGIN_DIR && name !== "loopback" && existsSync(`/usr/libexec/cni/${name}`);
+/**
+ * Runtimes can search the distribution's plugins second, and must keep using them. Only Nomad justifies a copy, because
+ * it does not search /usr/lib/cni. A runtime that searches neither directory needs `loopback` for its own setup.
+ */
+function wouldHide(files: Files, dir: string, name: string): boolean {
+  if (dir !== DEFAULT_PLUGIN_DIR || name === "loopback") return false;
+  if (existsSync(`/usr/libexec/cni/${name}`)) return true;
+  return existsSync(`/usr/lib/cni/${name}`) && !isNomadInstalled(files, process.env["PATH"]);
 }
 
 /** Returns the entries that an installation of other `names` updates, and deletes the backups of the rest. */

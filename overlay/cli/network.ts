@@ -4,7 +4,8 @@ import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
-import { NetError, tryOr } from "../../lib/error.ts";
+import { NetError } from "../../lib/error.ts";
+import { isNomadInstalled } from "../../lib/host/nomad.ts";
 import { formatList } from "../../lib/log.ts";
 import type { LocalNetworkEntry, NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";
 
@@ -152,13 +153,8 @@ async function change(app: App, action: keyof typeof VERBS, name: string, option
           ...(action === "delete" ? [] : [`For details, run: dcos-net network inspect ${network.name}`]),
         ]),
   ]);
-  if (action === "create" && !result.dryRun && hasNomad(app))
+  if (action === "create" && !result.dryRun && isNomadInstalled(app.files, app.env["PATH"]))
     app.out.note(`Nomad finds cni/${name} only after you send SIGHUP to each client: systemctl reload nomad`);
-}
-
-function hasNomad({ files, env }: App): boolean {
-  const programs = (env["PATH"]?.split(":") ?? []).map((directory) => `${directory}/nomad`);
-  return ["/etc/nomad.d", ...programs].some((path) => tryOr(() => files.stat(path), undefined) !== undefined);
 }
 
 function formatRanges({ subnet, prefix, subnet6, prefix6 }: NetworkSpec): string {

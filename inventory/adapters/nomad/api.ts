@@ -2,6 +2,7 @@ import { createHttpClient, type HttpSend } from "../../../lib/clients/http.ts";
 import { readWhole } from "../../../lib/clients/stream.ts";
 import { messageOf, NetError, tryOr } from "../../../lib/error.ts";
 import { readMember } from "../../../lib/formats/lenient-json.ts";
+import { isNomadInstalled } from "../../../lib/host/nomad.ts";
 import type { Services } from "../../../lib/services.ts";
 import {
   type Allocation,
@@ -42,7 +43,6 @@ const WAIT_MS = 60_000;
 const MAX_LIST_BYTES = 64 << 20;
 const MAX_RESPONSE_BYTES = 4 << 20;
 const MAX_TOKEN_BYTES = 16 << 10;
-const INSTALLATION_PATHS = ["/etc/nomad.d", "/usr/bin/nomad", "/usr/local/bin/nomad"];
 const KEPT = "tasks keep their last known state";
 const CONNECTION_REMEDY = `start the Nomad client, or correct nomad_address and its TLS settings; ${KEPT}`;
 
@@ -122,7 +122,7 @@ export class NomadApi {
       return (await this.#get({ subject: "the agent's health", path: "agent/health", parse, acceptedStatus: 500 }))
         .value;
     } catch {
-      return INSTALLATION_PATHS.every((path) => tryOr(() => this.#options.files.stat(path), undefined) === undefined);
+      return !isNomadInstalled(this.#options.files);
     }
   }
 
