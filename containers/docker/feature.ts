@@ -6,6 +6,7 @@ import { bootId } from "../../agent/host/process.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NETWORKS_STATE } from "../../overlay/agent/state.ts";
+import { PODMAN_NETWORKS } from "../netavark/rules.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
 import { DOCKER_RULES, USER_NETWORKS } from "./rules.ts";
 import { DOCKER_SETTINGS } from "./settings.ts";
@@ -39,7 +40,7 @@ export const dockerFeature: Feature<DockerService> = {
     getJson("/v1/local-networks", async () => {
       const networks = USER_NETWORKS.read(state);
       await networks?.refresh();
-      return networks?.current().local ?? [];
+      return [...(networks?.current().local ?? []), ...(PODMAN_NETWORKS.read(state)?.listLocal() ?? [])];
     }),
   ],
   findings: { rules: DOCKER_RULES, observe: (state) => ({ dockerNetworks: USER_NETWORKS.read(state)?.current() }) },

@@ -2,6 +2,7 @@ import { bootId } from "../../agent/host/process.ts";
 import type { Host } from "../../cni/protocol.ts";
 import { serve } from "../../cni/serve.ts";
 import { podmanFilePath } from "../../inventory/adapters/file/podman-files.ts";
+import { contains, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/formats/object.ts";
@@ -9,6 +10,7 @@ import { recordDirectory } from "../../lib/host/container-records.ts";
 import { executeCall, pluginFor } from "../plugins.ts";
 import { listPresentNameServers, type PluginConfig, type PluginHost } from "./host.ts";
 import { buildCniConfig, overlayNameOption, type PodmanNetwork } from "./network.ts";
+import { buildRoutes } from "./routes.ts";
 
 /** The input of netavark's `setup` and `teardown` calls. */
 export interface NetavarkCall {
@@ -21,6 +23,7 @@ export interface NetavarkCall {
     readonly static_ips?: readonly string[] | null;
     readonly static_mac?: string | null;
     readonly aliases?: readonly string[] | null;
+    readonly options?: Readonly<Record<string, string>> | null;
   };
 }
 
@@ -66,11 +69,12 @@ function callPlugin(
   netns: string,
 ): string {
   const { container_id: container, network, network_options: options } = attachment;
-  const cni = buildCniConfig(network, app.files, config.cni_dir);
+  const cni = buildCniConfig(widenRanges(network, options.static_ips ?? []), app.files, config.cni_dir);
   const dcosNet = isObject(cni["dcosNet"]) ? cni["dcosNet"] : {};
   const taskFile = podmanFilePath(config.task_dir, bootId(), container);
   const input = {
     ...cni,
+    ipam: { ...(isObject(cni["ipam"]) && cni["ipam"]), routes: buildRoutes(network, cni) },
     dcosNet: { ...dcosNet, names: buildNameSettings(app, config, network, dcosNet["names"]), taskFile },
     runtimeConfig: {
       portMappings: (attachment.port_mappings ?? []).flatMap(expandPortMapping),
@@ -104,6 +108,14 @@ function callPlugin(
   const { msg, details } = JSON.parse(output) as { readonly msg: string; readonly details?: string };
   const tried = verb === "ADD" ? "connect the container to" : "disconnect the container from";
   throw new NetError("kernel", { tried: `${tried} ${network.name}`, said: details ? `${msg} (${details})` : msg });
+}
+
+/** In Podman, `--ip-range` limits only dynamic addresses. The CNI plugin would also apply it to `--ip`. */
+function widenRanges(network: PodmanNetwork, staticIps: readonly string[]): PodmanNetwork {
+  const subnets = (network.subnets ?? []).map((each) =>
+    staticIps.some((ip) => contains(parsePrefix(each.subnet), parseIp(ip))) ? { ...each, lease_range: null } : each,
+  );
+  return { ...network, subnets };
 }
 
 /** Returns the plugin's `dcosNet.names`. `given` is the value in the overlay's configuration. */

@@ -1,67 +1,75 @@
 import { bridgeName } from "../../cluster/networks/subnet.ts";
+import { checkInterfaceName } from "../../cni/environment.ts";
 import { hasFirewalld, openFirewalld, podmanMarkerDir } from "../../firewall/host/firewalld.ts";
 import { formatPrefix, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { openDBus } from "../../lib/clients/dbus.ts";
 import { NetError } from "../../lib/error.ts";
+import { parseObjectOrEmpty } from "../../lib/formats/lenient-json.ts";
+import { isObject } from "../../lib/formats/object.ts";
+import { conflistFileName } from "../../overlay/cni-config.ts";
 import { findFreeSubnet, findSubnetConflicts } from "../cli/cni-subnet.ts";
+import { formatUnsupported, ISOLATE_MEANING, isIsolated, listUnsupported, type Unsupported } from "./fields.ts";
 import type { PluginConfig, PluginHost } from "./host.ts";
 import {
-  NETWORK_OPTIONS,
+  OWN_IPAM,
   overlayNameOption,
   type PodmanNetwork,
-  type PodmanSubnet,
+  QUADLET_PREFIX,
   readOverlayConfig,
-  readPodmanSubnets,
+  readPodmanNetworks,
   toPodmanSubnets,
   withGateway,
 } from "./network.ts";
 
-/** Podman's directory for rootful network definitions. */
-const PODMAN_NETWORK_DIR = "/etc/containers/networks";
-
-/**
- * Completes a `podman network create` request. The network uses the overlay that the `overlay` option names. Without
- * that option, it uses the overlay that has the network's name. If no such overlay exists, it uses a local bridge.
- * Throws a NetError if the request cannot be met.
- */
+/** Completes a `podman network create` request. Throws a NetError if the request cannot be met. */
 export async function createNetwork(
   app: PluginHost,
   config: PluginConfig,
   request: PodmanNetwork,
 ): Promise<PodmanNetwork> {
-  checkOptions(request);
-  const overlay =
-    overlayNameOption(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
-  const network =
+  const overlay = selectOverlay(app, config, request);
+  const built =
     overlay === undefined
       ? buildLocalNetwork(app, config, request)
       : buildOverlayNetwork(app, config, request, overlay);
-  const bridge = network.network_interface;
-  if (bridge !== undefined && overlay === undefined) await trustBridge(app, config, bridge);
-  return { ...network, ipam_options: { ...request.ipam_options, driver: "host-local" } };
+  const network = { ...built, ipam_options: { ...request.ipam_options, driver: OWN_IPAM } };
+  const driver = request.ipam_options?.["driver"] ?? "";
+  if (!["", "host-local", OWN_IPAM].includes(driver))
+    reject(request, [{ field: `--ipam-driver ${driver}`, reason: "the driver allocates the addresses itself" }]);
+  reject(request, listUnsupported(network));
+  if (overlay !== undefined) return network;
+  if (network.network_interface !== undefined) await trustBridge(app, config, network.network_interface);
+  if (isIsolated(network)) app.out.note(`dcos-net: network ${network.name}: ${ISOLATE_MEANING}`);
+  if (hasOverlays(app, config))
+    app.out.note(
+      `dcos-net: network ${network.name} is local to this host; --opt overlay=NAME selects a cluster network`,
+    );
+  return network;
 }
 
-function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): void {
-  const tried = `create network ${name}`;
-  const unknown = Object.keys(options ?? {}).find((key) => !Object.hasOwn(NETWORK_OPTIONS, key));
-  if (unknown !== undefined) {
-    const remedy = Object.entries(NETWORK_OPTIONS).map(([key, meaning]) => `${key} (${meaning})`);
-    throw new NetError("invalid", { tried, said: `unknown option ${unknown}`, remedy: `use ${remedy.join(", ")}` });
-  }
-  const mtu = options?.["mtu"];
-  if (mtu !== undefined && !(/^\d{3,5}$/.test(mtu) && Number(mtu) <= 65_535)) {
-    throw new NetError("invalid", {
-      tried,
-      said: `mtu is ${JSON.stringify(mtu)}, which is not a valid MTU`,
-      remedy: "specify a size in bytes, such as 1450",
-    });
-  }
-  const driver = ipam?.["driver"] ?? "";
-  if (driver === "" || driver === "host-local") return;
+/** Returns the overlay in the `overlay` option, or else the one with the network's name or its Quadlet file's name. */
+function selectOverlay({ files }: PluginHost, config: PluginConfig, request: PodmanNetwork): string | undefined {
+  const { name, subnets, internal, network_interface: bridge, options } = request;
+  // Such a Quadlet file describes a bridge, and earlier releases created one for it.
+  const isBridge = Boolean(subnets?.length || internal || bridge || options?.["mtu"] || isIsolated(request));
+  const names = isBridge ? [name] : [name, name.replace(QUADLET_PREFIX, "")];
+  return overlayNameOption(request) ?? names.find((each) => readOverlayConfig(files, config.cni_dir, each));
+}
+
+function reject({ name }: PodmanNetwork, fields: readonly Unsupported[]): void {
+  if (fields.length === 0) return;
   throw new NetError("unsupported", {
-    tried,
-    said: `the IPAM driver ${driver} is not supported`,
-    remedy: "omit --ipam-driver",
+    tried: `create network ${name}`,
+    said: `the dcos driver does not support ${formatUnsupported(fields)}`,
+    remedy: "change or omit these settings",
+  });
+}
+
+function hasOverlays({ files }: PluginHost, { cni_dir: directory }: PluginConfig): boolean {
+  const suffix = conflistFileName("");
+  return files.list(directory).some((file) => {
+    const bytes = file.endsWith(suffix) ? files.read(`${directory}/${file}`) : undefined;
+    return isObject(parseObjectOrEmpty(new TextDecoder().decode(bytes))["dcosNet"]);
   });
 }
 
@@ -83,23 +91,47 @@ function buildOverlayNetwork(
     });
   }
   const subnets = toPodmanSubnets(cni);
-  const isOutsideOverlay = ({ subnet }: PodmanSubnet): boolean => subnets.every((own) => own.subnet !== subnet);
-  if (request.subnets?.some(isOutsideOverlay) === true || request.internal === true) {
-    const reason = "the overlay determines the network's addresses and routes";
-    throw new NetError("invalid", { tried, said: reason, remedy: "omit --subnet, --gateway and --internal" });
+  const bridge = String(cni["bridge"]);
+  const hasIpv6 = subnets.some(({ subnet }) => subnet.includes(":"));
+  const given = request.subnets ?? [];
+  const conflicts = {
+    "--subnet": given.some(({ subnet }) => subnets.every((own) => own.subnet !== subnet)),
+    "--gateway": given.some(({ gateway }) => gateway && subnets.every((own) => own.gateway !== gateway)),
+    "--ip-range": given.some(({ lease_range: range }) => range),
+    "--internal": request.internal === true,
+    "--ipv6": request.ipv6_enabled === true && !hasIpv6,
+    "--interface-name": (request.network_interface || bridge) !== bridge,
+  };
+  const flags = Object.entries(conflicts).flatMap(([flag, isConflict]) => (isConflict ? flag : []));
+  if (flags.length > 0) {
+    const reason = "the overlay determines the network's addresses, bridge and external access";
+    throw new NetError("invalid", { tried, said: reason, remedy: `omit ${flags.join(" and ")}` });
   }
   return {
     ...request,
-    network_interface: String(cni["bridge"]),
+    network_interface: bridge,
     subnets,
-    ipv6_enabled: subnets.some(({ subnet }) => subnet.includes(":")),
+    ipv6_enabled: hasIpv6,
     options: { ...request.options, overlay },
   };
 }
 
 function buildLocalNetwork({ files, kernel }: PluginHost, config: PluginConfig, request: PodmanNetwork): PodmanNetwork {
   const { name } = request;
-  const context = { files, kernel, cniDir: config.cni_dir, others: readPodmanSubnets(files, PODMAN_NETWORK_DIR, name) };
+  const networks = readPodmanNetworks(files).filter((other) => other.name !== name);
+  const others = networks.flatMap(({ subnets }) => subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
+  const context = { files, kernel, cniDir: config.cni_dir, others };
+  const bridge = request.network_interface || bridgeName("p", name);
+  checkInterfaceName(bridge);
+  // The first container would replace the other network's gateway address.
+  const owner = networks.find((other) => other.network_interface === bridge);
+  if (owner !== undefined) {
+    throw new NetError("conflict", {
+      tried: `create network ${name}`,
+      said: `network ${owner.name} already uses the interface ${bridge}`,
+      remedy: "choose another --interface-name",
+    });
+  }
   const given = (request.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
   const [problem] = findSubnetConflicts(name, given, context);
   if (problem !== undefined) {
@@ -115,7 +147,7 @@ function buildLocalNetwork({ files, kernel }: PluginHost, config: PluginConfig, 
   const subnets = [...(request.subnets ?? []), ...missing.map((subnet) => ({ subnet: formatPrefix(subnet) }))];
   return {
     ...request,
-    network_interface: request.network_interface || bridgeName("p", name),
+    network_interface: bridge,
     subnets: subnets.map(withGateway),
     ipv6_enabled: subnets.some(({ subnet }) => subnet.includes(":")),
   };

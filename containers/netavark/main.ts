@@ -6,6 +6,7 @@ import { VERSION } from "../../lib/version.ts";
 import { adoptContainers } from "./adopt.ts";
 import { attach, detach, type NetavarkCall } from "./attach.ts";
 import { createNetwork } from "./create.ts";
+import { formatUnsupported, listContainerOptions, listUnsupported } from "./fields.ts";
 import {
   listPresentNameServers,
   openPluginHost,
@@ -14,7 +15,7 @@ import {
   readPluginConfig,
 } from "./host.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
-import { isClosedOverlay, overlayNameOption, type PodmanNetwork } from "./network.ts";
+import { isClosedOverlay, isLegacy, overlayNameOption, type PodmanNetwork } from "./network.ts";
 
 /** The maximum input size in bytes. The input describes only one network and one container. */
 const STDIN_LIMIT = 1 << 20;
@@ -29,6 +30,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
   create: (app, config) => createNetwork(app, config, readInput<PodmanNetwork>("the network")),
   setup(app, config, netns) {
     const attachment = readInput<NetavarkCall>("the container");
+    checkFields(app, attachment);
     const attached = attach(app, config, attachment, netns);
     const { network } = attachment;
     const server =
@@ -88,6 +90,20 @@ export async function serveNetavark(verb: string, netns = ""): Promise<number> {
 
 export function isNetavarkVerb(word: string | undefined): word is string {
   return word !== undefined && Object.hasOwn(VERBS, word);
+}
+
+/** A container that started under an earlier release must still start, so a stored field causes only a warning. */
+function checkFields({ out }: PluginHost, { network, network_options: { options } }: NetavarkCall): void {
+  const own = listContainerOptions(options);
+  if (own.length > 0 && !isLegacy(network)) {
+    throw new NetError("unsupported", {
+      tried: `connect the container to ${network.name}`,
+      said: `the dcos driver does not support ${formatUnsupported(own)}`,
+      remedy: "remove these options from --network",
+    });
+  }
+  const ignored = [...listUnsupported(network), ...own];
+  if (ignored.length > 0) out.note(`dcos-net: network ${network.name}: ignoring ${formatUnsupported(ignored)}`);
 }
 
 function readInput<T extends object>(what: string): T {

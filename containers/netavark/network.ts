@@ -1,18 +1,22 @@
 import { parseObject } from "../../cni/config.ts";
 import { asRangeSet } from "../../cni/request.ts";
-import { formatIp, formatPrefix, networkPrefix, offsetIp, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, networkPrefix, offsetIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { asText, type ConfigObject, optional, readList } from "../../lib/formats/go-json.ts";
-import { readArray } from "../../lib/formats/lenient-json.ts";
+import { type ConfigObject, optional, readList } from "../../lib/formats/go-json.ts";
+import { parseObjectOrEmpty, readArray } from "../../lib/formats/lenient-json.ts";
 import { isObject } from "../../lib/formats/object.ts";
+import { list, matching, maybe, object, prefixText, ShapeError, text, textRecord } from "../../lib/formats/shape.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { conflistFileName } from "../../overlay/cni-config.ts";
 
-/** A Podman network definition (netavark's `plugin-API.md`). Other fields are passed through unchanged. */
+/** A Podman network definition (netavark's `plugin-API.md`). `fields.ts` lists the unsupported values. */
 export interface PodmanNetwork {
   readonly name: string;
+  readonly driver?: string;
   readonly network_interface?: string;
   readonly subnets?: readonly PodmanSubnet[] | null;
+  readonly routes?: readonly PodmanRoute[] | null;
+  readonly network_dns_servers?: readonly string[] | null;
   readonly ipv6_enabled?: boolean;
   readonly internal?: boolean;
   readonly dns_enabled?: boolean;
@@ -26,12 +30,39 @@ export interface PodmanSubnet {
   readonly lease_range?: { readonly start_ip?: string; readonly end_ip?: string } | null;
 }
 
-/** The supported keys of `podman network create --opt`, with their descriptions. */
-export const NETWORK_OPTIONS: Readonly<Record<string, string>> = {
-  overlay: "name of the overlay to join",
-  mtu: "bytes",
-  isolate: "true blocks traffic between the network's containers on this host",
-};
+export interface PodmanRoute {
+  readonly destination: string;
+  readonly gateway?: string | null;
+  readonly metric?: number | null;
+  readonly route_type?: string | null;
+}
+
+/** Quadlet names the network of the file NAME.network `systemd-NAME`. */
+export const QUADLET_PREFIX = /^systemd-/;
+
+/** Podman's directory for rootful network definitions. */
+const PODMAN_NETWORK_DIR = "/etc/containers/networks";
+
+/**
+ * The IPAM driver in the definitions that `create` returns. With `host-local`, Podman would choose the addresses
+ * without regard to the overlay's other users, such as a second Podman network.
+ */
+export const OWN_IPAM = "dcos";
+
+/** Returns true if release a8c58f30 or an earlier one created the network, and did not check all of its fields. */
+export function isLegacy({ ipam_options: ipam }: PodmanNetwork): boolean {
+  return ipam?.["driver"] !== OWN_IPAM;
+}
+
+/** Accepts the same spellings as Podman. */
+export function parseFlag(text: string): boolean | undefined {
+  if (/^(?:1|t|T|true|True|TRUE)$/.test(text)) return true;
+  return /^(?:0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
+}
+
+export function defaultRouteFor(prefix: string): string {
+  return prefix.includes(":") ? "::/0" : "0.0.0.0/0";
+}
 
 /** Returns the network's overlay name, or undefined for a local network. */
 export function overlayNameOption({ options }: PodmanNetwork): string | undefined {
@@ -56,6 +87,7 @@ export function buildCniConfig(
   }
   const { name, network_interface: bridge, subnets, internal = false, options } = network;
   const hasExternalAccess = !internal;
+  const defaultRoutes = new Set((subnets ?? []).map(({ subnet }) => defaultRouteFor(subnet)));
   return {
     cniVersion: "1.0.0",
     name,
@@ -73,9 +105,7 @@ export function buildCniConfig(
       ranges: (subnets ?? []).map(({ subnet, gateway, lease_range: range }) => [
         { subnet, gateway, rangeStart: range?.start_ip, rangeEnd: range?.end_ip },
       ]),
-      routes: hasExternalAccess
-        ? (subnets ?? []).map(({ subnet }) => ({ dst: subnet.includes(":") ? "::/0" : "0.0.0.0/0" }))
-        : [],
+      routes: hasExternalAccess ? [...defaultRoutes].map((dst) => ({ dst })) : [],
     },
   };
 }
@@ -88,10 +118,10 @@ export function readOverlayConfig(
 ): Readonly<Record<string, unknown>> | undefined {
   const bytes = files.read(`${cniDir}/${conflistFileName(overlay)}`);
   if (bytes === undefined) return undefined;
-  const list = parseObject(new TextDecoder().decode(bytes), conflistFileName(overlay));
-  const [plugin] = readArray(list, "plugins");
-  const isManaged = isObject(list["dcosNet"]) && isObject(plugin);
-  return isManaged ? { ...plugin, cniVersion: "1.0.0", name: list["name"] } : undefined;
+  const conflist = parseObject(new TextDecoder().decode(bytes), conflistFileName(overlay));
+  const [plugin] = readArray(conflist, "plugins");
+  const isManaged = isObject(conflist["dcosNet"]) && isObject(plugin);
+  return isManaged ? { ...plugin, cniVersion: "1.0.0", name: conflist["name"] } : undefined;
 }
 
 export function isClosedOverlay(network: PodmanNetwork, files: Files, cniDir: string): boolean {
@@ -119,15 +149,33 @@ export function withGateway(subnet: PodmanSubnet): PodmanSubnet {
   return { ...subnet, gateway: formatIp(offsetIp(network.ip, 1) ?? network.ip) };
 }
 
-/** Reads the subnets of other Podman networks, which may not have a link or route yet. */
-export function readPodmanSubnets(files: Files, directory: string, except: string): Prefix[] {
-  return files.list(directory).flatMap((file) => {
-    const bytes = file.endsWith(".json") && file !== `${except}.json` ? files.read(`${directory}/${file}`) : undefined;
-    if (bytes === undefined) return [];
-    const top: ConfigObject = { at: "", fields: parseObject(new TextDecoder().decode(bytes), file) };
-    return readList(top, "subnets", (value, at) => {
-      const subnet = isObject(value) ? asText(value["subnet"], `${at}.subnet`) : "";
-      return parsePrefix(subnet);
-    });
+const MAX_DEFINITION_BYTES = 1 << 20;
+const MAX_ENTRIES = 4096;
+const asOptions = maybe(textRecord(text(MAX_DEFINITION_BYTES, 0), MAX_ENTRIES));
+const asRoute = object<Omit<PodmanRoute, "metric" | "route_type">>({
+  destination: prefixText(),
+  gateway: maybe(text(64, 0)),
+});
+const asDefinition = object<Pick<PodmanNetwork, "name" | "subnets" | "routes" | "options" | "ipam_options">>({
+  name: matching(/^[A-Za-z0-9][\w.-]*$/, "a network name", 255),
+  subnets: maybe(list(object({ subnet: prefixText() }), MAX_ENTRIES)),
+  routes: maybe(list(asRoute, MAX_ENTRIES)),
+  options: asOptions,
+  ipam_options: asOptions,
+});
+
+/** Reads the definitions of all drivers. Like Podman, skips a file that is not a definition. */
+export function readPodmanNetworks(files: Files): PodmanNetwork[] {
+  const names = files.list(PODMAN_NETWORK_DIR).filter((name) => name.endsWith(".json"));
+  return names.sort().flatMap((name) => {
+    const bytes = files.read(`${PODMAN_NETWORK_DIR}/${name}`, MAX_DEFINITION_BYTES);
+    const definition = parseObjectOrEmpty(new TextDecoder().decode(bytes));
+    try {
+      asDefinition(definition, name);
+      return definition as unknown as PodmanNetwork;
+    } catch (error) {
+      if (error instanceof ShapeError) return [];
+      throw error;
+    }
   });
 }
