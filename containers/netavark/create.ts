@@ -21,6 +21,9 @@ import {
   withGateway,
 } from "./network.ts";
 
+/** Podman's default network has no file. */
+const DEFAULT_NETWORK = { name: "podman", network_interface: "podman0" };
+
 /** Completes a `podman network create` request. Throws a NetError if the request cannot be met. */
 export async function createNetwork(
   app: PluginHost,
@@ -124,7 +127,7 @@ function buildLocalNetwork({ files, kernel }: PluginHost, config: PluginConfig, 
   const bridge = request.network_interface || bridgeName("p", name);
   checkInterfaceName(bridge);
   // The first container would replace the other network's gateway address.
-  const owner = networks.find((other) => other.network_interface === bridge);
+  const owner = [...networks, DEFAULT_NETWORK].find((other) => other.network_interface === bridge);
   if (owner !== undefined) {
     throw new NetError("conflict", {
       tried: `create network ${name}`,

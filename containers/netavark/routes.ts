@@ -1,7 +1,7 @@
 import { readArray, readString } from "../../lib/formats/lenient-json.ts";
 import { defaultRouteFor, isLegacy, overlayNameOption, type PodmanNetwork, parseFlag } from "./network.ts";
 
-/** The metric of the default routes of Podman's bridge driver. */
+/** The default metric of all routes in Podman's bridge driver. */
 const PODMAN_METRIC = 100;
 
 /**
@@ -20,7 +20,7 @@ export function buildRoutes(network: PodmanNetwork, cni: Readonly<Record<string,
   const statics = (network.routes ?? []).map(({ destination: dst, gateway: gw, metric }) => ({
     dst,
     gw,
-    priority: metric ?? undefined,
+    priority: metric ?? PODMAN_METRIC,
   }));
   if (hasDefault && priority === undefined) return [...given, ...statics];
   const destinations = given.map((route) => readString(route, "dst") ?? "");

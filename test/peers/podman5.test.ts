@@ -1,7 +1,9 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
+import type { Finding } from "../../agent/health/finding.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/host/container-records.ts";
 import { EXECUTABLE, eventually } from "../support/lab/lab.ts";
+import { itAtFullLevel } from "../support/level.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/machine/image.ts";
 import { Machine } from "../support/machine/machine.ts";
 import { describePeer, PLUGINS } from "../support/machine/needs.ts";
@@ -170,6 +172,55 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     expect(found.match(/^Address: 10\./gm)).to.have.length(1);
     expect(await lookUp("blog-db")).to.contain("NXDOMAIN");
     await podman("rm", "--force", "--time", "0", "shop-db", "blog-db");
+  });
+
+  itAtFullLevel("joins the overlay of a Quadlet network, and shares its addresses between networks", async () => {
+    await podman("network", "create", "--driver", "dcos", "systemd-dcos");
+    const placing = ["--cgroup-parent", `/${machine.cgroup}`, "--network", "systemd-dcos"];
+    await podman("run", "--detach", "--name", "unit", ...placing, IMAGE, ...nameServer("unit"));
+    await eventually(
+      HANG_MS,
+      () => request("unit"),
+      (status) => status === 0,
+    );
+    await podman("rm", "--force", "--time", "0", "unit");
+  });
+
+  itAtFullLevel("reaches other hosts without a default route", async () => {
+    await podman("network", "create", "--driver", "dcos", "-o", "overlay=dcos", "-o", "no_default_route=1", "side");
+    const placing = ["--cgroup-parent", `/${machine.cgroup}`, "--network", "side"];
+    await podman("run", "--detach", "--name", "aside", ...placing, IMAGE, ...nameServer("aside"));
+    expect(await podman("exec", "aside", "busybox", "ip", "route")).not.to.contain("default");
+    await eventually(
+      HANG_MS,
+      () => request("aside"),
+      (status) => status === 0,
+    );
+    await podman("rm", "--force", "--time", "0", "aside");
+  });
+
+  itAtFullLevel("reports a local network, and suggests a command that makes it a cluster network", async () => {
+    const onHost = (script: string) =>
+      machine.must(["dcos-net", "lab", "exec", "--node", "1", "--", ...ENVIRONMENT, "sh", "-c", script]);
+    const waitForFindings = (count: number) =>
+      eventually(
+        HANG_MS,
+        async () => {
+          const { findings } = JSON.parse(await onHost("dcos-net status --json || true")) as { findings: Finding[] };
+          return findings.filter(({ object }) => object === "Podman network app_default");
+        },
+        (found) => found.length === count,
+      );
+    const printed = await onHost("podman network create --driver dcos --opt isolate=true app_default 2>&1");
+    expect(printed).to.contain("is local to this host").and.contain("isolate=true blocks");
+    expect(await onHost("dcos-net network ls")).to.match(/^app_default +\S+ +- +local /m);
+    const found = await waitForFindings(2);
+    expect(found.map(({ kind }) => kind)).to.have.members(["podman-network-local", "podman-network-option"]);
+    const remedy = found.find(({ kind }) => kind === "podman-network-local")?.remedy ?? "";
+    await onHost(/`(dcos-net network inspect.*)`/.exec(remedy)?.[1] ?? "false");
+    const overlay = await podman("network", "inspect", "--format", "{{.Options.overlay}}", "app_default");
+    expect(overlay.trim()).to.equal("app_default");
+    await waitForFindings(0);
   });
 
   it("removes the DNS names of removed containers", async () => {

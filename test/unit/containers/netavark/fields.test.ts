@@ -70,7 +70,7 @@ describe("the routes of a Podman container", () => {
     JSON.parse(JSON.stringify(buildRoutes({ ...CURRENT, routes, options: { overlay: "shop", ...options } }, OVERLAY)));
 
   it("add the static routes to the overlay's routes", () => {
-    expect(onOverlay({})).to.deep.equal([{ dst: "0.0.0.0/0" }, { dst: "10.80.0.0/16", gw: "9.0.1.9" }]);
+    expect(onOverlay({})).to.deep.equal([{ dst: "0.0.0.0/0" }, { dst: "10.80.0.0/16", gw: "9.0.1.9", priority: 100 }]);
   });
 
   it("lead to the other hosts if the default route changes", () => {
