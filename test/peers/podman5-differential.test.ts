@@ -6,6 +6,7 @@ import { ROOTFS_TAR, writeImage } from "../support/machine/image.ts";
 import { Machine } from "../support/machine/machine.ts";
 import { describePeer, PLUGINS } from "../support/machine/needs.ts";
 import { configurePodman5, PODMAN5, whyNoPodman5 } from "../support/machine/podman.ts";
+import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
 
 // Gives the same commands to Podman's bridge driver and to the dcos driver, and compares the containers' networks.
 
@@ -142,7 +143,10 @@ describePeer("the dcos driver and Podman's bridge driver", NEEDS, () => {
       const { name, stderr } = await create(driver, `--subnet ${subnet}.0/24 --opt isolate=true`);
       expect(stderr.includes("isolate=true blocks"), stderr).to.equal(driver === "dcos");
       expect(await run(`${name}:ip=${subnet}.9`, "sleep 1d", "--detach")).to.include({ code: 0 });
-      const { stdout } = await run(name, `ping -c 1 -W 3 ${subnet}.9`);
+      const { stdout } = await run(
+        name,
+        `ping -c 1 -W ${driver === "dcos" ? PROBE_SECONDS : REPLY_SECONDS} ${subnet}.9`,
+      );
       expect(stdout).to.contain(driver === "dcos" ? " 0 packets received" : " 1 packets received");
     }
   });
