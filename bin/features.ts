@@ -17,6 +17,7 @@ import { composeFeature } from "../containers/compose/agent/feature.ts";
 import { dockerFeature } from "../containers/docker/feature.ts";
 import { containerFirewallFeature } from "../containers/firewall/feature.ts";
 import { mesosTaskDnsFeature } from "../containers/mesos-task-dns/feature.ts";
+import { podmanFeature } from "../containers/netavark/feature.ts";
 import { reclaimFeature } from "../containers/reclaim/feature.ts";
 import { shortNamesFeature } from "../containers/short-names/feature.ts";
 import { dcosClusterFeature } from "../dcos/agent/cluster/feature.ts";
@@ -107,6 +108,7 @@ export const FEATURES: readonly Feature[] = [
   peerProbeFeature,
   serviceMapFeature,
   composeFeature,
+  podmanFeature,
   memoryFeature,
   restFeature,
   // These features report on the features above.

@@ -43,6 +43,7 @@ const { exitCode } = Bun.spawnSync(
     "packaging/dcos-net-agent.service",
     "packaging/dcos-net-dns-failover.service",
     "packaging/dcos-net-l7@.service",
+    "packaging/dcos-net-quadlet.conf",
     "packaging/dcos-net.logrotate",
     "LICENSE",
     NOTICES,

@@ -142,6 +142,8 @@ export function stage(
   mkdirSync(join(directory, wants));
   symlinkSync(`../${FAILOVER_UNIT}`, join(directory, wants, FAILOVER_UNIT));
   paths.push(`${wants}/${FAILOVER_UNIT}`);
+  for (const kind of ["container", "kube", "network", "pod"])
+    put(`usr/share/containers/systemd/${kind}.d/50-dcos-net.conf`, { from: "packaging/dcos-net-quadlet.conf" });
   put("etc/logrotate.d/dcos-net", { from: "packaging/dcos-net.logrotate" });
   mkdirSync(join(directory, "etc/dcos-net"));
   const scripts = generateCompletions();

@@ -233,7 +233,7 @@ paths:
       parameters: [{ name: name, in: path, required: true, schema: { type: string } }],
       responses: { "200": { $ref: "#/components/responses/Object", description: "The overlay, with `nodes`. Each has `id`, `name` and `state`, and may have `subnet`, `subnet6`, `containers` and `problem`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/local-networks:
-    get: { operationId: localNetworks, tags: [Networks and settings], summary: List this host's local Docker networks,
+    get: { operationId: localNetworks, tags: [Networks and settings], summary: List this host's local networks,
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has `name`, `subnets`, `internal`, `containers`, and the `command` that replaces it with a cluster network." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/migration:
     get: { operationId: migration, tags: [DC/OS routes], summary: Show the migration state of every DC/OS host,

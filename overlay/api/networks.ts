@@ -65,8 +65,10 @@ export interface NetworkEntry extends NetworkSpec {
   readonly containers: number;
 }
 
-/** An entry of `GET /v1/local-networks`: a Docker network of the dcos driver that exists only on this host. */
+/** An entry of `GET /v1/local-networks`: a network of the dcos driver that exists only on this host. */
 export interface LocalNetworkEntry {
+  /** Absent for a Docker network. */
+  readonly runtime?: "podman";
   readonly name: string;
   readonly subnets: readonly string[];
   readonly internal: boolean;

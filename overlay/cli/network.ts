@@ -40,7 +40,7 @@ export function addNetwork(program: Command, app: App): void {
     .option("--no-ipv4", "create an IPv6-only network")
     .action((name: string, options: ChangeOptions) => change(app, "create", name, options));
   withApi(network.command("ls"))
-    .description("list the overlay networks and, unless you pass --json, the Docker driver's local networks")
+    .description("list the overlay networks and, unless you pass --json, the local networks of Docker and Podman")
     .action((options: ApiOptions) => listNetworks(app, options));
   withApi(network.command("inspect"))
     .description("show a network and each node's subnets")
@@ -179,9 +179,9 @@ function formatNetworks(entries: readonly NetworkEntry[], local: readonly LocalN
   const header = ["NAME", "IPV4", "IPV6", "STATE", "ACCESS", "PROJECT", "NODES", "CONTAINERS"];
   return [
     ...table(header, [...rows, ...localRows], [6, 7]),
-    ...local.flatMap(({ name, command }) => [
+    ...local.flatMap(({ name, command, runtime }) => [
       "",
-      `Docker network ${name} is local to this host. For a cluster network, remove its containers and run:`,
+      `${runtime === "podman" ? "Podman" : "Docker"} network ${name} is local to this host. For a cluster network, remove its containers and run:`,
       `  ${command}`,
     ]),
   ];

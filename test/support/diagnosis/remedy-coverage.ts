@@ -116,5 +116,6 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
   ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
   ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
+  ["podman-network-local", "dcos-net network inspect", "test/peers/podman5.test.ts"],
   ["traffic-fails", "nft insert rule", "test/cluster/canary-faults.test.ts"],
 ];

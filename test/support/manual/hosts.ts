@@ -6,7 +6,7 @@ import { retry } from "../wait.ts";
 
 export const WORK_DIR = "/run/here";
 
-/** The CNI backend, as in docs/guides/runtimes.md. */
+/** The CNI backend, as in docs/guides/podman.md. */
 const PODMAN_NETWORK = '[network]\nnetwork_backend = "cni"\ncni_plugin_dirs = ["/opt/cni/bin", "/usr/lib/cni"]\n';
 
 /** These hosts have no init system, so this script starts and signals the real agent as the packaged unit does. */

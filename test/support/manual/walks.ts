@@ -104,8 +104,9 @@ const GUIDES: readonly Walk[] = [
     steps: { "dcos-net network rm": { isRetried: true, verify: "! dcos-net network ls | grep team" } },
   },
   {
-    page: "docs/guides/runtimes.md",
+    page: "docs/guides/podman.md",
     on: ["a"],
+    from: "## Podman 4",
     steps: {
       "podman run --detach": { verify: "curl -sf http://192.168.7.11:8080/ | grep hello" },
       "podman rm": { verify: "! nft list map ip dcos_host_ports ports | grep 8080" },
@@ -489,7 +490,12 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/operations/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/operations/automation.md: ": "test/cluster/unattended.test.ts",
   "docs/guides/nat.md: ": "test/systemd/nat-home.test.ts",
-  "docs/guides/runtimes.md: podman network": "test/peers/podman5.test.ts",
+  "docs/guides/podman.md: dcos-net network": "test/systemd/quadlet.test.ts",
+  "docs/guides/podman.md: podman network": "test/systemd/quadlet.test.ts",
+  "docs/guides/podman.md: mkdir": "test/systemd/quadlet.test.ts",
+  "docs/guides/podman.md: systemctl": "test/systemd/quadlet.test.ts",
+  "docs/guides/podman.md: podman run --rm --network shop": "test/systemd/quadlet.test.ts",
+  "docs/guides/podman.md: podman compose": "test/systemd/quadlet.test.ts",
   "docs/mesos/migration.md: ": "test/cluster/migrate.test.ts",
 };
 

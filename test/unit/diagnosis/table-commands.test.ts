@@ -37,7 +37,7 @@ describe("the commands that findings print", () => {
   it("are valid dcos-net command lines", () => {
     for (const invalid of ["dcos-net node lst", "dcos-net status --none", "dcos-net network rm", "dcos-net status x"])
       expect(() => parse(invalid), invalid).to.throw();
-    const lines = new Set(printed.flatMap(({ command }) => command.split(/ (?:&&|\|) /)));
+    const lines = new Set(printed.flatMap(({ command }) => command.split(/ (?:&&|\|\|?) /)));
     for (const line of lines) if (line.startsWith("dcos-net ")) expect(() => parse(line), line).not.to.throw();
   });
 

@@ -7,7 +7,6 @@ import type { SharingObservations } from "../../../../bindings/agent/rules.ts";
 import { REMOVAL_NOTICE } from "../../../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../../../containers/cni-server/rules.ts";
 import type { ComposeObservations } from "../../../../containers/compose/agent/rules.ts";
-import type { DockerObservations } from "../../../../containers/docker/rules.ts";
 import type { MesosTaskDnsObservations } from "../../../../containers/mesos-task-dns/rules.ts";
 import type { MigrationObservations } from "../../../../dcos/agent/findings.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../../../../diagnosis/observations.ts";
@@ -29,7 +28,7 @@ import type { PolicyLabelObservations } from "../../../../policy/agent/rules/pol
 import type { PathObservation } from "../../../../reachability/observation.ts";
 import { CANARY_EXAMPLES } from "./canary.ts";
 import { COMPOSE_EXAMPLES } from "./compose.ts";
-import { DOCKER_EXAMPLES } from "./docker.ts";
+import { DOCKER_EXAMPLES, type EngineObservations } from "./docker.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate.ts";
 import { ISOLATION_EXAMPLES, type IsolationExample } from "./isolation.ts";
@@ -46,7 +45,7 @@ type Example = SettingsObservations &
   ErrorObservations &
   CniServerObservations &
   ComposeObservations &
-  DockerObservations &
+  EngineObservations &
   TunnelFilterObservations &
   ListenerObservations &
   CanaryObservations &

@@ -1,6 +1,12 @@
+import type { DockerObservations } from "../../../../containers/docker/rules.ts";
+import type { PodmanObservations } from "../../../../containers/netavark/rules.ts";
+import { PODMAN_EXAMPLES } from "./podman.ts";
+
+export type EngineObservations = DockerObservations & PodmanObservations;
+
 const command = "docker network rm shop && docker network create --driver dcos --ipam-driver null -o network=shop shop";
 
-/** Observations that trigger the findings about Docker networks. */
+/** Observations that trigger the findings about Docker and Podman networks. */
 export const DOCKER_EXAMPLES = {
   "docker-network-local": [
     {
@@ -12,4 +18,5 @@ export const DOCKER_EXAMPLES = {
   "docker-network-shared": [false, true].map((isExposed) => ({
     dockerNetworks: { shared: [{ name: "shop", overlay: "dcos", others: ["dcos"], isExposed, command }] },
   })),
+  ...PODMAN_EXAMPLES,
 };
