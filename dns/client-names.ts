@@ -11,6 +11,8 @@ import { buildAddressReply, buildReply, SHORT_NAME_TYPES } from "./short-name-re
 import type { DnsClient, ShortNames } from "./short-names.ts";
 
 const SUFFIX = `.${SHORT_NAME_DOMAIN}`;
+/** The domain of the names on Podman's own networks. */
+const PODMAN_SUFFIX = /\.dns\.podman$/;
 
 /**
  * Answers a query according to the client's canonical address. Returns `pending` if an answer may soon be available,
@@ -49,7 +51,8 @@ export function createClientNames(options: ClientNamesOptions): ClientNames {
     if (client === undefined) return undefined;
     if (type === TYPE.PTR) return answerAddress(options, client, query);
     if (!SHORT_NAME_TYPES.has(type)) return undefined;
-    return answerName(shortNames, client, query, name) ?? (!name.includes(".") && isLoading() ? "pending" : undefined);
+    const reply = answerName(shortNames, client, query, name.replace(PODMAN_SUFFIX, ""));
+    return reply ?? (!name.includes(".") && isLoading() ? "pending" : undefined);
   };
 }
 
@@ -63,7 +66,8 @@ export function createClientWait(options: ClientNamesOptions, send: SendQuery): 
     if (type === TYPE.PTR) return waits.awaitAddress(client, parseReverseName(name));
     // A resolver tries a single label without a domain only after the search domain, for which it has already waited.
     if (client.isInferred || !SHORT_NAME_TYPES.has(type) || !name.includes(".")) return undefined;
-    return waits.awaitName(client, name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : name, send);
+    const shortName = name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : name.replace(PODMAN_SUFFIX, "");
+    return waits.awaitName(client, shortName, send);
   };
 }
 
