@@ -72,7 +72,7 @@ RUN_TESTS = $(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(ARE
 .PHONY: test-setup
 test-setup: npm
 	@for name in podman firewalls resolved; do $(WITH) test scripts/install-beside $$name || [ $$? -eq 3 ] || exit 1; done
-	@scripts/install-old-glibc || [ $$? -eq 3 ]
+	@scripts/install-conda glibc-2.17 || [ $$? -eq 3 ]
 	@$(WITH) test $(SUBMAKE) build
 
 # The agent imports the files of the web UI, also when it runs from source.
@@ -90,6 +90,7 @@ test: test-setup ## test every feature against its real peers (as root); select 
 .PHONY: test-full
 test-full: test-setup ## also run version matrices, long repetitions, all faults, QEMU and a fresh Debian (as root); RESUME=1 continues
 	@$(WITH) test scripts/install-beside || [ $$? -eq 3 ]
+	@[ -n "$$NOMAD" ] || scripts/install-conda nomad || [ $$? -eq 3 ]
 	@TEST_LEVEL=full $(WITH_ONLY) test $(RUN_TESTS)
 
 .PHONY: coverage

@@ -84,7 +84,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
   });
 
   it("runs with glibc 2.17", async function () {
-    if (!HAS_OLD_GLIBC) skipBecause(this, "scripts/install-old-glibc could not install glibc 2.17");
+    if (!HAS_OLD_GLIBC) skipBecause(this, "scripts/install-conda could not install glibc 2.17");
     expect(await readProcessFile("maps"))
       .to.include("/libc-2.17.so")
       .and.not.include("x86_64-linux-gnu");

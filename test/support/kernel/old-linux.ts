@@ -6,7 +6,7 @@ import type { Needs } from "../machine/needs.ts";
 /** The release that uname(2) reports to an old-host executable. */
 export const OLD_RELEASE = "3.10.0-1160.el7.x86_64";
 
-/** scripts/install-old-glibc creates this directory. */
+/** scripts/install-conda creates this directory. */
 const GLIBC = join(import.meta.dir, "../../../.cache/glibc-2.17");
 const LIBRARY = "libold-linux.so";
 
