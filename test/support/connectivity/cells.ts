@@ -2,7 +2,8 @@
 
 /** `ucr` and `mesos-docker` are the two containerizers of Mesos. `docker` is `docker run` with labels. */
 export const RUNTIMES = ["ucr", "mesos-docker", "docker"] as const;
-export type Runtime = (typeof RUNTIMES)[number];
+/** Nomad and Podman are only clients here. systemd/conformance.test.ts connects to their real containers. */
+export type Runtime = (typeof RUNTIMES)[number] | "nomad" | "podman";
 /** `user bridge` is a network from `docker network create`, or a Compose project's default network. */
 export type Network = "host" | "bridge" | "overlay" | "user bridge";
 export type DataPlane = "nftables" | "socket" | "ipvs";
@@ -29,6 +30,8 @@ export const CLIENTS = {
   "Docker on the overlay": { runtime: "docker", network: "overlay" },
   "Docker on its default bridge": { runtime: "docker", network: "bridge" },
   "Docker on a user bridge": { runtime: "docker", network: "user bridge" },
+  "Nomad on the overlay": { runtime: "nomad", network: "overlay" },
+  "Podman on the overlay": { runtime: "podman", network: "overlay" },
   "the task itself": undefined,
 } as const;
 

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { attach, type PluginConfig } from "../../../lab/runtime.ts";
+import { conflistFileName } from "../../../overlay/cni-config.ts";
 import { FakeAgent } from "../../fake-mesos/agent.ts";
 import { containerStatus, type Json, taskOf } from "../../fake-mesos/json.ts";
 import type { ClusterLab } from "../lab/cluster.ts";
@@ -38,6 +39,13 @@ const STARTERS: Readonly<Record<Runtime, Starter>> = {
   ucr: startUcrTask,
   "mesos-docker": startMesosDockerTask,
   docker: startDockerContainer,
+  nomad: (lab, { node }) => {
+    const id = crypto.randomUUID();
+    const job = `NOMAD_REGION=global;NOMAD_NAMESPACE=${FRAMEWORK};NOMAD_JOB_ID=client;NOMAD_GROUP_NAME=client`;
+    return attachWithArguments(lab, node, id, `${job};NOMAD_ALLOC_ID=${id};IgnoreUnknown=true`);
+  },
+  podman: (lab, { node }) =>
+    attachWithArguments(lab, node, String(node).repeat(64), `IgnoreUnknown=1;K8S_POD_NAME=client-${node}`),
 };
 
 export const startWorkload: Starter = (lab, workload, service) => STARTERS[workload.runtime](lab, workload, service);
@@ -81,6 +89,32 @@ async function attachAsMesos(lab: ClusterLab, node: NodeNumber, info: { readonly
   const { ip4, dns } = result as { ip4: { ip: string }; dns?: { nameservers?: string[] } };
   kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
   return { kernel, address: dirname(ip4.ip), resolver: dns?.nameservers?.[0] ?? "no name server" };
+}
+
+/** Attaches a namespace to the overlay, for the runtimes that identify their containers in `CNI_ARGS`. */
+async function attachWithArguments(lab: ClusterLab, node: NodeNumber, id: string, args: string): Promise<Container> {
+  const { kernel, path } = lab.createNamespace(id);
+  const { name, cniVersion, plugins } = JSON.parse(
+    readFileSync(lab.path(node, `cni/${conflistFileName("dcos")}`), "utf8"),
+  );
+  const config = { ...plugins[0], name, cniVersion };
+  config.dcosNet = { ...config.dcosNet, logFile: lab.path(node, "cni.log") };
+  const bin = join(lab.labs.root, "lab", "bin");
+  const env = {
+    CNI_COMMAND: "ADD",
+    CNI_CONTAINERID: id,
+    CNI_NETNS: path,
+    CNI_IFNAME: "eth0",
+    CNI_PATH: bin,
+    CNI_ARGS: args,
+  };
+  const stdin = new Blob([JSON.stringify(config)]);
+  const plugin = lab.host(node).enter(() => Bun.spawn([join(bin, config.type)], { env, stdin }));
+  const output = await plugin.stdout.text();
+  if ((await plugin.exited) !== 0) throw new Error(`ADD failed for ${args}: ${output}`);
+  const { ips, dns } = JSON.parse(output) as { ips: [{ address: string }]; dns?: { nameservers?: string[] } };
+  kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+  return { kernel, address: dirname(ips[0].address), resolver: dns?.nameservers?.[0] ?? "no name server" };
 }
 
 async function readMesosNetwork(lab: ClusterLab, node: NodeNumber, name: string): Promise<PluginConfig> {
