@@ -307,6 +307,10 @@ describePeer("Nomad", { programs: ["dpkg-deb", "debootstrap", "zstd"], unavailab
         try {
           for (const host of [master, worker]) await waitForStatus(host, hasNomadFinding);
           await expectService(instances);
+          // A new agent cannot read the services from Nomad.
+          await worker.must(`systemctl restart ${AGENT_UNIT}`);
+          await waitForStatus(worker, hasNomadFinding);
+          await expectService(instances);
         } finally {
           await master.must(`systemctl start ${SERVER_UNIT}`);
         }

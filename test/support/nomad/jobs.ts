@@ -38,7 +38,7 @@ export async function submitJob<T extends JobName>(host: SystemdHost, job: T): P
 export function describeJob(name: JobName, driver: "docker" | "exec", script: string, network: object = {}) {
   const args = ["-c", script];
   const Config = { command: "/bin/sh", args, ...(driver === "docker" && { image: NOMAD_IMAGE }) };
-  const task = { Name: "main", Driver: driver, Config, KillSignal: "SIGKILL", Resources: { CPU: 20, MemoryMB: 32 } };
+  const task = { Name: "main", Driver: driver, Config, KillTimeout: 1e9, Resources: { CPU: 20, MemoryMB: 32 } };
   const RestartPolicy = { Attempts: 10, Delay: 1e9, Mode: "delay" };
   const group = { Name: name.ID, RestartPolicy, Networks: [{ Mode: "cni/dcos", ...network }], Tasks: [task] };
   return { ...name, TaskGroups: [group] };
