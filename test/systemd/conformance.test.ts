@@ -23,6 +23,8 @@ import { formCluster, listNodes, usePair } from "./cluster.ts";
 
 // The same checks for every runtime in DRIVERS. The workloads run on the worker, and are observed from the master.
 
+const AVAILABLE = DRIVERS.filter(({ unavailable }) => unavailable === undefined);
+
 restAtFullLevel();
 
 describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap", "zstd"] }, function () {
@@ -41,7 +43,7 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
     await Promise.all(lan.hosts.map((host) => host.must(install)));
     await formCluster(pair());
     for (const host of lan.hosts) await host.retry(`docker network inspect ${OVERLAY}`);
-    for (const driver of DRIVERS) await driver.install?.(worker, lan);
+    for (const driver of AVAILABLE) await driver.install?.(worker, lan);
     friend = await startServer(master, DOCKER, "friend");
     stranger = await startServer(master, DOCKER, "stranger");
   });
@@ -64,7 +66,7 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
   describe("while it runs", () => {
     const servers = new Map<Driver, Promise<Server>>();
     before("start the workloads", async () => {
-      for (const driver of DRIVERS) servers.set(driver, start(driver, "running"));
+      for (const driver of AVAILABLE) servers.set(driver, start(driver, "running"));
       // If a workload does not start, only its own tests fail.
       await Promise.allSettled(servers.values());
     });
@@ -88,7 +90,8 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
         expect(found, JSON.stringify(all)).to.have.length(1);
         expect(found[0]).to.deep.include({ ...expected, state: "running" });
         const ports = found[0]?.ports.map(({ host, container }) => `${host}:${container}`);
-        expect(ports).to.deep.equal(driver.lacks?.["host port"] ? [] : [`${hostPort}:${PORT}`]);
+        const published = Array(driver.publishesUdp ? 2 : 1).fill(`${hostPort}:${PORT}`);
+        expect(ports).to.deep.equal(driver.lacks?.["host port"] ? [] : published);
       });
     });
 
@@ -115,11 +118,22 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
 
     itForEachRuntime("resolves an unlabeled container's address to a name that leads back to it", async (client) => {
       const { runtime } = client.driver;
-      const isTask = runtime === "mesos" || runtime === "file";
+      const isTask = ["mesos", "nomad", "file"].includes(runtime);
       const name = isTask ? `friend.${pair().master.name}.${OVERLAY}.${SHORT_NAME_DOMAIN}` : `friend.${OVERLAY}`;
       await retry(async () => expect(await resolve(client, friend.address)).to.deep.equal([name]));
       expect(await resolve(client, name)).to.deep.equal([friend.address]);
       if (isTask) expect(await resolve(client, "friend")).to.be.empty;
+    });
+
+    itForEachRuntime("is reached by every runtime, at its address and its host port", async (server) => {
+      const neighbors = await Promise.allSettled(servers.values());
+      for (const client of [friend, ...neighbors.flatMap((each) => (each.status === "fulfilled" ? each.value : []))]) {
+        await retry(async () => {
+          expect(await connect(client, server), client.name).to.equal("allowed");
+          if (server.driver.lacks?.["host port"]) return;
+          expect(await connect(client, server, server.host.address, server.hostPort), client.name).to.equal("allowed");
+        });
+      }
     });
 
     itForEachRuntime("is selected by `service`, as a server and as a client", async (server) => {
@@ -170,7 +184,7 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
           await waitForResources(server, friend);
           return server;
         };
-        const drivers = DRIVERS.filter((driver) => explainGap(driver) === undefined);
+        const drivers = AVAILABLE.filter((driver) => explainGap(driver) === undefined);
         const servers = new Map(drivers.map((driver) => [driver, prepare(driver)]));
         const results = await Promise.allSettled(servers.values());
         await end(results.flatMap((result) => (result.status === "fulfilled" ? result.value : [])));
@@ -205,7 +219,7 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
     async () => {
       // An orderly shutdown would stop the containers first.
       await pair().worker.cutPower();
-      for (const driver of DRIVERS) driver.onPowerCut?.();
+      for (const driver of AVAILABLE) await driver.onPowerCut?.();
       await pair().worker.boot();
     },
     "release after a reboot",
@@ -213,7 +227,8 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
 });
 
 /** `gap` is the reason why the cell cannot exist. */
-function declareCell({ title }: Driver, gap: string | undefined, test: () => Promise<void>): void {
-  if (gap === undefined) it(`with ${title}`, test);
-  else it.skip(`with ${title} (skipped: ${gap})`);
+function declareCell({ title, unavailable }: Driver, gap: string | undefined, test: () => Promise<void>): void {
+  const reason = gap ?? unavailable;
+  if (reason === undefined) it(`with ${title}`, test);
+  else it.skip(`with ${title} (skipped: ${reason})`);
 }

@@ -7,6 +7,9 @@ import type { SystemdHost } from "../../hosts/systemd-host.ts";
 import { GATEWAY, type SystemdLan } from "../../hosts/systemd-lan.ts";
 import { parseAsMesos } from "../cni/peer-mesos.ts";
 import { PLUGIN_PATH } from "../machine/machine.ts";
+import { asOperator, NOMAD_UNAVAILABLE, SERVER_URL, startNomad } from "../nomad/cluster.ts";
+import { connectClient } from "../nomad/guide.ts";
+import { type Allocation, describeJob, shortenId, submitJob, waitForAllocations } from "../nomad/jobs.ts";
 
 // Each driver starts and stops a workload as its runtime does. A runtime joins the suite with an entry in DRIVERS.
 
@@ -52,11 +55,15 @@ export interface Driver {
   readonly plugin: "cni" | "docker";
   /** The parts that cannot exist, each with its reason. */
   readonly lacks?: Readonly<Partial<Record<Part, string>>>;
+  /** The reason why this machine cannot run the runtime. */
+  readonly unavailable?: string | undefined;
+  /** Set if the runtime publishes each port for UDP as well. */
+  readonly publishesUdp?: boolean;
   /** Runs once, on a member of the cluster. */
   install?(host: SystemdHost, lan: SystemdLan): Promise<unknown>;
   start(host: SystemdHost, spec: Spec): Promise<Started>;
-  /** Runs while the host is off. Only a runtime that is simulated outside the host needs it. */
-  onPowerCut?(): void;
+  /** Runs while the host is off. Only a runtime with a part outside the host needs it. */
+  onPowerCut?(): void | Promise<void>;
   close?(): Promise<void>;
 }
 
@@ -108,6 +115,48 @@ class MesosDriver implements Driver {
 
   async close(): Promise<void> {
     await this.#agent?.stop();
+  }
+}
+
+/** The server runs on another host. Each workload is a job with a Docker task and without a service. */
+class NomadDriver implements Driver {
+  readonly title = "Nomad";
+  readonly runtime = "nomad";
+  readonly plugin = "cni";
+  readonly unavailable = NOMAD_UNAVAILABLE;
+  readonly publishesUdp = true;
+  #server: SystemdHost | undefined;
+  readonly #jobs = new Set<string>();
+
+  async install(host: SystemdHost, { hosts }: SystemdLan): Promise<void> {
+    this.#server = hosts.find((each) => each !== host) as SystemdHost;
+    await startNomad(this.#server, [host]);
+    await connectClient(host);
+    await host.must(asOperator(`nomad namespace apply ${GROUP}`));
+  }
+
+  async start(host: SystemdHost, { name, script, hostPort }: Spec): Promise<Started> {
+    const ReservedPorts = [{ Label: "http", Value: hostPort, To: PORT }];
+    const job = describeJob({ ID: name, Namespace: GROUP }, "docker", script, { ReservedPorts });
+    await submitJob(host, job);
+    this.#jobs.add(name);
+    const [allocation] = (await waitForAllocations(host, job, 1)) as [Allocation];
+    const stop = async () => {
+      await this.#stopJob(name);
+      // Nomad removes the container that holds the network namespace after DEL.
+      await host.retry(`test -z "$(docker ps --quiet --filter name=nomad_init_${allocation.ID})"`);
+    };
+    return { ...nameTask(name, shortenId(allocation)), stop };
+  }
+
+  /** Nomad would otherwise restart the jobs at boot. */
+  async onPowerCut(): Promise<void> {
+    for (const name of this.#jobs) await this.#stopJob(name);
+  }
+
+  async #stopJob(name: string): Promise<void> {
+    await this.#server?.must(asOperator(`nomad job stop -address ${SERVER_URL} -detach -namespace ${GROUP} ${name}`));
+    this.#jobs.delete(name);
   }
 }
 
@@ -187,7 +236,15 @@ const TASK_FILE: Driver = {
   },
 };
 
-export const DRIVERS: readonly Driver[] = [new MesosDriver(), DOCKER, COMPOSE, PODMAN, CTR, TASK_FILE];
+export const DRIVERS: readonly Driver[] = [
+  new MesosDriver(),
+  new NomadDriver(),
+  DOCKER,
+  COMPOSE,
+  PODMAN,
+  CTR,
+  TASK_FILE,
+];
 
 function nameTask(name: string, id: string): Omit<Started, "stop"> {
   const dnsName = `${name}.${GROUP}.containerip.dcos.thisdcos.directory`;
@@ -207,7 +264,7 @@ async function startInNamespace(host: SystemdHost, { name, script }: Spec, conta
   const call = (command: string) => `CNI_COMMAND=${command} CNI_CONTAINERID=${containerId} CNI_NETNS=${netns} \
     CNI_IFNAME=eth0 CNI_PATH=${PLUGIN_PATH} ${PLUGIN_PATH}/dcos </root/${name}.conf`;
   await host.write(`/root/${name}.conf`, JSON.stringify(config));
-  const result = await host.must(`ip netns add ${name}; ${call("ADD")}`);
+  const result = await host.must(`ip netns add ${name}; ip -n ${name} link set lo up; ${call("ADD")}`);
   await host.must(`systemd-run --collect --unit ${name} nsenter --net=${netns} sh -c '${script}'`);
   return { result, stop: () => host.must(`systemctl stop ${name}; ${call("DEL")}; ip netns delete ${name}`) };
 }

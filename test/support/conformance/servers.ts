@@ -36,8 +36,13 @@ export async function startServer(host: SystemdHost, driver: Driver, name: strin
 }
 
 /** Returns `allowed` if the server answers, `refused` if the connection is rejected, and otherwise the failure. */
-export async function connect({ host, pid }: Server, server: Server): Promise<string> {
-  const { code, stdout, stderr } = await host.run(`nsenter --target ${pid} --net ${get(server.address, PORT)}`);
+export async function connect(
+  { host, pid }: Server,
+  server: Server,
+  address = server.address,
+  port = PORT,
+): Promise<string> {
+  const { code, stdout, stderr } = await host.run(`nsenter --target ${pid} --net ${get(address, port)}`);
   if (code === CURL_CONNECTION_REFUSED) return "refused";
   return stdout.trim() === server.name ? "allowed" : stderr + stdout;
 }
