@@ -344,14 +344,9 @@ describePeer("Nomad", { programs: ["dpkg-deb", "debootstrap", "zstd"], unavailab
         // Nomad's unit leaves the tasks and their helper processes running, and the shutdown would wait 90 seconds.
         await host.write("/etc/systemd/system.conf.d/stop.conf", "[Manager]\nDefaultTimeoutStopSec=10s\n");
         await host.must("systemctl daemon-reload");
-        await host.shutDown();
-        const start = performance.now();
-        await host.boot();
+        await host.reboot();
         await waitForClient(host);
         await expectService();
-        console.log(
-          `      the service was complete ${Math.round(performance.now() - start)} ms after ${host.name} started`,
-        );
         await expectHealthy();
       }
     });
