@@ -167,7 +167,8 @@ describePeer("Nomad", { programs: ["dpkg-deb", "debootstrap", "zstd"], unavailab
     for (const { host, unit, client, options } of flows) {
       await host.must(`rm -f /run/${unit}.out
         systemd-run --collect --unit ${unit} --property StandardOutput=file:/run/${unit}.out \
-          ${enter(client, "--net")} /root/${basename(process.execPath)} /root/requests.js '${JSON.stringify(options)}'`);
+          ${enter(client, "--net")} /root/${basename(process.execPath)} \
+          /root/requests.js '${JSON.stringify(options)}'`);
     }
     try {
       for (const { host, unit } of flows) await host.retry(`grep started /run/${unit}.out`);
