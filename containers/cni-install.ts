@@ -10,6 +10,7 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
 } from "node:fs";
 import { join } from "node:path";
 import { identifyProcess } from "../agent/host/process.ts";
@@ -111,6 +112,19 @@ export function installPlugins(
   } finally {
     rmSync(stagedFile, { force: true });
   }
+}
+
+/** Adds the reference plugins that an existing installation omitted, because Nomad was installed after it. */
+export function provideMissingPlugins(files: Files, dir: string): string[] {
+  const program = realpathSync(join(dir, "dcos"));
+  const missing = REFERENCE_PLUGINS.filter(
+    (name) => lstatSync(join(dir, name), { throwIfNoEntry: false }) === undefined && !wouldHide(files, dir, name),
+  );
+  const isRelay = statSync(program).size < MAX_RELAY_BYTES;
+  const isPackaged = PACKAGED_PROGRAM.test(program);
+  for (const name of missing)
+    replaceWithLink(program, join(dir, name), isRelay ? copyFileSync : isPackaged ? symlinkSync : linkSync);
+  return missing;
 }
 
 /**

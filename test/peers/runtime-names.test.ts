@@ -117,6 +117,7 @@ for (const runtime of [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME]) {
         await local.expectAnswer(`${project}_web`, "db", `${project}_db`);
         await remote.expectAnswer(`${project}_db`, "web", `${project}_web`);
       }
+      await local.expectAnswer("shop_web", "db.dns.podman", "shop_db");
       expect(await remote.fetch("shop_db", "shop_web")).to.equal("shop_web");
       expect(await remote.dig("shop_db", "blog_web")).to.equal("");
       expect(await local.dig("shop_web", "blog_db")).to.equal("");

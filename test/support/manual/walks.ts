@@ -489,6 +489,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/start/install.md: install": "test/install/contents.test.ts",
   "docs/operations/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/operations/automation.md: ": "test/cluster/unattended.test.ts",
+  "docs/guides/nomad.md: ": "test/systemd/nomad.test.ts",
   "docs/guides/nat.md: ": "test/systemd/nat-home.test.ts",
   "docs/guides/podman.md: dcos-net network": "test/systemd/quadlet.test.ts",
   "docs/guides/podman.md: podman network": "test/systemd/quadlet.test.ts",
