@@ -66,7 +66,7 @@ export interface Identity {
   readonly service?: string;
   readonly serviceGroup?: string;
   /** Set for a Nomad allocation, which the framework `cni` has always selected, and still does. */
-  readonly wasCni?: true;
+  readonly wasCni?: boolean;
   /** The workload's `legacy` names. */
   readonly framework?: string;
   readonly name?: string;

@@ -55,6 +55,7 @@ const workloadParty = object<WorkloadParty>({
   kind: oneOf("task", "container", "attachment"),
   service: maybe(name),
   serviceGroup: maybe(name),
+  wasCni: maybe(flag),
   framework: name,
   name,
   network: maybe(name),

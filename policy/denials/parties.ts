@@ -28,10 +28,11 @@ const HISTORY_MS = 600_000;
 const MAX_HISTORY = 20_000;
 
 const toParty = memoWeak(
-  ({ kind, service, serviceGroup, framework, name, network, groups, labels }: IndexedSubject): Party => ({
+  ({ kind, service, serviceGroup, wasCni, framework, name, network, groups, labels }: IndexedSubject): Party => ({
     kind,
     service,
     serviceGroup,
+    ...(wasCni && { wasCni }),
     framework,
     name,
     ...(network !== undefined && { network }),
