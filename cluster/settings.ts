@@ -8,6 +8,7 @@ export interface TaskSettings extends NomadSettings {
   readonly run_dir: string;
   readonly docker_tasks: "on" | "off";
   readonly docker_socket: string;
+  readonly podman_socket: string;
   readonly mesos_agent: string;
   readonly mesos_master: string;
   readonly mesos_scheme: "http" | "https";

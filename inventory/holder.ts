@@ -1,5 +1,6 @@
 import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import { compareText } from "../lib/text/compare.ts";
+import { PODMAN_FRAMEWORK } from "./adapters/file/podman-files.ts";
 import { prefer } from "./reachable.ts";
 import type { Inventory, LegacyIdentity, Workload } from "./workload.ts";
 
@@ -42,8 +43,8 @@ export function listPodMembers(inventory: Inventory, workload: Workload, address
   return members.length === 0 ? [workload] : members.sort((a, b) => compareText(a.id, b.id));
 }
 
-/** A task file that describes a Nomad allocation takes precedence, as it does over any other CNI container. */
+/** A task file that describes a Nomad allocation or a Podman container takes precedence, as for any CNI container. */
 function detailOf({ legacy, runtime }: Workload): number {
-  if (runtime === NOMAD_RUNTIME) return DETAIL.container;
+  if (runtime === NOMAD_RUNTIME || runtime === PODMAN_FRAMEWORK) return DETAIL.container;
   return legacy === undefined ? -1 : DETAIL[legacy.kind];
 }

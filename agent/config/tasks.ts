@@ -69,5 +69,9 @@ export const TASKS_SETTINGS = {
     nomad_ca_file: optionalPath("CA certificates (PEM) for verifying Nomad. If empty, the system trust store is used."),
     nomad_cert_file: optionalPath("Optional client certificate (PEM) for Nomad."),
     nomad_key_file: optionalPath("Private key (PEM) for nomad_cert_file."),
+    podman_socket: path(
+      "/run/podman/podman.sock",
+      "Podman API socket. With `docker_tasks`, it provides the labels of attached Podman containers.",
+    ),
   }),
 };

@@ -1,8 +1,12 @@
+import { CONTAINER_KINDS } from "../../facts/fact.ts";
 import { CniSource } from "../../inventory/adapters/cni/source.ts";
 import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
 import { DockerSource } from "../../inventory/adapters/docker/source.ts";
 import { FileSource } from "../../inventory/adapters/file/source.ts";
 import { NomadSource } from "../../inventory/adapters/nomad/source.ts";
+import { LabeledSource } from "../../inventory/adapters/podman/labeled-source.ts";
+import { describePodmanSocket } from "../../inventory/adapters/podman/socket.ts";
+import { PodmanSource } from "../../inventory/adapters/podman/source.ts";
 import type { Source } from "../../inventory/adapters/source.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
@@ -63,12 +67,22 @@ export function createTaskSources(
   options.member.view.setReach({ assumesRouted, prefersOverlays });
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
   const { member, previousBoot } = options;
-  // No allocation outlives a reboot.
+  // No allocation or container outlives a reboot.
   const listPrevious = () => (previousBoot ? [] : member.view.ownedBy(member.id, "task").map(({ body }) => body));
   const nomad = new NomadSource({ ...options, listPrevious });
   if (options.config.migration_mode === "dcos") nomad.setRecords([]);
-  return new TaskSources({
+  const sources = SOURCES.flatMap((make) => make({ ...options, hasMasterStream, nomad }) ?? []);
+  const { config } = options;
+  if (config.docker_tasks === "off" || config.migration_mode === "dcos")
+    return new TaskSources({ ...options, sources });
+  const containers = CONTAINER_KINDS.flatMap((kind) => member.view.ownedBy(member.id, kind)).map(({ body }) => body);
+  const podman = new PodmanSource({
     ...options,
-    sources: SOURCES.flatMap((make) => make({ ...options, hasMasterStream, nomad }) ?? []),
+    engine: createDockerEngine(config.podman_socket, DOCKER_TIMEOUT_MS),
+    socket: describePodmanSocket(config.podman_socket, config.docker_socket),
+    previous: { tasks: listPrevious(), containers: previousBoot ? [] : containers },
   });
+  const addLabels = (source: Source): Source =>
+    source instanceof FileSource || source instanceof CniSource ? new LabeledSource(source, podman) : source;
+  return new TaskSources({ ...options, sources: [podman, ...sources.map(addLabels)] });
 }

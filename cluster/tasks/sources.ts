@@ -69,6 +69,7 @@ export interface SourceReport {
   readonly problem: string | undefined;
   /** The latest problems that affect only one task. `problem` can be one of them. Absent if there is none. */
   readonly taskProblems?: readonly string[];
+  readonly notice?: string;
 }
 
 const MAX_TASK_PROBLEMS = 20;
@@ -311,6 +312,7 @@ class RunningSource implements SourceSink {
       tasks: this.#sink.size,
       problem,
       ...(taskProblems.length > 0 && { taskProblems }),
+      ...(this.source.notice !== undefined && { notice: this.source.notice }),
     };
   }
 

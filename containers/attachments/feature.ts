@@ -2,6 +2,8 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { AWAIT_ATTACHMENTS } from "../../agent/contracts/containers.ts";
 import type { Feature } from "../../agent/feature.ts";
+import { PODMAN_FRAMEWORK } from "../../inventory/adapters/file/podman-files.ts";
+import { ATTACHMENT_RULES } from "./rules.ts";
 
 /** Adds the containers that no runtime reports, and every container's published ports, to the inventory. */
 export const attachmentsFeature: Feature = {
@@ -17,5 +19,9 @@ export const attachmentsFeature: Feature = {
       stateChanged: () => publisher.requestIfWaiting(),
       stop: () => publisher.stop(),
     };
+  },
+  findings: {
+    rules: ATTACHMENT_RULES,
+    observe: (state) => ({ podmanNotice: [...state.sources()].find(({ name }) => name === PODMAN_FRAMEWORK)?.notice }),
   },
 };

@@ -1,3 +1,4 @@
+import { isRenamedPodmanTask } from "../../inventory/adapters/podman/ids.ts";
 import { chooseHolder } from "../../inventory/holder.ts";
 import type { RegisteredTask, TaskPort } from "../../inventory/task.ts";
 import type { Inventory, Workload, WorkloadNames } from "../../inventory/workload.ts";
@@ -263,7 +264,10 @@ export class FactInventory implements Inventory {
     const keys = this.#taskKeys.get(id).toSorted();
     const containers = [endpoints.get(id), localEndpoints.get(id)].filter((fact) => fact !== undefined);
     if (keys.length + containers.length === 0) return undefined;
-    return { tasks: keys.flatMap((key) => tasks.get(key) ?? []), containers, attachments: [] };
+    const own = keys.flatMap((key) => tasks.get(key) ?? []);
+    // The first task names the workload.
+    own.sort((a, b) => Number(isRenamedPodmanTask(b.body)) - Number(isRenamedPodmanTask(a.body)));
+    return { tasks: own, containers, attachments: [] };
   }
 
   get #hasContainers(): boolean {

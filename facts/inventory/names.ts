@@ -1,6 +1,6 @@
-import { PODMAN_FRAMEWORK } from "../../inventory/adapters/file/podman-files.ts";
 import { readComposeTaskName } from "../../inventory/adapters/mesos/task-ports.ts";
 import { findAllocationId, shortenAllocationId } from "../../inventory/adapters/nomad/ids.ts";
+import { findPodmanIdOfTask } from "../../inventory/adapters/podman/ids.ts";
 import type { ContainerReport } from "../../inventory/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity } from "../../inventory/identity.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
@@ -13,7 +13,6 @@ export type Names = Omit<WorkloadNames, "id" | "tasks" | "container">;
 
 /** Begins the ID of a container that a CNI plugin has recorded. */
 const CNI_PREFIX = "cni.";
-const PODMAN_TASK_ID = /^[0-9a-f]{12}\.\d+$/;
 
 /** Returns the ID that a Docker or Podman task's container has in its own report, or the ID of a Nomad allocation. */
 export function findContainerId(task: Task): string | undefined {
@@ -21,8 +20,8 @@ export function findContainerId(task: Task): string | undefined {
   if (framework.id.startsWith("docker.") && shortenId(id) !== id) return shortenId(id);
   const allocationId = findAllocationId(task);
   if (allocationId !== undefined) return allocationId;
-  // The Podman plugin registers a container as the task `ID.0`, and each of its aliases as a further task.
-  return framework.name === PODMAN_FRAMEWORK && PODMAN_TASK_ID.test(id) ? CNI_PREFIX + id.split(".")[0] : undefined;
+  const podmanId = findPodmanIdOfTask(task);
+  return podmanId === undefined ? undefined : CNI_PREFIX + podmanId;
 }
 
 export function nameTask({ body: task }: RegisteredTask, container: ContainerReport | undefined): Names {

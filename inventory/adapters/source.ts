@@ -69,6 +69,8 @@ export interface Source {
   readonly name: string;
   /** True while a standby source is not running. Status reports omit such a source. */
   readonly isIdle?: boolean;
+  /** Describes an optional input that is unavailable. Unlike a problem, it does not affect the node's health. */
+  readonly notice?: string | undefined;
   /** Begins the IDs of the source's containers. Stale ones are then withdrawn without waiting for other sources. */
   readonly containerPrefix?: string;
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */

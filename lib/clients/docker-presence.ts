@@ -23,7 +23,7 @@ export function createDockerDetector(socketPath: string): () => Promise<boolean>
   };
 }
 
-async function acceptsConnections(socketPath: string): Promise<boolean> {
+export async function acceptsConnections(socketPath: string): Promise<boolean> {
   try {
     (await Bun.connect({ unix: socketPath, socket: { data() {} } })).end();
     return true;

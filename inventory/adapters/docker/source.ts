@@ -26,7 +26,7 @@ const LISTING_CONCURRENCY = 8;
 /** Interval between checks for a new Docker installation. */
 const INSTALLATION_POLL_MS = 5000;
 /** Events that cannot change a task or an endpoint. */
-const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
+export const IRRELEVANT_EVENT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
 
 export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> {
   readonly engine: DockerEngine;
@@ -172,7 +172,7 @@ export class DockerSource implements Source {
   }
 
   #onEvent({ id, action, signal }: EngineEvent): void {
-    if (IRRELEVANT.test(action)) return;
+    if (IRRELEVANT_EVENT.test(action)) return;
     if (action === "kill") this.#signals.set(id, (this.#signals.get(id) ?? new Set<number>()).add(Number(signal)));
     else if (action === "start" || action === "die" || action === "destroy") this.#forgetSignals(id);
     const connection = this.#close;
