@@ -7,12 +7,13 @@ import { installSystemctl } from "../support/manual/hosts.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const NOTICE = "labels of Podman containers are not read";
+const CONFIG = "/etc/dcos-net/config.json";
 const POLICY = "name: data\ntasks: { labels: { tier: data } }\ningress:\n  - from: [{ labels: { tier: front } }]\n";
 
 restAtFullLevel();
 
 for (const runtime of [PODMAN_5, PODMAN_4]) {
-  const programs = ["runc", "busybox", "curl", "podman", ...(runtime.needs.programs ?? [])];
+  const programs = ["runc", "busybox", "ss", "curl", "jq", "podman", ...(runtime.needs.programs ?? [])];
   describePeer(`labels of ${runtime.title} containers`, { ...runtime.needs, programs }, function () {
     this.bail(true);
     let hosts: BareHosts;
@@ -27,7 +28,7 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
       retry(async () => expect(await fetch(client, target), `${client} to ${target}`).to.equal(answer));
     const expectWorkload = (name: string, service: string) =>
       retry(async () => {
-        const rows = (await host.must("dcos-net ps")).split("\n").filter((row) => row.includes(name));
+        const rows = (await host.must("dcos-net ps --wide")).split("\n").filter((row) => row.includes(name));
         expect(rows).to.have.length(1);
         expect(rows[0]?.split(/\s+/)).to.include.members([service, "podman"]);
       });
@@ -37,6 +38,7 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
       host = hosts.a;
       await Promise.all([runtime.install(host), installSystemctl(host)]);
       await host.must("dcos-net init");
+      await host.must(`text=$(jq '.l7 = "on"' ${CONFIG}) && echo "$text" >${CONFIG}; systemctl restart dcos-net-agent`);
       await retry(() => host.must("ls /etc/cni/net.d/dcos.conf"));
       if (runtime.declare !== undefined) await host.must(runtime.declare("dcos"));
     });
@@ -67,7 +69,8 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
       await expectWorkload("blue", "store.shop");
       for (const name of ["store.shop.l4lb.thisdcos.directory", "store.shop.containerip.dcos.thisdcos.directory"])
         await expectAnswer("other", name, "blue");
-      await retry(async () => expect(await host.must("dcos-net l7 ls")).to.contain("shop.test"));
+      const request = `curl --silent --header 'Host: shop.test' http://${host.address}/`;
+      await retry(async () => expect(await host.must(request)).to.equal("blue\n"));
     });
 
     it("do not break a container's first query", async () => {
@@ -86,8 +89,11 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
       }
     });
 
-    it("are withdrawn with their containers", async () => {
+    it("are withdrawn with their containers, which ends the use of the socket", async () => {
+      const listConnections = () => host.must("ss --no-header --unix state established src /run/podman/podman.sock");
+      expect(await listConnections()).not.to.equal("");
       await host.must("podman rm --force --all");
+      await retry(async () => expect(await listConnections()).to.equal(""));
       await retry(async () => expect(await host.must("dcos-net task ls")).not.to.match(/early|store/));
     });
   });
