@@ -13,7 +13,7 @@ const POLICY = "name: data\ntasks: { labels: { tier: data } }\ningress:\n  - fro
 restAtFullLevel();
 
 for (const runtime of [PODMAN_5, PODMAN_4]) {
-  const programs = ["runc", "busybox", "ss", "curl", "jq", "podman", ...(runtime.needs.programs ?? [])];
+  const programs = ["runc", "busybox", "ss", "curl", "jq", "haproxy", "podman", ...(runtime.needs.programs ?? [])];
   describePeer(`labels of ${runtime.title} containers`, { ...runtime.needs, programs }, function () {
     this.bail(true);
     let hosts: BareHosts;
