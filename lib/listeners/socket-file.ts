@@ -1,4 +1,4 @@
-import { chmodSync, renameSync, rmSync, statSync } from "node:fs";
+import { chmodSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
 import { messageOf, NetError, tryOr } from "../error.ts";
 
 /** A server that listens on a Unix socket. */
@@ -39,6 +39,11 @@ export function listenAt<Server extends { stop(closeActive: boolean): unknown }>
       if (ownInode !== undefined && inodeOf(path) === ownInode) rmSync(path, { force: true });
     },
   };
+}
+
+/** Follows symbolic links. Returns undefined if the socket file is missing or inaccessible. */
+export function resolveSocketFile(path: string): string | undefined {
+  return tryOr(() => realpathSync(path), undefined);
 }
 
 function inodeOf(path: string): bigint | undefined {

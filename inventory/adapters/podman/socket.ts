@@ -1,5 +1,5 @@
-import { realpathSync } from "node:fs";
 import { acceptsConnections } from "../../../lib/clients/docker-presence.ts";
+import { resolveSocketFile } from "../../../lib/listeners/socket-file.ts";
 
 export interface PodmanSocket {
   readonly path: string;
@@ -11,20 +11,11 @@ export interface PodmanSocket {
 }
 
 export function describePodmanSocket(path: string, dockerPath: string): PodmanSocket {
-  const exists = (): boolean => resolve(path) !== undefined;
+  const exists = (): boolean => resolveSocketFile(path) !== undefined;
   return {
     path,
     exists,
     isListening: async () => exists() && (await acceptsConnections(path)),
-    isDockerSocket: () => (resolve(path) ?? path) === (resolve(dockerPath) ?? dockerPath),
+    isDockerSocket: () => (resolveSocketFile(path) ?? path) === (resolveSocketFile(dockerPath) ?? dockerPath),
   };
-}
-
-/** Returns undefined if the file is missing or inaccessible. */
-function resolve(path: string): string | undefined {
-  try {
-    return realpathSync(path);
-  } catch {
-    return undefined;
-  }
 }
