@@ -21,7 +21,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   firewall: "firewalls barrier lan-access managed-table managed-tables protected-table port-plugins",
   gossip: "sim/",
   integration: "fresh/ scale/ clock combination connectivity manual",
-  inventory: "conformance nomad lost-tasks docker-source",
+  inventory: "conformance nomad podman-labels lost-tasks docker-source",
   ipam: "dhcp static-addresses",
   isolation: "closed",
   kernel: "address anchor bpf diag fake linux listener netlink netns nft nftables table timed watch",

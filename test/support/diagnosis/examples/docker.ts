@@ -1,8 +1,9 @@
+import type { AttachmentObservations } from "../../../../containers/attachments/rules.ts";
 import type { DockerObservations } from "../../../../containers/docker/rules.ts";
 import type { PodmanObservations } from "../../../../containers/netavark/rules.ts";
 import { PODMAN_EXAMPLES } from "./podman.ts";
 
-export type EngineObservations = DockerObservations & PodmanObservations;
+export type EngineObservations = DockerObservations & PodmanObservations & AttachmentObservations;
 
 const command = "docker network rm shop && docker network create --driver dcos --ipam-driver null -o network=shop shop";
 
@@ -19,4 +20,10 @@ export const DOCKER_EXAMPLES = {
     dockerNetworks: { shared: [{ name: "shop", overlay: "dcos", others: ["dcos"], isExposed, command }] },
   })),
   ...PODMAN_EXAMPLES,
+  "podman-labels-unread": [
+    {
+      podmanNotice:
+        "the labels of Podman containers are not read, because /run/podman/podman.sock accepts no connections",
+    },
+  ],
 };
