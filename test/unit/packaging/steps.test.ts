@@ -9,7 +9,17 @@ const STEPS = join(import.meta.dir, "../../../packaging/steps.sh");
 /** These commands and functions only print their names, so that the steps cannot change this machine. */
 const RECORDED = [
   ...["systemctl", "control_unit", "stop_agent", "link_plugins", "unlink_plugins", "remove_settings"],
-  ...["remove_local_unit", "remove_empty_networks", "rm", "rmdir", "find", "mkdir", "ln", "cp"],
+  ...[
+    "provide_reference_plugins",
+    "remove_local_unit",
+    "remove_empty_networks",
+    "rm",
+    "rmdir",
+    "find",
+    "mkdir",
+    "ln",
+    "cp",
+  ],
 ];
 
 describe("the package steps on a host in the DC/OS mode", () => {
