@@ -68,7 +68,7 @@ ${Object.entries(RPM_SCRIPTS).map(formatScriptlet).join("\n")}`;
 /** Lists the directories that the package owns or shares, so that rpm removes them when they become empty. */
 function listOwnedDirectories(files: readonly string[]): string[] {
   const ownedPattern =
-    /(?:^|\/)(?:dcos-net|cni|netavark|vendor_completions\.d|site-functions|sysinit\.target\.wants)(?:\/|$)/;
+    /(?:^|\/)(?:dcos-net|cni|containers|netavark|vendor_completions\.d|site-functions|sysinit\.target\.wants)(?:\/|$)/;
   const directories = new Set<string>();
   for (const file of files) {
     for (let directory = dirname(file); directory !== "."; directory = dirname(directory)) {
