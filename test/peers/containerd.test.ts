@@ -40,8 +40,8 @@ async function startContainerd(plugins: string): Promise<Machine> {
 async function openNerdctl(plugins: string, conflist: string): Promise<Runtime> {
   const machine = await startContainerd(plugins);
   await machine.write(`/etc/cni/net.d/${conflistFileName("peer")}`, conflist);
-  // nerdctl needs these plugins for its default network, which it creates first.
-  await machine.must(["cp", `${REFERENCE}/firewall`, `${REFERENCE}/tuning`, PLUGIN_PATH]);
+  // nerdctl needs this plugin for its default network, which it creates first.
+  await machine.must(["cp", `${REFERENCE}/tuning`, PLUGIN_PATH]);
   const nerdctl = (...argv: readonly string[]) => machine.must([NERDCTL.path, "--cgroup-manager=cgroupfs", ...argv]);
   const inspect = async (name: string): Promise<Container> => {
     const [id = "", pid] = (await nerdctl("container", "inspect", "--format={{.ID}} {{.State.Pid}}", name)).split(" ");
