@@ -2,29 +2,22 @@ import { admitBridge, type BridgeAdmission, isAdmitted, isReservedChain } from "
 import { hasFirewalld } from "../firewall/host/firewalld.ts";
 import { withFirewallLock } from "../firewall/lock.ts";
 import { asKeyword, asText, optional } from "../lib/formats/go-json.ts";
-import { delegate, delegateAdd } from "./delegate.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { checkConvertible, type Result } from "./result.ts";
 import { requirePrevResult } from "./result-reader.ts";
 
-const NAME = "firewall";
 /** The names that are valid in both iptables and nft. */
 const CHAIN_NAME = /^[A-Za-z][\w.-]{0,27}$/;
 const BRIDGE_NAME = /^[\w.@-]+$/;
 const LEGACY_TABLES = { ip: "ip_tables_names", ip6: "ip6_tables_names" } as const;
 
-/**
- * A chained plugin that lets the traffic of the container's bridge through iptables. It implements only a part of the
- * reference plugin, so it passes each call to a `firewall` plugin that it hides in CNI_PATH.
- */
+/** A chained plugin that lets the traffic of the container's bridge through iptables. */
 export const firewall: Plugin = {
-  name: NAME,
+  name: "firewall",
   about: "dcos-net firewall plugin: allows the traffic of the container's bridge in iptables",
 
   add(call, host) {
-    const hidden = findHiddenPlugin(call, host);
-    if (hidden !== undefined) return delegateAdd(hidden.call, hidden.host, NAME);
     const previous = requirePrevResult(call.config, call.version);
     checkConvertible(call.version, previous.ips);
     const admissions = planAdmissions(call, host, previous);
@@ -33,33 +26,19 @@ export const firewall: Plugin = {
   },
 
   // The rules belong to the bridge, so neither a DEL nor a lost DEL leaves anything of the container.
-  del: (call, host) => void passOn("DEL", call, host),
-  gc: (call, host) => void passOn("GC", call, host),
+  del() {},
+  gc() {},
 
   check(call, host) {
-    if (passOn("CHECK", call, host)) return;
     for (const admission of planAdmissions(call, host, requirePrevResult(call.config, call.version)))
       if (!isAdmitted(host.kernel(), admission))
         throw new CniError(OWN_ERROR.notFound, `the iptables rules of bridge ${admission.bridge} are missing`);
   },
 
   status(call, host) {
-    if (!passOn("STATUS", call, host)) readAdminChain(call, host);
+    readAdminChain(call, host);
   },
 };
-
-/** The runtime has run the first match in CNI_PATH. Each delegation shortens the path, so it cannot loop. */
-function findHiddenPlugin(call: Call, host: Host): { call: Call; host: Host } | undefined {
-  const [, ...path] = call.path.filter((directory) => host.files.stat(`${directory}/${NAME}`) !== undefined);
-  if (path.length === 0) return undefined;
-  return { call: { ...call, path }, host: { ...host, env: { ...host.env, CNI_PATH: path.join(":") } } };
-}
-
-function passOn(verb: "DEL" | "CHECK" | "GC" | "STATUS", call: Call, host: Host): boolean {
-  const hidden = findHiddenPlugin(call, host);
-  if (hidden !== undefined) delegate(verb, hidden.call, hidden.host, NAME);
-  return hidden !== undefined;
-}
 
 function planAdmissions(call: Call, host: Host, { ips, interfaces }: Result): BridgeAdmission[] {
   const adminChain = readAdminChain(call, host);

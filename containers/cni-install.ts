@@ -10,13 +10,11 @@ import {
   renameSync,
   rmSync,
   statSync,
-  symlinkSync,
 } from "node:fs";
 import { join } from "node:path";
 import { identifyProcess } from "../agent/host/process.ts";
 import { OWN_PLUGINS, PLUGIN_NAMES, REFERENCE_PLUGINS } from "../cni/names.ts";
 import { messageOf, NetError } from "../lib/error.ts";
-import { isNomadInstalled } from "../lib/host/nomad.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { readText } from "../lib/storage/text-file.ts";
 import { innerBackupPath, moveBackupsIn, moveBackupsOut } from "./plugin-backups.ts";
@@ -63,7 +61,8 @@ export function builtInRelay(): Uint8Array | undefined {
  * either the old or the new plugin.
  *
  * Also provides each reference plugin that `dir` lacks. These are not in the manifest, because earlier releases
- * overwrite all of its entries, even after the reference plugins have been installed.
+ * overwrite all of its entries, even after the reference plugins have been installed. Only a copy of the relay yields
+ * to a plugin in another directory, so a build without the relay provides only `loopback`.
  */
 export function installPlugins(
   files: Files,
@@ -94,11 +93,11 @@ export function installPlugins(
     // DC/OS replaces and deletes its package directories as a whole, and has the plugins that Mesos needs.
     const isDcosPackage = realpathSync(dir).startsWith("/opt/mesosphere/");
     if (!isDcosPackage) moveBackupsOut(dir);
-    const provided = (isDcosPackage ? ["loopback"] : REFERENCE_PLUGINS)
+    const provided = (isDcosPackage || relay === undefined ? ["loopback"] : REFERENCE_PLUGINS)
       .filter((name) => ![...entries, ...others].some((entry) => entry.name === name))
       .map((name): InstallStep => {
         const path = join(dir, name);
-        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined && !wouldHide(files, dir, name);
+        const isFree = lstatSync(path, { throwIfNoEntry: false }) === undefined;
         if (!isFree && !isOwnFile(path, previousManifest)) return { name, did: "left alone" };
         // `cp` writes into an existing file, so a later copy of the reference plugin must not reach the other names.
         replaceWithLink(stagedFile, path, relay === undefined ? linkSync : copyFileSync);
@@ -112,29 +111,6 @@ export function installPlugins(
   } finally {
     rmSync(stagedFile, { force: true });
   }
-}
-
-/** Adds the reference plugins that an existing installation omitted, because Nomad was installed after it. */
-export function provideMissingPlugins(files: Files, dir: string): string[] {
-  const program = realpathSync(join(dir, "dcos"));
-  const missing = REFERENCE_PLUGINS.filter(
-    (name) => lstatSync(join(dir, name), { throwIfNoEntry: false }) === undefined && !wouldHide(files, dir, name),
-  );
-  const isRelay = statSync(program).size < MAX_RELAY_BYTES;
-  const isPackaged = PACKAGED_PROGRAM.test(program);
-  for (const name of missing)
-    replaceWithLink(program, join(dir, name), isRelay ? copyFileSync : isPackaged ? symlinkSync : linkSync);
-  return missing;
-}
-
-/**
- * Runtimes can search the distribution's plugins second, and must keep using them. Only Nomad justifies a copy, because
- * it does not search /usr/lib/cni. A runtime that searches neither directory needs `loopback` for its own setup.
- */
-function wouldHide(files: Files, dir: string, name: string): boolean {
-  if (dir !== DEFAULT_PLUGIN_DIR || name === "loopback") return false;
-  if (existsSync(`/usr/libexec/cni/${name}`)) return true;
-  return existsSync(`/usr/lib/cni/${name}`) && !isNomadInstalled(files, process.env["PATH"]);
 }
 
 /** Returns the entries that an installation of other `names` updates, and deletes the backups of the rest. */

@@ -35,13 +35,6 @@ reference_plugins="bridge firewall host-local loopback portmap"
 
 is_relay_copy() { [ -n "$(find "$1" -type f -size -128k 2>/dev/null)" ] && grep -qF .dcos-net-program "$1"; }
 
-# Runtimes can search the distribution's plugins second. Nomad does not search /usr/lib/cni, so it needs a copy.
-would_hide() {
-  [ "$1" != loopback ] || return 1
-  [ ! -e "/usr/libexec/cni/$1" ] || return 0
-  [ -e "/usr/lib/cni/$1" ] && [ ! -e /etc/nomad.d ] && [ ! -e /usr/bin/nomad ] && [ ! -e /usr/local/bin/nomad ]
-}
-
 # Adds the reference plugins that are missing, and updates those added earlier. They are copies, because a later `cp` of
 # the reference plugins would write through a link. If `cni install` manages the directory, it does the same.
 provide_reference_plugins() {
@@ -50,12 +43,14 @@ provide_reference_plugins() {
     plugin=$plugin_dir/$name
     if [ -e "$plugin" ] || [ -L "$plugin" ]; then
       is_relay_copy "$plugin" || continue
-    elif would_hide "$name"; then
-      continue
     fi
-    if [ -f "$relay" ]; then cp "$relay" "$plugin.$$.tmp"; else ln -s /usr/bin/dcos-net "$plugin.$$.tmp"; fi
-    [ -L "$plugin.$$.tmp" ] || chmod 755 "$plugin.$$.tmp"
-    mv -f "$plugin.$$.tmp" "$plugin"
+    if [ -f "$relay" ]; then
+      cp "$relay" "$plugin.$$.tmp"
+      chmod 755 "$plugin.$$.tmp"
+      mv -f "$plugin.$$.tmp" "$plugin"
+    elif [ "$name" = loopback ]; then
+      ln -sf /usr/bin/dcos-net "$plugin"
+    fi
   done
 }
 

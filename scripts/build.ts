@@ -1,4 +1,4 @@
-import { linkSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { linkSync, mkdirSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PLUGIN_NAMES } from "../cni/names.ts";
 import { compile } from "./compile.ts";
@@ -11,6 +11,8 @@ import { buildPage } from "./page.ts";
 const ROOT = join(import.meta.dir, "..");
 const EXECUTABLE = join(ROOT, "dist/dcos-net");
 const LINKS = join(ROOT, "dist/cni");
+/** A link cannot yield to the reference `firewall`, which has more functions. */
+const NAMES = PLUGIN_NAMES.filter((name) => name !== "firewall");
 
 /**
  * Creates the plugin links. They are hard links, so `cp -a` and `tar` store the executable only once. Each link is
@@ -18,7 +20,8 @@ const LINKS = join(ROOT, "dist/cni");
  */
 function link(): void {
   mkdirSync(LINKS, { recursive: true });
-  for (const name of PLUGIN_NAMES) {
+  for (const name of readdirSync(LINKS)) if (!NAMES.some((each) => each === name)) rmSync(join(LINKS, name));
+  for (const name of NAMES) {
     const temporary = join(LINKS, `.${name}.${process.pid}.tmp`);
     linkSync(EXECUTABLE, temporary);
     renameSync(temporary, join(LINKS, name));
@@ -32,4 +35,4 @@ const bundledFiles = [...(await buildPage()), ...compile(EXECUTABLE)];
 writeFileSync(join(ROOT, NOTICES), generateNotices(bundledFiles));
 link();
 const megabytes = Math.round(statSync(EXECUTABLE).size / 1e6);
-console.log(`built dist/dcos-net (${megabytes} MB) and the plugin links in dist/cni: ${PLUGIN_NAMES.join(", ")}`);
+console.log(`built dist/dcos-net (${megabytes} MB) and the plugin links in dist/cni: ${NAMES.join(", ")}`);

@@ -21,7 +21,10 @@ export function compile(path: string, arch: string = process.arch, options: read
   const commit = execFileSync(join(ROOT, "scripts/source-commit"), { encoding: "utf8" }).trim();
   const defines = [`--define=DCOS_NET_COMMIT="${commit}"`];
   const relay = compileRelay(arch);
-  if (relay === undefined) console.log(`no C compiler for ${arch}: omitting the CNI relay, so plugin calls are slower`);
+  if (relay === undefined)
+    console.log(
+      `no C compiler for ${arch}: omitting the CNI relay, so calls are slower and Nomad needs the reference plugins`,
+    );
   else defines.push(`--define=DCOS_NET_RELAY="${relay.toBase64()}"`);
   mkdirSync(work, { recursive: true });
   try {

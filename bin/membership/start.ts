@@ -3,15 +3,8 @@ import { withoutPassword } from "../../agent/config/settings-status.ts";
 import type { App } from "../../agent/feature.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
-import {
-  DEFAULT_PLUGIN_DIR,
-  installPlugins,
-  listForeignPlugins,
-  OWN_PLUGINS,
-  provideMissingPlugins,
-} from "../../containers/cni-install.ts";
+import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } from "../../containers/cni-install.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { isNomadInstalled } from "../../lib/host/nomad.ts";
 import { waitForDockerNetwork } from "./docker.ts";
 import { waitUntilHealthy, waitUntilSynced } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
@@ -68,13 +61,9 @@ export async function startMember(
   return { node, changed: isUnfinished || !service.wasRunning };
 }
 
-function installHostFiles({ files, out, env }: App, { task_dir }: Settings): void {
+function installHostFiles({ files, out }: App, { task_dir }: Settings): void {
   if (typeof task_dir === "string") files.makeDirectory(task_dir);
-  if (OWN_PLUGINS.every((name) => existsSync(`${DEFAULT_PLUGIN_DIR}/${name}`))) {
-    const added = isNomadInstalled(files, env["PATH"]) ? provideMissingPlugins(files, DEFAULT_PLUGIN_DIR) : [];
-    if (added.length > 0) out.note(`added the plugins that Nomad needs to ${DEFAULT_PLUGIN_DIR}: ${added.join(", ")}`);
-    return;
-  }
+  if (OWN_PLUGINS.every((name) => existsSync(`${DEFAULT_PLUGIN_DIR}/${name}`))) return;
   const replaced = listForeignPlugins(DEFAULT_PLUGIN_DIR, OWN_PLUGINS).join(", ");
   installPlugins(files, executable(), DEFAULT_PLUGIN_DIR, OWN_PLUGINS);
   out.note(`installed the CNI plugins in ${DEFAULT_PLUGIN_DIR}`);

@@ -6,11 +6,13 @@
 #if defined(__x86_64__)
 enum { READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, EXECVE = 59, EXIT = 231 };
 enum { READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319, FCNTL = 72, KILL = 62, SETSOCKOPT = 54, GETSOCKOPT = 55 };
+enum { FSTATAT = 262, LINK_COUNT = 0 };
 __asm__(".globl _start\n_start: mov %rsp, %rdi\n call start\n"
         "trap: mov %r9, %rax\n mov %rcx, %r10\n xor %r9d, %r9d\n syscall\n ret");
 #elif defined(__aarch64__)
 enum { READ = 63, WRITE = 64, LSEEK = 62, SOCKET = 198, CONNECT = 203, SENDTO = 206, EXECVE = 221, EXIT = 94 };
 enum { READLINKAT = 78, PPOLL = 73, DUP3 = 24, MEMFD_CREATE = 279, FCNTL = 25, KILL = 129, SETSOCKOPT = 208, GETSOCKOPT = 209 };
+enum { FSTATAT = 79, LINK_COUNT = 1 };
 __asm__(".globl _start\n_start: mov x0, sp\n bl start\n"
         "trap: mov x8, x5\n mov x5, 0\n svc 0\n ret");
 #endif
@@ -20,12 +22,14 @@ long trap(long a, long b, long c, long d, long e, long number);
 
 enum { AF_UNIX = 1, STREAM_NONBLOCK_CLOEXEC = 0x80801, MSG_NOSIGNAL = 0x4000, F_SETFL = 4, POLLIN = 1 };
 enum { SOL_SOCKET = 1, SO_PEERCRED = 17, SO_RCVTIMEO = 20, SO_SNDTIMEO = 21, SIGKILL = 9 };
-enum { EINTR = 4, EAGAIN = 11, ECONNRESET = 104 };
+enum { AT_FDCWD = -100, EINTR = 4, EAGAIN = 11, ECONNRESET = 104 };
 /* The agent normally replaces a hung server before REPLY_SECONDS have passed (containers/cni-server/supervisor.ts). */
 enum { GREETING_SECONDS = 2, SEND_SECONDS = 2, REPLY_SECONDS = 15 };
 enum { GREETING = 1, DECLINED = 255, PART = 2 << 20, PATH_MAX = 4096 };
 static struct { unsigned environment, input; char bytes[2 * PART]; } call;
 static struct { unsigned status, out, err; char bytes[PART]; } reply;
+/* `struct stat`, in which the position of the link count depends on the architecture. */
+struct status { long device, inode; unsigned words[32]; };
 /* The errno that ended the last `move`, or 0. */
 static long move_error;
 
@@ -66,6 +70,41 @@ static void run_program(char **argv, char **env) {
   sys(EXECVE, "/usr/bin/dcos-net", argv, env, 0);
   move(WRITE, 1, missing, sizeof missing - 1);
   sys(EXIT, 1, 0, 0, 0);
+}
+
+static const char *skip_directory(const char *list) {
+  while (*list && *list++ != ':') {}
+  return list;
+}
+
+/* Reads the status of the plugin `name` in the first directory of `list`, and leaves the plugin's path in `path`. */
+static int find_plugin(const char *list, const char *name, char *path, struct status *found) {
+  char *to = path;
+  while (*list && *list != ':' && to < path + PATH_MAX) *to++ = *list++;
+  *to = '/';
+  append(to + 1, path + 2 * PATH_MAX, name);
+  return to > path && sys(FSTATAT, AT_FDCWD, path, found, 0) == 0;
+}
+
+/*
+ * A plugin that dcos-net has only added to a directory must not hide the one that the runtime used before, so it
+ * executes the next match in CNI_PATH. An added plugin is a separate copy of the relay, whereas a replacement is a link.
+ * The search starts after the copy's last occurrence, so two copies cannot execute each other forever.
+ */
+static void run_hidden_plugin(const char *list, char **env) {
+  static char own[PATH_MAX], path[2 * PATH_MAX];
+  static struct status self, found;
+  const char *name = own + sys(READLINKAT, 0, "/proc/self/exe", own, PATH_MAX - 1), *rest = "";
+  if (name <= own) return;
+  while (name[-1] != '/') name--;
+  if (!starts(name, "bridge") && !starts(name, "firewall") && !starts(name, "host-local") && !starts(name, "portmap"))
+    return;
+  if (sys(FSTATAT, AT_FDCWD, "/proc/self/exe", &self, 0) < 0 || self.words[LINK_COUNT] != 1) return;
+  for (; *list; list = skip_directory(list))
+    if (find_plugin(list, name, path, &found) && found.device == self.device && found.inode == self.inode)
+      rest = skip_directory(list);
+  for (; *rest; rest = skip_directory(rest))
+    if (find_plugin(rest, name, path, &found)) sys(EXECVE, path, ((char *[]){path, 0}), env, 0);
 }
 
 static int set_timeout(long fd, long option, long seconds) {
@@ -117,6 +156,7 @@ void start(long *stack) {
   char *input = append(call.bytes, end, argv[0]);
   int has_input = 0;
   for (char **variable = env; *variable; variable++) {
+    if (starts(*variable, "CNI_PATH=")) run_hidden_plugin(*variable + 9, env);
     if (starts(*variable, "CNI_")) input = append(input, end, *variable);
     if (starts(*variable, "CNI_COMMAND=")) has_input = (*variable)[12] && !starts(*variable, "CNI_COMMAND=VERSION");
   }

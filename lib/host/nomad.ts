@@ -1,7 +1,6 @@
 import { tryOr } from "../error.ts";
 import type { Files } from "../storage/files.ts";
 
-/** packaging/steps.sh checks the same places. */
 const USUAL_PATHS = ["/etc/nomad.d", "/usr/bin/nomad", "/usr/local/bin/nomad"];
 
 /** `searchPath` is the value of PATH, if the program may be elsewhere. */

@@ -11,7 +11,6 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { REFERENCE_PLUGINS } from "../../../cni/names.ts";
 import {
   installPlugins,
   listForeignPlugins,
@@ -43,7 +42,7 @@ describe("installing the CNI plugins", () => {
       readdirSync(dir)
         .filter((name) => !name.startsWith("."))
         .sort(),
-    ).to.deep.equal(["dcos", ...REFERENCE_PLUGINS].sort());
+    ).to.deep.equal(["dcos", "loopback"]);
     expect(statSync(join(dir, "dcos")).ino).to.equal(statSync(join(dir, "loopback")).ino);
     expect(statSync(join(dir, "dcos")).mode & 0o777).to.equal(0o755);
   });
@@ -56,7 +55,7 @@ describe("installing the CNI plugins", () => {
     expect(install(["dcos", "bridge"])).to.deep.equal([
       { name: "dcos", did: "installed" },
       { name: "bridge", did: "installed, original saved" },
-      ...["firewall", "host-local", "loopback", "portmap"].map((name) => ({ name, did: "installed" })),
+      { name: "loopback", did: "installed" },
     ]);
     expect(content("bridge")).to.equal("one");
     uninstallPlugins(dir);
