@@ -35,7 +35,9 @@ export function encodeFact(fact: Fact): Uint8Array {
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
 export function canonicalizeFact(input: Fact): EncodedFact {
   const fact = validateFact(`publish the ${input.kind} fact`, input);
-  const bytes = ENCODER.encode(JSON.stringify(KIND_BY_NAME[fact.kind].isWrapped ? wrapFact(fact) : fact));
+  const { isWrapped, toWire } = KIND_BY_NAME[fact.kind];
+  const sent = toWire === undefined ? fact : { ...fact, body: toWire(fact.body) };
+  const bytes = ENCODER.encode(JSON.stringify(isWrapped ? wrapFact(sent) : sent));
   if (bytes.length > LIMIT.factBytes)
     throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
   return { fact, bytes };

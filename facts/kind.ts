@@ -27,6 +27,8 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   readonly isWrapped?: true;
   /** Validates a body and returns its canonical form. The field order is part of the wire format. */
   readonly body: Parser<F["body"]>;
+  /** Adapts a body to older releases. `body` must accept the result, and restore the original. */
+  toWire?(body: F["body"]): object;
   /** Returns the only key that is valid for this body. */
   keyOf(body: F["body"], owner: string): string;
   /**

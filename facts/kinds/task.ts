@@ -1,5 +1,6 @@
+import { fromWire, toWire } from "../../inventory/adapters/nomad/wire.ts";
 import { keyOfTask } from "../../inventory/task.ts";
-import { redactTask, taskShape } from "../../inventory/task-shape.ts";
+import { redactTask } from "../../inventory/task-shape.ts";
 import { chooseTask, type TaskFact } from "../choose.ts";
 import type { KindDefinition } from "../kind.ts";
 
@@ -8,7 +9,8 @@ export type { TaskFact };
 export const tasks: KindDefinition<TaskFact> = {
   kind: "task",
   order: 4,
-  body: taskShape,
+  body: fromWire,
+  toWire,
   keyOf: keyOfTask,
   choose: chooseTask,
   redact: redactTask,

@@ -2,18 +2,19 @@ import { ALLOCATION_ID, ALLOCATION_ID_LENGTH, NOMAD_RUNTIME } from "../../../lib
 import type { Task } from "../../task.ts";
 
 // An allocation's own task has the allocation ID. The IDs of its other tasks extend that ID, so the own task sorts
-// first and names the workload. Older releases treat the tasks as a pod, which its first task names too.
+// first and names the workload. Older releases treat the tasks as a pod, which its first task names too. They append `@`
+// to each ID before sorting, so the separator must sort after that character.
 
 const SHORT_ID_LENGTH = 8;
 
 export type TaskOrigin = "service" | "docker";
 
 export function formatTaskId(allocationId: string, origin: TaskOrigin, name: string): string {
-  return `${allocationId}.${origin}.${name}`;
+  return `${allocationId}_${origin}.${name}`;
 }
 
 export function hasOrigin({ id }: Task, origin: TaskOrigin): boolean {
-  return id.startsWith(`.${origin}.`, ALLOCATION_ID_LENGTH);
+  return id.startsWith(`_${origin}.`, ALLOCATION_ID_LENGTH);
 }
 
 /** Returns undefined for a task of another runtime. */

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { generateRecords } from "../../../../../dns/naming.ts";
+import { canonicalizeFact, decodeFact } from "../../../../../facts/codec.ts";
 import type { ContainerInspection } from "../../../../../inventory/adapters/docker/container.ts";
 import { DockerSource } from "../../../../../inventory/adapters/docker/source.ts";
 import { DEFAULT_NOMAD_ADDRESS, type NomadSettings } from "../../../../../inventory/adapters/nomad/api.ts";
@@ -125,6 +126,17 @@ describe("the Nomad source", () => {
     nomad.setFault("no token");
     await pass(6000);
     expect([summarize(), describeAll()]).to.deep.equal([HEALTHY, before]);
+  });
+
+  it("sends an allocation in the form that older nodes select with the framework cni, and reads it back", async () => {
+    deploy();
+    await start([RECORD]);
+    const encoded = tasksOf().map((task) => canonicalizeFact(taskFact("n1", task)));
+    for (const { fact, bytes } of encoded) expect(decodeFact(bytes)).to.deep.equal(fact);
+    expect(encoded.map(({ fact }) => fact.body)).to.deep.equal(tasksOf());
+    const sent = encoded.map(({ bytes }) => JSON.parse(new TextDecoder().decode(bytes)));
+    sent.sort((a, b) => (`${a.key}@` < `${b.key}@` ? -1 : 1));
+    expect(sent.map(({ body }) => `${body.framework.name} ${body.at}`)).to.deep.equal(["cni 1", "shop 1", "shop 1"]);
   });
 
   it("turns tags into labels, and keeps the names at the container", async () => {
