@@ -65,6 +65,11 @@ export function formatIp(ip: Ip): string {
   return ip.family === 4 ? format4(Number(ip.value)) : format6(ip.value);
 }
 
+export function canonicalizeIp(text: string): string | undefined {
+  const ip = tryParseIp(text);
+  return ip && formatIp(ip);
+}
+
 export function formatPrefix(prefix: Prefix): string {
   return `${formatIp(prefix.ip)}/${prefix.length}`;
 }

@@ -1,6 +1,7 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import { formatList } from "../../lib/log.ts";
+import { describeLocalNetwork } from "../local-network-finding.ts";
 import type { UserNetworks } from "./user-networks.ts";
 
 export interface DockerObservations {
@@ -18,15 +19,8 @@ export const DOCKER_RULES: readonly DiagnosisRule<DockerObservations>[] = [
     kind: "docker-network-local",
     severity: "notice",
     area: "application",
-    *find({ dockerNetworks }) {
-      for (const { name, subnets, command } of dockerNetworks?.local ?? []) {
-        yield {
-          object: `Docker network ${name}`,
-          cause: `the network (${formatList(subnets)}) is local to this host, so other hosts reach its containers only through published ports`,
-          remedy: `for a cluster network, remove the network's containers and run \`${command}\``,
-        };
-      }
-    },
+    find: ({ dockerNetworks }) =>
+      (dockerNetworks?.local ?? []).map((network) => describeLocalNetwork("Docker", network)),
   },
   {
     kind: "docker-network-shared",

@@ -1,7 +1,7 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import { formatList } from "../../lib/log.ts";
 import type { LocalNetworkEntry } from "../../overlay/api/networks.ts";
+import { describeLocalNetwork } from "../local-network-finding.ts";
 
 /** The Podman networks of the dcos driver that are probably not what their users expect. */
 export interface PodmanNetworks {
@@ -25,15 +25,8 @@ export const PODMAN_RULES: readonly DiagnosisRule<PodmanObservations>[] = [
     kind: "podman-network-local",
     severity: "notice",
     area: "application",
-    *find({ podmanNetworks }) {
-      for (const { name, subnets, command } of podmanNetworks?.local ?? []) {
-        yield {
-          object: `Podman network ${name}`,
-          cause: `the network (${formatList(subnets)}) is local to this host, so other hosts reach its containers only through published ports`,
-          remedy: `for a cluster network, remove the network's containers and run \`${command}\``,
-        };
-      }
-    },
+    find: ({ podmanNetworks }) =>
+      (podmanNetworks?.local ?? []).map((network) => describeLocalNetwork("Podman", network)),
   },
   {
     kind: "podman-network-option",

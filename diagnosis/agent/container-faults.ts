@@ -9,7 +9,7 @@ import type { ContainerFault } from "../observations.ts";
 import type { PortExhaustion } from "../source-ports.ts";
 import type { ContainerInspection } from "./containers.ts";
 import { readProc, unlessExited } from "./containers.ts";
-import { ResolvConfReader } from "./resolv-conf-reader.ts";
+import { ProcessFileReader, readResolvConf } from "./process-file-reader.ts";
 import { EXHAUSTED_FRACTION, findPortExhaustion, hasUnusedPort } from "./source-ports.ts";
 
 /** A finding ends after this many inspections without a new failure, even if its cause remains. */
@@ -63,7 +63,7 @@ interface History {
 export class ContainerFaults {
   /** By the index of the container's bridge port. */
   #histories = new Map<number, History>();
-  readonly #resolvConfs = new ResolvConfReader();
+  readonly #resolvConfs = new ProcessFileReader(readResolvConf);
 
   async update(kernel: Kernel, inspections: readonly ContainerInspection[]): Promise<ContainerFault[]> {
     const previous = this.#histories;

@@ -7,12 +7,12 @@ const PATH = "/etc/resolv.conf";
 const MAX_BYTES = 65_536;
 const TIME_LIMIT_MS = 2000;
 
-/** Reads containers' resolv.conf files off the main thread, because a container's file system can hang. */
-export class ResolvConfReader {
+/** Reads one file of other processes off the main thread, because their file systems and memory can hang. */
+export class ProcessFileReader {
   #isReading = false;
 
   constructor(
-    private readonly readFile: (pid: number) => Promise<string> = readOwnFile,
+    private readonly readFile: (pid: number) => Promise<string>,
     private readonly clock: Clock = systemClock,
   ) {}
 
@@ -30,7 +30,7 @@ export class ResolvConfReader {
 }
 
 /** Ignores the host's file, and symbolic links, which the kernel would follow to a file of the host. */
-async function readOwnFile(pid: number): Promise<string> {
+export async function readResolvConf(pid: number): Promise<string> {
   const root = `/proc/${pid}/root`;
   const [directory, own] = [await lstat(`${root}/etc`), await lstat(root + PATH)];
   const host = await stat(PATH).catch(() => undefined);

@@ -3,15 +3,16 @@ import { listActiveNetns, listProcessesIn, netnsIdentity } from "../../agent/hos
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inNamespace } from "../../kernel/netns/in-namespace.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
+import { ALLOCATION_ID } from "../../lib/host/container-records.ts";
 import { mapSliced } from "../../lib/scheduling/time-slice.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import type { DisconnectedContainer } from "../observations.ts";
 import { unlessExited } from "./containers.ts";
-import { ResolvConfReader } from "./resolv-conf-reader.ts";
+import { ProcessFileReader } from "./process-file-reader.ts";
 
 /** The CNI library keeps each result from ADD until DEL, even across a reboot, as NETWORK-CONTAINER-INTERFACE. */
 const RESULT_DIR = "/var/lib/cni/results";
-const RESULT_NAME = /^(.+)-([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})-eth\d+$/;
+const RESULT_NAME = /^(.+)-(.{36})-eth\d+$/;
 const ALLOCATION_VARIABLE = /(?:^|\0)NOMAD_ALLOC_ID=([0-9a-f-]{36})\0/;
 const MAX_ENVIRONMENT_BYTES = 256 << 10;
 const MAX_PROCESSES_PER_NETNS = 8;
@@ -24,8 +25,7 @@ export class UnlinkedAllocations {
   readonly #kernel: Kernel;
   /** Returns the same object until the kernel's revision changes, which happens at least once a minute. */
   readonly #scan;
-  /** Reading a process's memory can hang, like reading its files. */
-  readonly #environments = new ResolvConfReader(readEnvironment);
+  readonly #environments = new ProcessFileReader(readEnvironment);
 
   constructor(kernel: Kernel, files: Pick<Files, "list">) {
     this.#kernel = kernel;
@@ -81,7 +81,7 @@ export class UnlinkedAllocations {
 function listResultsWithoutLink(kernel: Kernel, fileNames: readonly string[]): Map<string, string> {
   const results = fileNames.flatMap((name) => {
     const [, network, id] = RESULT_NAME.exec(name) ?? [];
-    return network === undefined || id === undefined ? [] : [[id, network] as const];
+    return network === undefined || id === undefined || !ALLOCATION_ID.test(id) ? [] : [[id, network] as const];
   });
   const linked = new Set(results.length === 0 ? [] : kernel.links().map(({ alias }) => alias?.split(" ")[2]));
   return new Map(results.filter(([id]) => !linked.has(id)));

@@ -1,4 +1,4 @@
-import { formatIp, tryParseIp } from "../../../lib/address.ts";
+import { canonicalizeIp } from "../../../lib/address.ts";
 import type { Health, TaskAddress } from "../../task.ts";
 import type { PortMap } from "./ports.ts";
 
@@ -89,9 +89,4 @@ export function containerAddresses({
         return address === undefined ? [] : [{ address, network }];
       }),
     );
-}
-
-export function canonicalizeIp(text: string): string | undefined {
-  const ip = tryParseIp(text);
-  return ip === undefined ? undefined : formatIp(ip);
 }

@@ -1,3 +1,4 @@
+import { canonicalizeIp } from "../../../lib/address.ts";
 import { extractIdentity } from "../../identity.ts";
 import { extractL7Labels } from "../../l7-labels.ts";
 import { applyPortLabels, isVipLabel } from "../../port-labels.ts";
@@ -7,7 +8,6 @@ import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "..
 import type { LocalOverlays } from "../overlays.ts";
 import {
   type ContainerInspection,
-  canonicalizeIp,
   containerAddresses,
   containerHealth,
   containerName,

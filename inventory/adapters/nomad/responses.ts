@@ -1,4 +1,4 @@
-import { formatIp, tryParseIp } from "../../../lib/address.ts";
+import { canonicalizeIp } from "../../../lib/address.ts";
 import { asList, integerInRange, readArray, readMember, readString } from "../../../lib/formats/lenient-json.ts";
 import { isObject } from "../../../lib/formats/object.ts";
 import { ALLOCATION_ID } from "../../../lib/host/container-records.ts";
@@ -146,6 +146,5 @@ function readPort(value: unknown, key: string): number | undefined {
 }
 
 function readAddress(value: unknown, key: string): string | undefined {
-  const ip = tryParseIp(readString(value, key) ?? "");
-  return ip && formatIp(ip);
+  return canonicalizeIp(readString(value, key) ?? "");
 }

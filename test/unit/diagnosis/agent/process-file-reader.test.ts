@@ -1,13 +1,13 @@
 import { expect } from "chai";
-import { ResolvConfReader } from "../../../../diagnosis/agent/resolv-conf-reader.ts";
+import { ProcessFileReader, readResolvConf } from "../../../../diagnosis/agent/process-file-reader.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
-describe("ResolvConfReader", () => {
+describe("ProcessFileReader", () => {
   it("gives up on a hung file system, and starts no other read until that one returns", async () => {
     const clock = fakeClock();
     const hung = Promise.withResolvers<string>();
     const pids: number[] = [];
-    const reader = new ResolvConfReader(async (pid) => {
+    const reader = new ProcessFileReader(async (pid) => {
       pids.push(pid);
       return pid === 1 ? hung.promise : "nameserver 127.0.0.53";
     }, clock);
@@ -20,7 +20,7 @@ describe("ResolvConfReader", () => {
   });
 
   it("ignores the host's own file and a process that has exited", async () => {
-    const reader = new ResolvConfReader();
+    const reader = new ProcessFileReader(readResolvConf);
     expect([await reader.read(process.pid), await reader.read(0)]).to.deep.equal(["", ""]);
   });
 });
