@@ -39,3 +39,11 @@ function parseFlag(pair: string, value: string): boolean {
 function argumentError(message: string, details?: string): CniError {
   return new CniError(CNI_ERROR.invalidEnvironment, `CNI_ARGS: ${message}`, details);
 }
+
+/**
+ * A restarted Nomad client discards the namespace of an allocation whose CHECK fails, which ends its running tasks.
+ * Only a missing interface justifies that, whereas changed settings or missing rules do not.
+ */
+export function isFailedCheckFatal(text: string): boolean {
+  return isFromNomad(text);
+}

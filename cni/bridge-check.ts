@@ -2,6 +2,7 @@ import type { Kernel, Link } from "../kernel/kernel.ts";
 import { describeRoute } from "../kernel/netlink/encode.ts";
 import { contains, equalIp, equalPrefix, formatPrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
+import { isFailedCheckFatal } from "./arguments.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { findMissingGateways } from "./bridge-device.ts";
 import { checkAttachmentFirewall, type FirewallRequest } from "./bridge-firewall.ts";
@@ -23,6 +24,10 @@ export function checkBridge(call: Call, host: Host, ports: FirewallRequest["port
   const config = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
   const result = readPrevResult(call.config, call.version);
   if (result === undefined) throw new CniError(CNI_ERROR.invalidConfig, "required prevResult missing");
+  if (isFailedCheckFatal(call.args)) {
+    inSandbox(host, requireNetns(call), (container) => requireInterface(container, call));
+    return;
+  }
   if (config.ipam !== undefined) ipamCheck(call, host, config.ipam.type);
   const bridge = checkBridgeLink(host.kernel(), config, result);
   const containerLink = inSandbox(host, requireNetns(call), (container) =>
@@ -46,9 +51,14 @@ function checkBridgeLink(kernel: Kernel, config: BridgeConfig, result: Result): 
   return bridge;
 }
 
-function checkContainerInterface(container: Kernel, call: Call, result: Result): Link {
+function requireInterface(container: Kernel, call: Call): Link {
   const link = container.link(call.ifname);
   if (link === undefined) throw missingError(`interface ${call.ifname} in ${call.netnsPath}`);
+  return link;
+}
+
+function checkContainerInterface(container: Kernel, call: Call, result: Result): Link {
+  const link = requireInterface(container, call);
   const recorded = result.interfaces.find(({ name, sandbox }) => name === call.ifname && sandbox !== undefined);
   if (recorded?.sandbox !== undefined && recorded.sandbox !== call.netnsPath) {
     throw mismatchError(

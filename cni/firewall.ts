@@ -2,6 +2,7 @@ import { admitBridge, type BridgeAdmission, isAdmitted, isReservedChain } from "
 import { hasFirewalld } from "../firewall/host/firewalld.ts";
 import { withFirewallLock } from "../firewall/lock.ts";
 import { asKeyword, asText, optional } from "../lib/formats/go-json.ts";
+import { isFailedCheckFatal } from "./arguments.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import { checkConvertible, type Result } from "./result.ts";
@@ -30,6 +31,7 @@ export const firewall: Plugin = {
   gc() {},
 
   check(call, host) {
+    if (isFailedCheckFatal(call.args)) return;
     for (const admission of planAdmissions(call, host, requirePrevResult(call.config, call.version)))
       if (!isAdmitted(host.kernel(), admission))
         throw new CniError(OWN_ERROR.notFound, `the iptables rules of bridge ${admission.bridge} are missing`);

@@ -17,6 +17,7 @@ import {
   unexpectedValueError,
 } from "../lib/formats/go-json.ts";
 import type { Parser } from "../lib/formats/shape.ts";
+import { isFailedCheckFatal } from "./arguments.ts";
 import { CNI_ERROR, CniError } from "./error.ts";
 import type { Call, Plugin } from "./protocol.ts";
 import { readRuntimeRequest } from "./request.ts";
@@ -51,6 +52,7 @@ export function createPortmapPlugin(name: string): Plugin {
     },
 
     check(call, host) {
+      if (isFailedCheckFatal(call.args)) return;
       checkFirewall(host.kernel(), buildFirewallEntries(call, requirePrevResult(call.config, call.version)));
     },
 

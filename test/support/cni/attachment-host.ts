@@ -25,6 +25,7 @@ export class AttachmentHost {
   readonly host: ReleaseHost = { kernel: () => this.kernel, files: this.files };
   arguments = (id: string): string => `IgnoreUnknown=1;K8S_POD_NAME=${id}`;
   #calls = 0;
+  #lastNetns = "";
 
   constructor() {
     this.boot("11111111-2222-3333-4444-555555555555");
@@ -39,10 +40,13 @@ export class AttachmentHost {
     this.files.write(path, text);
   }
 
-  /** Each ADD gets a new namespace, and the other verbs get none. */
+  /** Each ADD gets a new namespace, CHECK gets that of the last ADD, and the other verbs get none. */
   call(verb: string, id: string, changes: object = {}, plugin: Plugin = BRIDGE): Outcome {
-    const netns = `/run/netns/${this.#calls++}`;
-    if (verb === "ADD") this.kernel.createNetns(netns);
+    const netns = verb === "CHECK" ? this.#lastNetns : `/run/netns/${this.#calls++}`;
+    if (verb === "ADD") {
+      this.kernel.createNetns(netns);
+      this.#lastNetns = netns;
+    }
     const ipam = { type: "host-local", subnet: "10.1.0.0/24", rangeEnd: "10.1.0.3", dataDir: DATA_DIR };
     const stdin = { cniVersion: "1.1.0", name: "web", type: "dcos", isGateway: true, ipMasq: true, ipam, ...changes };
     const env = {

@@ -64,6 +64,19 @@ describe("the calls of Nomad", () => {
     }
   }
 
+  it("fail CHECK only if the interface is missing, although other runtimes learn of a changed setting", () => {
+    const prevResult = JSON.parse(node.call("ADD", "one").stdout);
+    const changed = { prevResult, portIsolation: true, ...publish(8080) };
+    for (const name of ["dcos", "bridge", "portmap", "firewall"] as const)
+      node.succeed("CHECK", "one", changed, pluginFor(name));
+    const asNomad = node.arguments;
+    node.arguments = () => "";
+    expect(errorOf(node.call("CHECK", "one", changed)).msg).to.include("not isolated");
+    node.arguments = asNomad;
+    node.kernel.apply([{ do: "link.delete", dev: node.linkOf("one") }]);
+    expect(errorOf(node.call("CHECK", "one", changed)).msg).to.include("interface eth0");
+  });
+
   it("cannot repeat an ADD while the link exists", () => {
     node.succeed("ADD", "one");
     expect(errorOf(node.call("ADD", "one")).msg).to.include("duplicate allocation");
