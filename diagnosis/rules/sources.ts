@@ -4,6 +4,7 @@ import type { Observations } from "../observations.ts";
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
   file: "correct the task file; until you do, its last valid version stays in effect",
+  nomad: "check the Nomad client and the nomad_ settings; a corrected token or certificate file needs no restart",
   "mesos-agent":
     "check the Mesos agent and the mesos_agent setting; if you have retired that agent, remove the setting",
 };

@@ -46,10 +46,7 @@ export async function fetchText(
     if (bytes !== undefined) return { status, headers, text: new TextDecoder().decode(bytes) };
   } catch (error) {
     if (signal.aborted) throw failure(`no response within ${timeoutMs / 1000} s`, "ETIMEDOUT");
-    const code = readString(error, "code");
-    // Bun describes a failed connection with a guess such as "Was there a typo in the url or port?".
-    const isGuess = code !== undefined && messageOf(error).endsWith("?");
-    throw failure(isGuess ? `connect ${code} ${new URL(url).host}` : describeFailure(error), code);
+    throw failure(describeFailure(error, url), readString(error, "code"));
   }
   throw failure(`the response is larger than ${maxBytes} bytes`, "EMSGSIZE");
 }
@@ -160,10 +157,17 @@ async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }: TlsOpt
 export function requestError(request: Pick<HttpRequest, "method" | "url">, cause: unknown, remedy?: string): NetError {
   if (cause instanceof NetError) return cause;
   const tried = `${request.method} ${request.url}`;
-  return new NetError("unavailable", { tried, said: describeFailure(cause), cause, ...(remedy && { remedy }) });
+  return new NetError("unavailable", {
+    tried,
+    said: describeFailure(cause, request.url),
+    cause,
+    ...(remedy && { remedy }),
+  });
 }
 
-/** Returns the message without Bun's debugging hint. */
-function describeFailure(error: unknown): string {
+/** Returns the message without Bun's debugging hint, and without guesses such as "Was there a typo in the url?". */
+function describeFailure(error: unknown, url: string): string {
+  const code = readString(error, "code");
+  if (code !== undefined && messageOf(error).endsWith("?")) return `connect ${code} ${new URL(url).host}`;
   return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
 }

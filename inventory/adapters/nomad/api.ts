@@ -44,7 +44,7 @@ const MAX_LIST_BYTES = 64 << 20;
 const MAX_RESPONSE_BYTES = 4 << 20;
 const MAX_TOKEN_BYTES = 16 << 10;
 const KEPT = "tasks keep their last known state";
-const CONNECTION_REMEDY = `start the Nomad client, or correct nomad_address and its TLS settings; ${KEPT}`;
+const CONNECTION_REMEDY = `start the Nomad client, or correct nomad_address; with TLS, Nomad usually needs nomad_ca_file, and a matching nomad_cert_file and nomad_key_file; ${KEPT}`;
 
 interface Query<T> {
   /** Names the request in errors. It omits IDs, so that one cause is one problem. */

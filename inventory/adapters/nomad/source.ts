@@ -1,3 +1,4 @@
+import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { type ContainerRecord, NOMAD_RUNTIME } from "../../../lib/host/container-records.ts";
 import { Subscribers } from "../../../lib/scheduling/subscribers.ts";
@@ -22,6 +23,8 @@ export interface NomadSourceOptions extends NomadApiOptions, Pick<Services, "ran
 }
 
 const API_SUBJECT = "api";
+/** After a reboot, the servers list allocations as running before the client has attached them again. */
+export const RECOVERY_MS = 120_000;
 
 /**
  * Reports this node's Nomad allocations. The CNI records provide the allocations on overlays. If `nomad_address` is
@@ -50,6 +53,8 @@ export class NomadSource implements Source, LocalAllocations {
   #watcher: AllocationWatcher | undefined;
   #sink: SourceSink | undefined;
   #unsubscribe: (() => void) | undefined;
+  /** Set until {@link RECOVERY_MS} have passed. */
+  #cancelRecovery: Cancel | undefined;
 
   constructor(options: NomadSourceOptions) {
     this.#options = options;
@@ -64,6 +69,10 @@ export class NomadSource implements Source, LocalAllocations {
     this.#sink = sink;
     if (config.nomad_address !== "") {
       this.#unsubscribe = overlays.subscribe(() => this.#report());
+      this.#cancelRecovery = clock.schedule(RECOVERY_MS, () => {
+        this.#cancelRecovery = undefined;
+        this.#report();
+      });
       this.#watcher = new AllocationWatcher({
         api: new NomadApi(this.#options),
         previous: listPrevious(),
@@ -79,6 +88,7 @@ export class NomadSource implements Source, LocalAllocations {
   async stop(): Promise<void> {
     this.#sink = undefined;
     this.#unsubscribe?.();
+    this.#cancelRecovery?.();
     await this.#watcher?.stop();
   }
 
@@ -117,7 +127,8 @@ export class NomadSource implements Source, LocalAllocations {
       for (const task of built.tasks) tasks.set(keyOfTask(task), task);
       if (built.tasks[0] !== undefined) ownTasks.set(id, built.tasks[0]);
       problems.push(...built.problems);
-      if (state?.allocation && !this.#recorded.has(id) && lacksRecord(state.allocation, overlays))
+      const isExcused = this.#cancelRecovery !== undefined || this.#recorded.has(id);
+      if (state?.allocation && !isExcused && lacksRecord(state.allocation, overlays))
         problems.push(missingRecordError(state.allocation));
     }
     const delta = this.#tasks && diffTasks(this.#tasks, tasks);

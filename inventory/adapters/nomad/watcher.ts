@@ -217,6 +217,8 @@ export class AllocationWatcher {
       const retryAt = clock.monotonic() + MAX_RETRY_MS;
       const current = await api.listServices(entry.allocation).catch((error) => {
         entry.servicesDueAt = Math.min(entry.servicesDueAt, retryAt);
+        // Purging a job deletes its allocations without ending the blocking query for the list.
+        if (isNotFound(error)) return [];
         throw error;
       });
       const now = clock.monotonic();

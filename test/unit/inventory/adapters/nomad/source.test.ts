@@ -4,7 +4,7 @@ import { canonicalizeFact, decodeFact } from "../../../../../facts/codec.ts";
 import type { ContainerInspection } from "../../../../../inventory/adapters/docker/container.ts";
 import { DockerSource } from "../../../../../inventory/adapters/docker/source.ts";
 import { DEFAULT_NOMAD_ADDRESS, type NomadSettings } from "../../../../../inventory/adapters/nomad/api.ts";
-import { NomadSource } from "../../../../../inventory/adapters/nomad/source.ts";
+import { NomadSource, RECOVERY_MS } from "../../../../../inventory/adapters/nomad/source.ts";
 import { DRAIN_MS, UNLISTED_GRACE_MS } from "../../../../../inventory/adapters/nomad/watcher.ts";
 import { findWorkload } from "../../../../../inventory/find.ts";
 import type { Task } from "../../../../../inventory/task.ts";
@@ -234,6 +234,14 @@ describe("the Nomad source", () => {
     expect(sink.names()).to.deep.equal([]);
   });
 
+  it("drains the services of a purged allocation that the list still shows, without a problem", async () => {
+    deploy(IN_HOST_MODE);
+    await start([]);
+    nomad.overrides.set(`allocation/${CANARY}/services`, [404, "alloc not found"]);
+    await pass(3000);
+    expect([sink.named("api")?.state, sink.problems]).to.deep.equal(["killing", []]);
+  });
+
   it("removes an allocation that Nomad has deleted", async () => {
     deploy(IN_HOST_MODE);
     await start([]);
@@ -316,6 +324,8 @@ describe("the Nomad source", () => {
   it("reports an allocation on an overlay that never had a record", async () => {
     deploy();
     await start([]);
+    expect(source.listTaskProblems()).to.deep.equal([]);
+    await pass(RECOVERY_MS);
     expect([sink.names(), source.listTaskProblems().length]).to.deep.equal([[], 1]);
     source.setRecords([RECORD]);
     source.setRecords([]);
