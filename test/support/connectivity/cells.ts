@@ -1,9 +1,8 @@
 // The dimensions of the connectivity matrix, and the cells that cannot exist.
 
 /** `ucr` and `mesos-docker` are the two containerizers of Mesos. `docker` is `docker run` with labels. */
-export const RUNTIMES = ["ucr", "mesos-docker", "docker"] as const;
-/** Nomad and Podman are only clients here. systemd/conformance.test.ts connects to their real containers. */
-export type Runtime = (typeof RUNTIMES)[number] | "nomad" | "podman";
+export const RUNTIMES = ["ucr", "mesos-docker", "docker", "nomad", "podman"] as const;
+export type Runtime = (typeof RUNTIMES)[number];
 /** `user bridge` is a network from `docker network create`, or a Compose project's default network. */
 export type Network = "host" | "bridge" | "overlay" | "user bridge";
 export type DataPlane = "nftables" | "socket" | "ipvs";
@@ -12,6 +11,8 @@ export const NODES = [1, 2] as const;
 export type NodeNumber = (typeof NODES)[number];
 /** The engine of this node has `--userland-proxy=false`. */
 export const PROXYLESS_NODE: NodeNumber = 2;
+/** On this node, Podman calls the CNI plugin. On the other, it calls the netavark plugin, as Podman 5 does. */
+export const PODMAN_4_NODE: NodeNumber = 2;
 
 export interface Workload {
   readonly runtime: Runtime;
@@ -64,15 +65,18 @@ export function listCells(dataPlanes: readonly DataPlane[]): Cell[] {
 
 /** Returns the reason why a cell cannot exist with a major version of Docker. */
 export function explainExclusion(cell: Cell, dockerRelease: number): string | undefined {
-  const { runtime, network, hasHostPort, client, placement, target } = cell;
+  const { runtime, network, hasHostPort, node, client, placement, target } = cell;
   if (network === "host" && hasHostPort) return "host mode has no port mappings";
+  if (network === "host" && runtime === "podman") return "only Podman containers that a plugin attaches are registered";
   if (target === "host port" && !hasHostPort) return "the task has no host port";
   if (client === "the task itself" && placement === "other node") return "a task runs on one node";
   if (network !== "bridge") return undefined;
+  if (runtime === "podman" && node === PODMAN_4_NODE && target !== "task address" && target !== "host port")
+    return "on a single-host network, Podman 4 containers are not registered";
   const usesHostPort = hasHostPort && target !== "task address";
   if (placement === "other node")
     return usesHostPort ? undefined : "other nodes reach a single-host network only through a host port";
-  return runtime === "ucr" ? undefined : explainDockerLimit(cell, usesHostPort, dockerRelease);
+  return runtime.endsWith("docker") ? explainDockerLimit(cell, usesHostPort, dockerRelease) : undefined;
 }
 
 /** The limits of Docker's own bridges for clients on the same node. Each also exists without dcos-net. */

@@ -16,8 +16,12 @@ import {
   type NodeNumber,
   nameServer,
   PROXYLESS_NODE,
+  type Runtime,
   type Server,
+  type Workload,
 } from "./cells.ts";
+import { getNomadClient, startAllocation } from "./nomad.ts";
+import { getPodmanApi, startPodmanContainer } from "./podman.ts";
 import { requestName, resolvePort, serveName } from "./traffic.ts";
 import {
   type Container,
@@ -25,13 +29,27 @@ import {
   getMesosAgent,
   getNodeAddress,
   type Service,
-  startWorkload,
+  startDockerContainer,
+  startMesosDockerTask,
+  startUcrTask,
   USER_BRIDGE,
 } from "./workloads.ts";
 
 const CONTAINER_PORT = 8080;
 const FIRST_NODE_PORT = 20_000;
 const VIP_PORT = 80;
+
+/** Without a service, the container is only a client, and has no labels. */
+type Starter = (lab: ClusterLab, workload: Workload, service?: Service) => Promise<Container>;
+
+/** A runtime joins the matrix with an entry here. */
+const STARTERS: Readonly<Record<Runtime, Starter>> = {
+  ucr: startUcrTask,
+  "mesos-docker": startMesosDockerTask,
+  docker: startDockerContainer,
+  nomad: startAllocation,
+  podman: startPodmanContainer,
+};
 
 interface RunningServer extends Container, Service {
   readonly vipAddress: string;
@@ -70,12 +88,16 @@ export class MatrixCluster {
   async useDataPlane(l4lb: DataPlane): Promise<void> {
     const lab = this.#lab;
     const restart = async ([node, { cgroup, pins }]: [NodeNumber, BpfSandbox]) => {
-      const mesos_agent = getMesosAgent(lab, node).url;
+      const sources = {
+        mesos_agent: getMesosAgent(lab, node).url,
+        nomad_address: getNomadClient(lab, node).server.url.origin,
+        podman_socket: getPodmanApi(lab, node).socket,
+      };
       const logged = lab.log(node).length;
       const isSwitch = lab.agentStatus(node).vips?.dataplane?.kind !== l4lb;
       // The presets close the LAN, which must not affect any client in the cluster.
       const lan_access = node === PROXYLESS_NODE ? "open" : "closed";
-      await lab.restart(node, { l4lb, lan_access, l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, mesos_agent });
+      await lab.restart(node, { l4lb, lan_access, l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, ...sources });
       await retry(() => {
         expect(lab.agentStatus(node).vips?.dataplane?.kind).to.equal(l4lb);
         if (isSwitch) expect(lab.log(node).slice(logged)).to.include("former data plane of virtual IPs removed");
@@ -118,14 +140,15 @@ export class MatrixCluster {
       hostPort: server.hasHostPort ? FIRST_NODE_PORT + number : undefined,
       vips: [`/${name}:${VIP_PORT}`, `${vipAddress}:${VIP_PORT}`],
     };
-    const container = await startWorkload(this.#lab, server, service);
+    const container = await STARTERS[server.runtime](this.#lab, server, service);
     await serveName(this.#lab, container, service.port, name);
     this.#servers.set(name, { ...container, ...service, vipAddress });
   }
 
   async #startClient(client: Cell["client"], node: NodeNumber): Promise<void> {
     const [kind, key] = [CLIENTS[client], `${client} ${node}`];
-    if (kind && !this.#clients.has(key)) this.#clients.set(key, await startWorkload(this.#lab, { ...kind, node }));
+    if (kind && !this.#clients.has(key))
+      this.#clients.set(key, await STARTERS[kind.runtime](this.#lab, { ...kind, node }));
   }
 }
 

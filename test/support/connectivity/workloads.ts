@@ -2,19 +2,18 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { attach, type PluginConfig } from "../../../lab/runtime.ts";
-import { conflistFileName } from "../../../overlay/cni-config.ts";
 import { FakeAgent } from "../../fake-mesos/agent.ts";
 import { containerStatus, type Json, taskOf } from "../../fake-mesos/json.ts";
 import type { ClusterLab } from "../lab/cluster.ts";
 import { runDockerContainer } from "../lab/docker.ts";
 import { LabState } from "../lab/state.ts";
-import type { Network, NodeNumber, Runtime, Workload } from "./cells.ts";
+import type { Network, NodeNumber, Workload } from "./cells.ts";
 
-// Starts containers as each runtime does. A runtime joins the matrix with an entry in STARTERS.
+// Starts containers as Mesos and Docker do.
 
 export const FRAMEWORK = "matrix";
 export const USER_BRIDGE = "project";
-const HOST_RESOLVER = "198.51.100.1";
+export const HOST_RESOLVER = "198.51.100.1";
 const PROTOCOLS = ["tcp", "udp"] as const;
 
 /** A port that a task serves with TCP and UDP. */
@@ -32,24 +31,6 @@ export interface Container {
   readonly resolver: string;
 }
 
-/** Without a service, the container is only a client, and no task source reports it. */
-type Starter = (lab: ClusterLab, workload: Workload, service?: Service) => Promise<Container>;
-
-const STARTERS: Readonly<Record<Runtime, Starter>> = {
-  ucr: startUcrTask,
-  "mesos-docker": startMesosDockerTask,
-  docker: startDockerContainer,
-  nomad: (lab, { node }) => {
-    const id = crypto.randomUUID();
-    const job = `NOMAD_REGION=global;NOMAD_NAMESPACE=${FRAMEWORK};NOMAD_JOB_ID=client;NOMAD_GROUP_NAME=client`;
-    return attachWithArguments(lab, node, id, `${job};NOMAD_ALLOC_ID=${id};IgnoreUnknown=true`);
-  },
-  podman: (lab, { node }) =>
-    attachWithArguments(lab, node, String(node).repeat(64), `IgnoreUnknown=1;K8S_POD_NAME=client-${node}`),
-};
-
-export const startWorkload: Starter = (lab, workload, service) => STARTERS[workload.runtime](lab, workload, service);
-
 export function getNodeAddress(node: NodeNumber): string {
   return `10.77.0.${node}`;
 }
@@ -66,7 +47,11 @@ export function getMesosAgent(lab: ClusterLab, node: NodeNumber): FakeAgent {
   });
 }
 
-async function startUcrTask(lab: ClusterLab, { network, node }: Workload, service?: Service): Promise<Container> {
+export async function startUcrTask(
+  lab: ClusterLab,
+  { network, node }: Workload,
+  service?: Service,
+): Promise<Container> {
   const name = network === "overlay" ? "dcos" : "mesos-bridge";
   const info = { name, port_mappings: listMappings(service) };
   const container = network === "host" ? describeHost(lab, node) : await attachAsMesos(lab, node, info);
@@ -75,7 +60,7 @@ async function startUcrTask(lab: ClusterLab, { network, node }: Workload, servic
   return container;
 }
 
-function describeHost(lab: ClusterLab, node: NodeNumber): Container {
+export function describeHost(lab: ClusterLab, node: NodeNumber): Container {
   return { kernel: lab.host(node), address: getNodeAddress(node), resolver: HOST_RESOLVER };
 }
 
@@ -91,32 +76,6 @@ async function attachAsMesos(lab: ClusterLab, node: NodeNumber, info: { readonly
   return { kernel, address: dirname(ip4.ip), resolver: dns?.nameservers?.[0] ?? "no name server" };
 }
 
-/** Attaches a namespace to the overlay, for the runtimes that identify their containers in `CNI_ARGS`. */
-async function attachWithArguments(lab: ClusterLab, node: NodeNumber, id: string, args: string): Promise<Container> {
-  const { kernel, path } = lab.createNamespace(id);
-  const { name, cniVersion, plugins } = JSON.parse(
-    readFileSync(lab.path(node, `cni/${conflistFileName("dcos")}`), "utf8"),
-  );
-  const config = { ...plugins[0], name, cniVersion };
-  config.dcosNet = { ...config.dcosNet, logFile: lab.path(node, "cni.log") };
-  const bin = join(lab.labs.root, "lab", "bin");
-  const env = {
-    CNI_COMMAND: "ADD",
-    CNI_CONTAINERID: id,
-    CNI_NETNS: path,
-    CNI_IFNAME: "eth0",
-    CNI_PATH: bin,
-    CNI_ARGS: args,
-  };
-  const stdin = new Blob([JSON.stringify(config)]);
-  const plugin = lab.host(node).enter(() => Bun.spawn([join(bin, config.type)], { env, stdin }));
-  const output = await plugin.stdout.text();
-  if ((await plugin.exited) !== 0) throw new Error(`ADD failed for ${args}: ${output}`);
-  const { ips, dns } = JSON.parse(output) as { ips: [{ address: string }]; dns?: { nameservers?: string[] } };
-  kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
-  return { kernel, address: dirname(ips[0].address), resolver: dns?.nameservers?.[0] ?? "no name server" };
-}
-
 async function readMesosNetwork(lab: ClusterLab, node: NodeNumber, name: string): Promise<PluginConfig> {
   const config = JSON.parse(
     name === "dcos"
@@ -127,7 +86,7 @@ async function readMesosNetwork(lab: ClusterLab, node: NodeNumber, name: string)
   return { ...config, dcosNet, ipam: { dataDir: lab.path(node, "leases"), ...config.ipam } };
 }
 
-async function startMesosDockerTask(lab: ClusterLab, workload: Workload, service?: Service): Promise<Container> {
+export async function startMesosDockerTask(lab: ClusterLab, workload: Workload, service?: Service): Promise<Container> {
   const { network, node } = workload;
   const options = [`--name=mesos-${crypto.randomUUID()}`, `--label=MESOS_TASK_ID=${service?.name}`];
   const container = await runInDocker(lab, workload, service, options);
@@ -140,16 +99,22 @@ async function startMesosDockerTask(lab: ClusterLab, workload: Workload, service
   return container;
 }
 
-function startDockerContainer(lab: ClusterLab, workload: Workload, service?: Service): Promise<Container> {
-  const labels = PROTOCOLS.flatMap((protocol) =>
-    (service?.vips ?? []).flatMap((vip, index) => [
+export function startDockerContainer(lab: ClusterLab, workload: Workload, service?: Service): Promise<Container> {
+  const options = listDockerLabels(service).map((label) => `--label=${label}`);
+  return runInDocker(lab, workload, service, options);
+}
+
+export function listDockerLabels(service: Service | undefined): string[] {
+  return service ? [...listVipLabels(service), `dcos.framework=${FRAMEWORK}`, `dcos.task=${service.name}`] : [];
+}
+
+export function listVipLabels({ vips, port }: Service): string[] {
+  return PROTOCOLS.flatMap((protocol) =>
+    vips.flatMap((vip, index) => [
       `VIP_${protocol}${index}=${vip}`,
-      `VIP_${protocol}${index}.port=${service?.port}/${protocol}`,
+      `VIP_${protocol}${index}.port=${port}/${protocol}`,
     ]),
   );
-  if (service) labels.push(`dcos.framework=${FRAMEWORK}`, `dcos.task=${service.name}`);
-  const options = labels.map((label) => `--label=${label}`);
-  return runInDocker(lab, workload, service, options);
 }
 
 const DOCKER_NETWORKS: Readonly<Record<Network, string>> = {
@@ -176,7 +141,7 @@ async function runInDocker(
   return { kernel: lab.openKernel(netns), address: /\S+(?=\/\d)/.exec(addresses)?.[0] ?? "no address", resolver };
 }
 
-function listMappings(service: Service | undefined) {
+export function listMappings(service: Service | undefined) {
   if (service?.hostPort === undefined) return [];
   return PROTOCOLS.map((protocol) => ({ host_port: service.hostPort, container_port: service.port, protocol }));
 }
