@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { restAtFullLevel } from "../support/level.ts";
 import { Machine, PLUGIN_PATH } from "../support/machine/machine.ts";
 import { describePeer, PLUGINS, REFERENCE } from "../support/machine/needs.ts";
+import { until } from "../support/wait.ts";
 
 const HEADER = { cniVersion: "0.4.0", name: "nomad" };
 const IPAM = { type: "host-local", subnet: "172.26.64.0/20", routes: [{ dst: "0.0.0.0/0" }] };
@@ -12,7 +13,11 @@ restAtFullLevel();
 
 describePeer(
   "the firewall plugin",
-  { programs: ["iptables", "ping"], files: [`${REFERENCE}/firewall`], beyondReference: "have other rules" },
+  {
+    programs: ["iptables", "ip6tables", "ping"],
+    files: [`${REFERENCE}/firewall`],
+    beyondReference: "have other rules",
+  },
   () => {
     let machine: Machine;
     let prevResult: object;
@@ -29,8 +34,8 @@ describePeer(
       return stdout;
     }
     const listRules = () => machine.must(["iptables", "-S"]);
-    const reachesLan = async () =>
-      (await machine.run(["ip", "netns", "exec", "web", "ping", "-c1", "-W2", "192.168.7.1"])).code === 0;
+    const reachesLan = async (address = "192.168.7.1") =>
+      (await machine.run(["ip", "netns", "exec", "web", "ping", "-c1", "-W2", address])).code === 0;
 
     beforeEach(async () => {
       machine = await Machine.start(PLUGINS, [], false);
@@ -59,6 +64,27 @@ describePeer(
       await succeed("ADD", { type: "firewall" });
       await machine.script("iptables -P FORWARD DROP; iptables -S CNI-ADMIN");
       expect(await reachesLan()).to.equal(true);
+    });
+
+    it("overrides the policy of ip6tables too, and obeys the administrator's chain there", async () => {
+      const ranges = [[{ subnet: IPAM.subnet }], [{ subnet: "fd00:26::/64" }]];
+      const ipam = { type: IPAM.type, ranges, routes: [...IPAM.routes, { dst: "::/0" }] };
+      const reachesLan6 = () => reachesLan("fd00:7::1");
+      await succeed("DEL", BRIDGE);
+      prevResult = JSON.parse(await succeed("ADD", { ...BRIDGE, ...{ ipam, prevResult: undefined } }));
+      await machine.script(`ip address add fd00:7::2/64 dev uplink nodad
+        ip -n lan address add fd00:7::1/64 dev eth0 nodad`);
+      await until(reachesLan6, "IPv6 without a firewall");
+      await machine.script("iptables -P FORWARD DROP; ip6tables -P FORWARD DROP");
+      expect([await reachesLan(), await reachesLan6()]).to.deep.equal([false, false]);
+      await succeed("ADD", FIREWALL);
+      await succeed("CHECK", FIREWALL);
+      expect([await reachesLan(), await reachesLan6()]).to.deep.equal([true, true]);
+      expect(await machine.must(["ip6tables", "-S"])).to.include("-P FORWARD DROP");
+      await machine.script("ip6tables -A NOMAD-ADMIN -d fd00:7::1 -j DROP");
+      expect([await reachesLan(), await reachesLan6()]).to.deep.equal([true, false]);
+      await machine.script("ip6tables -F FORWARD");
+      expect((await call("CHECK", FIREWALL)).code).to.equal(1);
     });
 
     it("refuses the settings that it cannot honor, without adding rules", async () => {
