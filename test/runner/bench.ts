@@ -20,6 +20,7 @@ import { LEASES } from "../bench/leases.ts";
 import { MANY_NETWORKS } from "../bench/many-networks.ts";
 import type { Benchmark } from "../bench/measurement.ts";
 import { MESOS } from "../bench/mesos.ts";
+import { NOMAD_CHECK } from "../bench/nomad.ts";
 import { PAGE as NETWORK_PAGE } from "../bench/page.ts";
 import { PEERS_PROGRAMMED } from "../bench/peers.ts";
 import { POLICY } from "../bench/policy.ts";
@@ -76,6 +77,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   L7_ROLLING,
   L7_THROUGHPUT,
   MESOS,
+  NOMAD_CHECK,
   VIP_IPVS,
   VIP_NFT,
   VIP_LARGE,

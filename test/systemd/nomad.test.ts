@@ -274,11 +274,7 @@ describePeer("Nomad", { programs: ["dpkg-deb", "debootstrap", "zstd"], unavailab
     const move = (from: string, to: string) => own.must(`docker exec server-${failing.ID} busybox mv ${from} ${to}`);
     await move("/tmp/index.html", "/tmp/hidden");
     try {
-      const start = performance.now();
       await retry(async () => expect(await readBackends(other)).to.deep.equal([passing.ip]));
-      console.log(
-        `      the other node removed the backend ${Math.round(performance.now() - start)} ms after the fault`,
-      );
       await retry(async () => expect(await withoutLoss(() => Bun.sleep(PROBE_MS))).to.deep.equal([passing.id]));
     } finally {
       await move("/tmp/hidden", "/tmp/index.html");
