@@ -142,6 +142,7 @@ lab-down: build ## stop and remove the test cluster
 .PHONY: bench
 bench: npm ## benchmark against reference implementations; BENCH=name, RUNS=200; PAGE=1 writes docs/reference/benchmarks.md (as root)
 	@$(WITH) bench scripts/install-beside docker || [ $$? -eq 3 ]
+	@[ -n "$$NOMAD" ] || scripts/install-conda nomad || [ $$? -eq 3 ]
 	@$(WITH) bench $(SUBMAKE) build
 	@$(WITH_ONLY) bench $(if $(filter true,$(CI)),scripts/enclosed) $(BUN) test/runner/bench.ts $(BENCH) $(if $(RUNS),--runs '$(RUNS)') \
 	  $(if $(PAGE),--page)
