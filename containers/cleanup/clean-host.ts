@@ -11,6 +11,7 @@ import type { Feature } from "../../agent/feature.ts";
 import type { Log } from "../../lib/log.ts";
 import { containerResources, hasOverlayContainers, pluginResources } from "./containers.ts";
 import { stateResources } from "./files.ts";
+import { podmanBridgeResources } from "./podman-bridges.ts";
 import { trackUnmanagedRoutes } from "./routes.ts";
 import { tableResources } from "./tables.ts";
 
@@ -46,6 +47,8 @@ export async function cleanHost(
   const isAllUnused = steps.every(({ reason }) => reason === undefined);
   const shared = [...containerResources(host), ...tableResources(host, isAllUnused), ...installed];
   steps.push(...(await cleanUp(shared, options)));
+  // A forced cleanup has just emptied these bridges.
+  steps.push(...(await cleanUp(podmanBridgeResources(host, host.config.data_dir), options)));
   // Protections go last, so that no container is ever attached without them. In a dry run, the bridges still have the
   // ports of dead containers, so a port counts only if another resource is kept as well.
   const isNeeded = steps.some(({ reason }) => reason !== undefined) && hasOverlayContainers(host);

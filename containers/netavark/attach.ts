@@ -8,6 +8,7 @@ import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/formats/object.ts";
 import { recordDirectory } from "../../lib/host/container-records.ts";
 import { executeCall, pluginFor } from "../plugins.ts";
+import { holdBridge, releaseBridge } from "./bridge.ts";
 import { listPresentNameServers, type PluginConfig, type PluginHost } from "./host.ts";
 import { buildCniConfig, overlayNameOption, type PodmanNetwork } from "./network.ts";
 import { buildRoutes } from "./routes.ts";
@@ -50,7 +51,8 @@ export interface Attached {
  * they do for any other container.
  */
 export function attach(app: PluginHost, config: PluginConfig, attachment: NetavarkCall, netns: string): Attached {
-  const result = JSON.parse(callPlugin("ADD", app, config, attachment, netns)) as {
+  const output = holdBridge(app, attachment.network, () => callPlugin("ADD", app, config, attachment, netns));
+  const result = JSON.parse(output) as {
     readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];
   } & Omit<Attached, "mac">;
   const containerInterface = result.interfaces.find(({ sandbox }) => sandbox === netns);
@@ -59,6 +61,7 @@ export function attach(app: PluginHost, config: PluginConfig, attachment: Netava
 
 export function detach(app: PluginHost, config: PluginConfig, attachment: NetavarkCall, netns: string): void {
   callPlugin("DEL", app, config, attachment, netns);
+  releaseBridge(app, attachment.network);
 }
 
 function callPlugin(

@@ -103,6 +103,21 @@ describePeer("podman 5 networks", NEEDS, () => {
     await podman("rm", "--force", "--time", "0", "both");
   });
 
+  itAtFullLevel("lose their bridge with the last container, which frees the subnet", async () => {
+    const hasBridge = async () => (await machine.run(["ip", "link", "show", "p-loc2"])).code === 0;
+    await podman("network", "create", "--driver", "dcos", "--subnet", "10.77.0.0/24", "loc2");
+    for (const name of ["first", "last"]) await run(machine, name, "--network", "loc2");
+    await podman("rm", "--force", "--time", "0", "first");
+    expect(await hasBridge()).to.equal(true);
+    await podman("rm", "--force", "--time", "0", "last");
+    expect(await hasBridge()).to.equal(false);
+    await podman("network", "rm", "loc2");
+    await podman("network", "create", "--subnet", "10.77.0.0/24", "plain");
+    await podman("network", "rm", "plain");
+    await machine.must(["ip", "link", "add", "p-loc2", "type", "bridge"]);
+    expect(await machine.must(["dcos-net", "cleanup", "--dry-run"])).to.contain("link p-loc2");
+  });
+
   it("are rejected with an error that names the unsupported setting", async () => {
     const refusal = async (...words: string[]) => {
       const { code, stderr } = await machine.run(["podman", "network", "create", "--driver", "dcos", ...words]);
