@@ -37,6 +37,13 @@ export interface DockerEngine {
   listen(listener: EngineListener): Promise<() => void>;
 }
 
+/** The further calls that only Podman needs. */
+export interface PodmanEngine extends DockerEngine {
+  /** Returns the IDs of the containers that are running, and neither paused nor stopping. */
+  listRunning(): Promise<readonly string[]>;
+  findStorageDirectory(): Promise<string>;
+}
+
 const DCOS_DRIVER = "dcos";
 const BUILT_IN_NETWORKS: ReadonlySet<string> = new Set(["bridge", "host", "none"]);
 /** Maximum event size. */
@@ -46,11 +53,11 @@ const MAX_EVENT_BYTES = 1024 * 1024;
  * Connects to Docker on a Unix socket. The client library loads on first use because of its memory cost. `timeoutMs`
  * applies to each request.
  */
-export function createDockerEngine(socketPath: string, timeoutMs: number): DockerEngine {
+export function createDockerEngine(socketPath: string, timeoutMs: number): PodmanEngine {
   return new SocketEngine(socketPath, timeoutMs);
 }
 
-class SocketEngine implements DockerEngine {
+class SocketEngine implements PodmanEngine {
   readonly #socketPath: string;
   readonly #timeoutMs: number;
   /** Driver names by network ID. A network never changes its driver. */
@@ -67,6 +74,29 @@ class SocketEngine implements DockerEngine {
       docker.listContainers({ abortSignal }),
     );
     return containers.map(({ Id }) => Id);
+  }
+
+  /** Podman's own list is cheaper than the compatible one. Neither can filter by the state `stopping`. */
+  async listRunning(): Promise<readonly string[]> {
+    const path = "/v4.0.0/libpod/containers/json";
+    const containers = await this.#request("list running containers", (docker, abortSignal) => {
+      const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+      const request = { path, method: "GET", abortSignal, statusCodes: { 200: true, 500: "server error" } };
+      docker.modem.dial(request, (error, body) => (error ? reject(error) : resolve(body)));
+      return promise;
+    });
+    const running = [containers].flat().filter((container) => readString(container, "State") === "running");
+    return running.flatMap((container) => readString(container, "Id") ?? []);
+  }
+
+  findStorageDirectory(): Promise<string> {
+    return this.#request("read the storage directory", async (docker, abortSignal) => {
+      // The library's types omit this parameter.
+      const info: (options: { abortSignal: AbortSignal }) => Promise<unknown> = docker.info.bind(docker);
+      const directory = readString(await info({ abortSignal }), "DockerRootDir");
+      if (directory?.startsWith("/") !== true) throw new Error("the response has no absolute DockerRootDir");
+      return directory;
+    });
   }
 
   async inspect(id: string): Promise<ContainerInspection | undefined> {
@@ -140,7 +170,8 @@ class SocketEngine implements DockerEngine {
           ...(Config.Env?.some((entry) => entry.startsWith("MESOS_SLAVE_PID=")) && { isMesosExecutor: true as const }),
           ...(Mounts?.some(holdsLocalData) && { hasLocalData: true as const }),
           State: {
-            Status: State.Status,
+            // Podman 5.4 reports `stopping`. Podman 5.8 reports `running`, and clears the flag.
+            Status: State.Status === "running" && State.Running === false ? "stopping" : State.Status,
             Pid: State.Pid,
             StartedAt: State.StartedAt,
             Health: State.Health && { Status: State.Health.Status },

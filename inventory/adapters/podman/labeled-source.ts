@@ -10,9 +10,16 @@ export interface Labeling {
   readonly task?: Task | undefined;
 }
 
+/** A container as the network plugin has recorded it. */
+export interface AttachedContainer {
+  /** For an infra container, Podman passes the pod's name. */
+  readonly name: string;
+  readonly addresses: readonly string[];
+}
+
 export interface PodmanLabels {
-  /** Replaces the containers that one source reports. Each short ID maps to the addresses. */
-  setAttached(source: string, containers: ReadonlyMap<string, readonly string[]>): void;
+  /** Replaces the containers that one source reports, by short ID. */
+  setAttached(source: string, containers: ReadonlyMap<string, AttachedContainer>): void;
   /** Returns undefined while the container must stay unreported, because its labels are about to arrive. */
   find(id: string): Labeling | undefined;
   subscribe(listener: () => void): () => void;
@@ -94,17 +101,17 @@ export class LabeledSource implements Source {
   }
 
   #announce(): void {
-    const attached = new Map<string, string[]>();
-    for (const task of this.#tasks.values())
-      attached.set(
-        findPodmanIdOfTask(task) ?? "",
-        task.addresses.map(({ address }) => address),
-      );
-    for (const report of this.#containers.values())
-      attached.set(
-        findPodmanIdOfReport(report) ?? "",
-        report.networks.flatMap(({ addresses }) => addresses),
-      );
+    const attached = new Map<string, AttachedContainer>();
+    for (const task of this.#tasks.values()) {
+      const id = findPodmanIdOfTask(task) ?? "";
+      // The further tasks are aliases.
+      if (attached.has(id) && task.id !== `${id}.0`) continue;
+      attached.set(id, { name: task.name, addresses: task.addresses.map(({ address }) => address) });
+    }
+    for (const report of this.#containers.values()) {
+      const addresses = report.networks.flatMap((network) => network.addresses);
+      attached.set(findPodmanIdOfReport(report) ?? "", { name: report.name, addresses });
+    }
     this.#labels.setAttached(this.name, attached);
   }
 

@@ -11,7 +11,7 @@ import { keyOfTask, type Task } from "../../task.ts";
 import { shortenId } from "../../workload.ts";
 import type { LocalAgent } from "../agent.ts";
 import { type ContainerInspection, containerName } from "../docker/container.ts";
-import type { DockerEngine } from "../docker/engine.ts";
+import type { PodmanEngine } from "../docker/engine.ts";
 import { KeyedQueue } from "../docker/keyed-queue.ts";
 import { IRRELEVANT_EVENT } from "../docker/source.ts";
 import { PODMAN_FRAMEWORK } from "../file/podman-files.ts";
@@ -19,8 +19,9 @@ import type { LocalOverlays } from "../overlays.ts";
 import { Problems } from "../problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "../source.ts";
 import { findPodmanIdOfReport, findPodmanIdOfTask } from "./ids.ts";
-import type { Labeling, PodmanLabels } from "./labeled-source.ts";
+import type { AttachedContainer, Labeling, PodmanLabels } from "./labeled-source.ts";
 import type { PodmanSocket } from "./socket.ts";
+import { type WatchDatabase, watchStops } from "./stops.ts";
 import { podmanContainerToTask } from "./task.ts";
 
 /** How long a new container is withheld at most. After 3 s, its lease would identify it as an unknown container. */
@@ -30,9 +31,11 @@ const POLL_INTERVAL_MS = 5000;
 const REFRESH_MS = 60_000;
 const MAX_CONCURRENT_REQUESTS = 8;
 const API_SUBJECT = "api";
+const STOPS_SUBJECT = "stops";
 
 export interface PodmanSourceOptions extends Pick<Services, "clock" | "random"> {
-  readonly engine: DockerEngine;
+  readonly engine: PodmanEngine;
+  readonly watchDatabase?: WatchDatabase;
   readonly socket: PodmanSocket;
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
@@ -62,7 +65,7 @@ export class PodmanSource implements Source, PodmanLabels {
   );
   /** Podman delays an inspection while it starts that container, which must not delay other containers. */
   readonly #inspections = new KeyedQueue((id) => this.#inspect(id), MAX_CONCURRENT_REQUESTS);
-  readonly #attached = new Map<string, ReadonlyMap<string, readonly string[]>>();
+  readonly #attached = new Map<string, ReadonlyMap<string, AttachedContainer>>();
   /** The attached containers by short ID. */
   readonly #entries = new Map<string, Entry>();
   readonly #previous = new Map<string, Labeling>();
@@ -73,6 +76,7 @@ export class PodmanSource implements Source, PodmanLabels {
   #controller: Controller | undefined;
   #close: (() => void) | undefined;
   #unsubscribe: Cancel | undefined;
+  #unwatchStops: Cancel | undefined;
 
   constructor(options: PodmanSourceOptions) {
     this.#options = options;
@@ -119,7 +123,7 @@ export class PodmanSource implements Source, PodmanLabels {
   }
 
   listTaskProblems(): readonly NetError[] {
-    return this.#problems.list((subject) => subject !== API_SUBJECT);
+    return this.#problems.list((subject) => subject !== API_SUBJECT && subject !== STOPS_SUBJECT);
   }
 
   find(id: string): Labeling | undefined {
@@ -130,11 +134,11 @@ export class PodmanSource implements Source, PodmanLabels {
     return this.#listeners.add(listener);
   }
 
-  setAttached(source: string, containers: ReadonlyMap<string, readonly string[]>): void {
-    const before = this.#attached.get(source) ?? new Map<string, readonly string[]>();
+  setAttached(source: string, containers: ReadonlyMap<string, AttachedContainer>): void {
+    const before = this.#attached.get(source) ?? new Map<string, AttachedContainer>();
     if (this.#sink === undefined || Bun.deepEquals(before, containers)) return;
     this.#attached.set(source, containers);
-    for (const [id, addresses] of containers) if (!Bun.deepEquals(addresses, before.get(id))) this.#invalidate(id);
+    for (const [id, container] of containers) if (!Bun.deepEquals(container, before.get(id))) this.#invalidate(id);
     for (const id of before.keys()) {
       if (this.#attached.values().some((each) => each.has(id))) continue;
       this.#entries.get(id)?.cancelHold?.();
@@ -153,7 +157,7 @@ export class PodmanSource implements Source, PodmanLabels {
   #invalidate(id: string): void {
     const entry = this.#entries.getOrInsertComputed(id, () => this.#createEntry(id));
     entry.needsInspection = true;
-    const attached = [...this.#attached.values()].flatMap((each) => each.get(id) ?? []);
+    const attached = [...this.#attached.values()].flatMap((each) => each.get(id)?.addresses ?? []);
     const { identity, task } = entry.labeling ?? {};
     if (task === undefined || task.addresses.some(({ address }) => attached.includes(address))) return;
     entry.labeling = { identity };
@@ -199,14 +203,36 @@ export class PodmanSource implements Source, PodmanLabels {
   #disconnect(): void {
     this.#close?.();
     this.#close = undefined;
+    this.#updateStopWatch();
   }
 
-  #handleFailure(cause: unknown): void {
+  /** Only a task can be a backend, so other containers cause no queries. */
+  #updateStopWatch(): void {
+    if (this.#close === undefined || this.#tasks.size === 0) {
+      this.#unwatchStops?.();
+      this.#unwatchStops = undefined;
+      this.#problems.clear(STOPS_SUBJECT);
+      return;
+    }
+    this.#unwatchStops ??= watchStops({
+      ...this.#options,
+      onList: (ids) => {
+        this.#problems.clear(STOPS_SUBJECT);
+        const running = new Set(ids.map(shortenId));
+        for (const [id, entry] of this.#entries)
+          if (!running.has(id) && entry.labeling?.task?.state === "running") this.#request(id, entry);
+      },
+      onFailure: (error) => this.#handleFailure(error, STOPS_SUBJECT),
+    });
+  }
+
+  #handleFailure(cause: unknown, subject = API_SUBJECT): void {
     if (this.isIdle) return;
-    const tried = `read the labels of Podman containers from ${this.#options.socket.path}`;
+    const wanted = subject === API_SUBJECT ? "labels" : "states";
+    const tried = `read the ${wanted} of Podman containers from ${this.#options.socket.path}`;
     const said = (cause instanceof NetError ? cause.said : undefined) ?? messageOf(cause);
     const remedy = "check podman.service; containers keep their last known labels";
-    this.#problems.note(API_SUBJECT, new NetError("unavailable", { tried, said, remedy, cause }));
+    this.#problems.note(subject, new NetError("unavailable", { tried, said, remedy, cause }));
   }
 
   async #runPass(): Promise<void> {
@@ -271,10 +297,12 @@ export class PodmanSource implements Source, PodmanLabels {
     if (inspection === undefined) return;
     const identity = extractIdentity(Object.entries(inspection.Config.Labels ?? {}));
     entry.labeling = { identity };
+    // The plugin's name is the one that resolves without labels. In a pod, the API has only the infra container's name.
+    const [Name = inspection.Name] = [...this.#attached.values()].flatMap((each) => each.get(id)?.name ?? []);
     try {
       entry.labeling = {
         identity,
-        task: podmanContainerToTask(inspection, this.#options.agent, this.#options.overlays),
+        task: podmanContainerToTask({ ...inspection, Name }, this.#options.agent, this.#options.overlays),
       };
       this.#problems.clear(id);
     } catch (error) {
@@ -288,6 +316,7 @@ export class PodmanSource implements Source, PodmanLabels {
   /** The tasks come first, so that a renamed container is never identified by its container name. */
   #report(): void {
     this.#publishTasks();
+    this.#updateStopWatch();
     this.#listeners.notify();
   }
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { ContainerInspection } from "../../../../../inventory/adapters/docker/container.ts";
-import type { DockerEngine, EngineListener } from "../../../../../inventory/adapters/docker/engine.ts";
+import type { EngineListener, PodmanEngine } from "../../../../../inventory/adapters/docker/engine.ts";
 import { parseTaskDefinitions } from "../../../../../inventory/adapters/file/definition.ts";
 import { LabeledSource } from "../../../../../inventory/adapters/podman/labeled-source.ts";
 import { describePodmanSocket } from "../../../../../inventory/adapters/podman/socket.ts";
@@ -26,7 +26,7 @@ const AGENT = { id: "n1", addresses: ["10.0.0.1"] };
 const VIP = { VIP_0: "/web:80", tier: "front" };
 
 /** One Podman 5 container `web` with the alias `www`, and the three sources that report it. */
-class Host implements DockerEngine {
+class Host implements PodmanEngine {
   readonly clock = fakeClock();
   readonly sinks = { podman: new RecordingSink(), file: new RecordingSink(), cni: new RecordingSink() };
   readonly source: PodmanSource;
@@ -34,7 +34,9 @@ class Host implements DockerEngine {
   socket: "listening" | "stale" | "missing" | "docker" = "listening";
   listener: EngineListener | undefined;
   status = "running";
+  name = "/web";
   requests = 0;
+  onWrite: (() => void) | undefined;
   beforeResponse = async (): Promise<void> => {};
   readonly #labels: Record<string, string>;
 
@@ -53,6 +55,12 @@ class Host implements DockerEngine {
     const { clock } = this;
     this.source = new PodmanSource({
       engine: this,
+      watchDatabase: (_, onWrite) => {
+        this.onWrite = onWrite;
+        return () => {
+          this.onWrite = undefined;
+        };
+      },
       socket,
       agent: AGENT,
       overlays,
@@ -68,6 +76,12 @@ class Host implements DockerEngine {
   }
 
   list = async () => [ID];
+  findStorageDirectory = async () => "/storage";
+
+  async listRunning(): Promise<string[]> {
+    this.requests += 1;
+    return this.status === "running" ? [ID] : [];
+  }
 
   async inspect(): Promise<ContainerInspection> {
     this.requests += 1;
@@ -75,7 +89,7 @@ class Host implements DockerEngine {
     const Ports = { "80/tcp": [{ HostIp: "", HostPort: "8080" }] };
     return {
       Id: ID,
-      Name: "/web",
+      Name: this.name,
       State: { Status: this.status },
       Config: { Labels: this.#labels },
       HostConfig: { NetworkMode: "bridge", PortBindings: Ports },
@@ -159,6 +173,36 @@ describe("the Podman source", () => {
     host.listener?.event({ id: ID, action: "pause" });
     await host.clock.advance(20);
     expect(host.sinks.podman.named("web")?.health).to.equal("unhealthy");
+  });
+
+  it("drains a stopping container after a write to Podman's database, without an event or polling", async () => {
+    const host = await new Host(VIP).attach();
+    const { requests } = host;
+    await host.clock.advance(30_000);
+    expect([host.requests, host.sinks.podman.named("web")?.state]).to.deep.equal([requests, "running"]);
+    host.status = "stopping";
+    host.onWrite?.();
+    await host.clock.advance(20);
+    expect(host.sinks.podman.named("web")?.state).to.equal("killing");
+    host.detach();
+    expect(host.onWrite).to.equal(undefined);
+  });
+
+  it("does not watch the database for a container without a task", async () => {
+    expect((await new Host({ tier: "front" }).attach()).onWrite).to.equal(undefined);
+  });
+
+  it("keeps serving after a kill event, whose unknown signal may request a reload", async () => {
+    const host = await new Host(VIP).attach();
+    host.listener?.event({ id: ID, action: "kill" });
+    await host.clock.advance(20);
+    expect(host.sinks.podman.named("web")?.state).to.equal("running");
+  });
+
+  it("names a labeled pod after the pod instead of its infra container", async () => {
+    const host = await Object.assign(new Host(VIP), { name: "/dbaf7d873726-infra" }).attach();
+    expect(host.workloads.map(formatService)).to.deep.equal(["web.podman"]);
+    expect(host.reports.tasks.map(({ name }) => name)).to.deep.equal(["web", "www"]);
   });
 
   it("uses the socket only while a container is attached", async () => {
