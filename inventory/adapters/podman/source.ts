@@ -15,13 +15,14 @@ import type { PodmanEngine } from "../docker/engine.ts";
 import { KeyedQueue } from "../docker/keyed-queue.ts";
 import { IRRELEVANT_EVENT } from "../docker/source.ts";
 import { PODMAN_FRAMEWORK } from "../file/podman-files.ts";
+import type { WatchDirectory } from "../file/source.ts";
 import type { LocalOverlays } from "../overlays.ts";
 import { Problems } from "../problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "../source.ts";
 import { findPodmanIdOfReport, findPodmanIdOfTask } from "./ids.ts";
 import type { AttachedContainer, Labeling, PodmanLabels } from "./labeled-source.ts";
 import type { PodmanSocket } from "./socket.ts";
-import { type WatchDatabase, watchStops } from "./stops.ts";
+import { watchStops } from "./stops.ts";
 import { podmanContainerToTask } from "./task.ts";
 
 /** How long a new container is withheld at most. After 3 s, its lease would identify it as an unknown container. */
@@ -33,9 +34,9 @@ const MAX_CONCURRENT_REQUESTS = 8;
 const API_SUBJECT = "api";
 const STOPS_SUBJECT = "stops";
 
-export interface PodmanSourceOptions extends Pick<Services, "clock" | "random"> {
+export interface PodmanSourceOptions extends Pick<Services, "clock" | "files" | "random"> {
   readonly engine: PodmanEngine;
-  readonly watchDatabase?: WatchDatabase;
+  readonly watch?: WatchDirectory;
   readonly socket: PodmanSocket;
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;

@@ -1,8 +1,8 @@
-import { existsSync } from "node:fs";
 import type { Cancel } from "../../../lib/clock.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import type { Services } from "../../../lib/services.ts";
 import type { PodmanEngine } from "../docker/engine.ts";
+import type { WatchDirectory } from "../file/source.ts";
 import { watchDirectory } from "../watch-directory.ts";
 
 /** The SQLite and BoltDB files, relative to Podman's storage directory. */
@@ -11,17 +11,9 @@ const DATABASES = ["db.sql", "libpod/bolt_state.db"];
 const MIN_GAP_MS = 100;
 const REFRESH_MS = 60_000;
 
-/** Calls `onWrite` when Podman writes to its database. Returns undefined if the directory has none. */
-export type WatchDatabase = (storageDirectory: string, onWrite: () => void) => Cancel | undefined;
-
-export const watchDatabase: WatchDatabase = (storageDirectory, onWrite) => {
-  const path = DATABASES.map((name) => `${storageDirectory}/${name}`).find((each) => existsSync(each));
-  return path === undefined ? undefined : watchDirectory(path, onWrite);
-};
-
-export interface StopWatchOptions extends Pick<Services, "clock" | "random"> {
+export interface StopWatchOptions extends Pick<Services, "clock" | "files" | "random"> {
   readonly engine: Pick<PodmanEngine, "findStorageDirectory" | "listRunning">;
-  readonly watchDatabase?: WatchDatabase;
+  readonly watch?: WatchDirectory;
   /** Receives the IDs of the containers that are still running. */
   readonly onList: (ids: readonly string[]) => void;
   readonly onFailure: (error: unknown) => void;
@@ -33,7 +25,7 @@ export interface StopWatchOptions extends Pick<Services, "clock" | "random"> {
  * therefore triggers a query. The file itself is never read.
  */
 export function watchStops(options: StopWatchOptions): Cancel {
-  const { engine, clock, random, onList, onFailure, watchDatabase: watch = watchDatabase } = options;
+  const { engine, clock, files, random, onList, onFailure, watch = watchDirectory } = options;
   let directory: string | undefined;
   let unwatch: Cancel | undefined;
   let isCanceled = false;
@@ -42,7 +34,8 @@ export function watchStops(options: StopWatchOptions): Cancel {
     async run() {
       directory ??= await engine.findStorageDirectory();
       if (isCanceled) return;
-      unwatch ??= watch(directory, () => controller.request());
+      const path = DATABASES.map((name) => `${directory}/${name}`).find((each) => files.stat(each) !== undefined);
+      if (path !== undefined) unwatch ??= watch(path, () => controller.request());
       const ids = await engine.listRunning();
       if (!isCanceled) onList(ids);
     },

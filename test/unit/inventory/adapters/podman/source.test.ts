@@ -13,6 +13,7 @@ import {
 } from "../../../../../inventory/adapters/podman/source.ts";
 import type { SourceSink } from "../../../../../inventory/adapters/source.ts";
 import { formatService } from "../../../../../inventory/workload.ts";
+import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { FakeOverlays } from "../../../../support/cluster/endpoints.ts";
 import { taskFact } from "../../../../support/cluster/facts.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
@@ -53,9 +54,14 @@ class Host implements PodmanEngine {
     };
     const overlays = new FakeOverlays({ "9.0.1.": "dcos" });
     const { clock } = this;
+    const files = new FakeDisk().files();
+    files.makeDirectory("/storage");
+    files.write("/storage/db.sql", "");
     this.source = new PodmanSource({
       engine: this,
-      watchDatabase: (_, onWrite) => {
+      files,
+      watch: (path, onWrite) => {
+        expect(path).to.equal("/storage/db.sql");
         this.onWrite = onWrite;
         return () => {
           this.onWrite = undefined;
