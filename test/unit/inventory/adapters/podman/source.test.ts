@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { ContainerInspection } from "../../../../../inventory/adapters/docker/container.ts";
-import type { DockerEngine, EngineListener } from "../../../../../inventory/adapters/docker/engine.ts";
+import type { EngineListener, PodmanEngine } from "../../../../../inventory/adapters/docker/engine.ts";
 import { parseTaskDefinitions } from "../../../../../inventory/adapters/file/definition.ts";
 import { LabeledSource } from "../../../../../inventory/adapters/podman/labeled-source.ts";
 import { describePodmanSocket } from "../../../../../inventory/adapters/podman/socket.ts";
@@ -13,6 +13,7 @@ import {
 } from "../../../../../inventory/adapters/podman/source.ts";
 import type { SourceSink } from "../../../../../inventory/adapters/source.ts";
 import { formatService } from "../../../../../inventory/workload.ts";
+import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { FakeOverlays } from "../../../../support/cluster/endpoints.ts";
 import { taskFact } from "../../../../support/cluster/facts.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
@@ -26,7 +27,7 @@ const AGENT = { id: "n1", addresses: ["10.0.0.1"] };
 const VIP = { VIP_0: "/web:80", tier: "front" };
 
 /** One Podman 5 container `web` with the alias `www`, and the three sources that report it. */
-class Host implements DockerEngine {
+class Host implements PodmanEngine {
   readonly clock = fakeClock();
   readonly sinks = { podman: new RecordingSink(), file: new RecordingSink(), cni: new RecordingSink() };
   readonly source: PodmanSource;
@@ -34,7 +35,9 @@ class Host implements DockerEngine {
   socket: "listening" | "stale" | "missing" | "docker" = "listening";
   listener: EngineListener | undefined;
   status = "running";
+  name = "/web";
   requests = 0;
+  onWrite: (() => void) | undefined;
   beforeResponse = async (): Promise<void> => {};
   readonly #labels: Record<string, string>;
 
@@ -51,8 +54,19 @@ class Host implements DockerEngine {
     };
     const overlays = new FakeOverlays({ "9.0.1.": "dcos" });
     const { clock } = this;
+    const files = new FakeDisk().files();
+    files.makeDirectory("/storage");
+    files.write("/storage/db.sql", "");
     this.source = new PodmanSource({
       engine: this,
+      files,
+      watch: (path, onWrite) => {
+        expect(path).to.equal("/storage/db.sql");
+        this.onWrite = onWrite;
+        return () => {
+          this.onWrite = undefined;
+        };
+      },
       socket,
       agent: AGENT,
       overlays,
@@ -68,6 +82,12 @@ class Host implements DockerEngine {
   }
 
   list = async () => [ID];
+  findStorageDirectory = async () => "/storage";
+
+  async listRunning(): Promise<string[]> {
+    this.requests += 1;
+    return this.status === "running" ? [ID] : [];
+  }
 
   async inspect(): Promise<ContainerInspection> {
     this.requests += 1;
@@ -75,7 +95,7 @@ class Host implements DockerEngine {
     const Ports = { "80/tcp": [{ HostIp: "", HostPort: "8080" }] };
     return {
       Id: ID,
-      Name: "/web",
+      Name: this.name,
       State: { Status: this.status },
       Config: { Labels: this.#labels },
       HostConfig: { NetworkMode: "bridge", PortBindings: Ports },
@@ -159,6 +179,36 @@ describe("the Podman source", () => {
     host.listener?.event({ id: ID, action: "pause" });
     await host.clock.advance(20);
     expect(host.sinks.podman.named("web")?.health).to.equal("unhealthy");
+  });
+
+  it("drains a stopping container after a write to Podman's database, without an event or polling", async () => {
+    const host = await new Host(VIP).attach();
+    const { requests } = host;
+    await host.clock.advance(30_000);
+    expect([host.requests, host.sinks.podman.named("web")?.state]).to.deep.equal([requests, "running"]);
+    host.status = "stopping";
+    host.onWrite?.();
+    await host.clock.advance(20);
+    expect(host.sinks.podman.named("web")?.state).to.equal("killing");
+    host.detach();
+    expect(host.onWrite).to.equal(undefined);
+  });
+
+  it("does not watch the database for a container without a task", async () => {
+    expect((await new Host({ tier: "front" }).attach()).onWrite).to.equal(undefined);
+  });
+
+  it("keeps serving after a kill event, whose unknown signal may request a reload", async () => {
+    const host = await new Host(VIP).attach();
+    host.listener?.event({ id: ID, action: "kill" });
+    await host.clock.advance(20);
+    expect(host.sinks.podman.named("web")?.state).to.equal("running");
+  });
+
+  it("names a labeled pod after the pod instead of its infra container", async () => {
+    const host = await Object.assign(new Host(VIP), { name: "/dbaf7d873726-infra" }).attach();
+    expect(host.workloads.map(formatService)).to.deep.equal(["web.podman"]);
+    expect(host.reports.tasks.map(({ name }) => name)).to.deep.equal(["web", "www"]);
   });
 
   it("uses the socket only while a container is attached", async () => {
