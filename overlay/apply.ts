@@ -64,6 +64,8 @@ export interface OverlayOptions {
   readonly isolation?: () => IsolationOptions;
   /** Returns undefined if the LAN has access. */
   readonly lan?: () => LanSettings | undefined;
+  /** Returns true while the forwarding sysctls are left to another program. */
+  readonly defersForwarding?: () => boolean;
   /** Returns the guards that other features need. */
   readonly guards?: () => readonly GuardRequest[];
   /** Returns true if other programs must not be able to change the isolation table. False by default. */
@@ -287,7 +289,9 @@ export class OverlayReconciler {
     const isolation = this.#options.isolation?.();
     const lanSettings = this.#options.lan?.();
     const lan = lanSettings && planLanFilter(lanSettings, input.self, hostNetwork);
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation, lan]);
+    const defersForwarding = this.#options.defersForwarding?.() === true;
+    const settings = [scope, requests, tunnels, isolation, lan, defersForwarding];
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, ...settings]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
       const allocated = this.#desiredCache?.desired.allocated ?? this.#options.allocated ?? [];
       const state = yield* computeDesiredStateInSteps({
@@ -295,6 +299,7 @@ export class OverlayReconciler {
         allocated,
         isolation,
         lan,
+        defersForwarding,
         narrow,
         scope,
         encryption,

@@ -22,6 +22,7 @@ import { planPorts } from "./ports.ts";
 import {
   DCOS_ROUTE_PROTOCOL,
   type DesiredState,
+  IPV6_FORWARDING,
   KERNEL_PROTOCOL,
   OVER_IPV6,
   OWNER_ALIAS,
@@ -32,7 +33,6 @@ import {
 
 /** The metric that the kernel gives the connected route of an IPv6 address. */
 const IPV6_CONNECTED_METRIC = 256;
-const IPV6_FORWARDING = "net/ipv6/conf/all/forwarding";
 
 /** Observed kernel state, read once per pass. */
 export interface KernelState {

@@ -29,7 +29,7 @@ import { bridgeMac } from "../lib/net/bridge-mac.ts";
 import { runSteps, type Steps } from "../lib/scheduling/steps.ts";
 import { listAllocated } from "./allocated.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
-import { listHostRoutes, listTunnelAddresses, listTunnelRanges, listUnderlayAddresses } from "./encryption/routing.ts";
+import { listHostRoutes, listTunnelAddresses, listTunneledAddresses, listTunnelRanges } from "./encryption/routing.ts";
 import type { FilteredOverlay } from "./filter-commands.ts";
 import type { IsolationOptions } from "./isolated.ts";
 import { buildIsolationCommands } from "./isolation.ts";
@@ -50,6 +50,8 @@ export const KERNEL_PROTOCOL = 2;
 export const RULE_PRIORITY = 32_042;
 /** Alias prefix of every created or adopted link. */
 export const OWNER_ALIAS = "dcos-net overlay";
+export const IPV4_FORWARDING = "net/ipv4/ip_forward";
+export const IPV6_FORWARDING = "net/ipv6/conf/all/forwarding";
 
 /** A kernel setting that the overlay needs. */
 export interface Sysctl {
@@ -105,6 +107,8 @@ export interface DesiredStateInput {
   readonly isolation?: IsolationOptions | undefined;
   /** Undefined if the LAN has access. */
   readonly lan?: LanFilter | undefined;
+  /** Leaves the forwarding sysctls unchanged. See agent/docker-boot.ts. */
+  readonly defersForwarding?: boolean;
   /** Earlier values of {@link DesiredState.allocated}. */
   readonly allocated?: readonly Prefix[];
 }
@@ -172,6 +176,7 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
   const bridged = isTunnelOnly ? [] : own.filter((overlay) => !isDockerOnly(overlay));
   const bridges = bridged.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   const { ip6 } = self.vtep;
+  const deferred = input.defersForwarding ? [IPV4_FORWARDING, IPV6_FORWARDING] : [];
   const listExclusions = createExclusionLister(overlays);
   return {
     ...draft,
@@ -180,7 +185,8 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
     ...(encryption && { encryption }),
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
-    sysctls: overlays.length > 0 ? buildSysctls(devices, bridged, v6) : [],
+    sysctls:
+      overlays.length > 0 ? buildSysctls(devices, bridged, v6).filter(({ path }) => !deferred.includes(path)) : [],
     allocated: claims.flatMap((overlay) => overlay.allocated),
     claimed,
     isolation: buildIsolationCommands(
@@ -262,7 +268,7 @@ function* addTunnels(
 function rejectUnencryptedPaths(draft: StateMaps, self: ClusterNode, peers: readonly ClusterNode[], v6: boolean): void {
   const rejection = { unreachable: true, priority: UNREACHABLE_METRIC, protocol: ROUTE_PROTOCOL };
   for (const dst of listTunnelRanges(self, v6)) addRoute(draft, { dst, ...rejection });
-  for (const dst of peers.flatMap((peer) => listUnderlayAddresses(peer, v6)))
+  for (const dst of peers.flatMap((peer) => listTunneledAddresses(peer, v6)))
     addRoute(draft, { dst, ...rejection, table: AGENT_TABLE });
 }
 
@@ -412,7 +418,7 @@ function addPeerRoutes(
   const { ip, ip6 } = peer.vtep;
   const via4 = { ...via(ip.ip), ...routeMetric(peer, 4, scope) };
   const via6 = v6 && ip6 !== undefined ? via(ip6.ip) : undefined;
-  for (const dst of listUnderlayAddresses(peer, !scope.isTunnelOnly)) {
+  for (const dst of listTunneledAddresses(peer, !scope.isTunnelOnly)) {
     const next = dst.ip.family === 4 ? via4 : via6;
     if (next !== undefined) addRoute(draft, { dst, ...next, table: AGENT_TABLE });
   }
@@ -508,13 +514,13 @@ function buildLocalNetwork(
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
 function buildSysctls(tunnels: readonly string[], own: readonly Overlay[], v6: boolean): Sysctl[] {
   const list: Sysctl[] = [
-    { path: "net/ipv4/ip_forward", value: "1" },
+    { path: IPV4_FORWARDING, value: "1" },
     // Use loose reverse path filtering. Peers send through the tunnel from their underlay addresses. Strict mode (RFC
     // 3704) would drop those packets, because the main table's reverse path is the underlay link.
     ...tunnels.map((dev) => ({ path: `net/ipv4/conf/${dev}/rp_filter`, value: "2", dev })),
   ];
   if (!v6) return list;
-  list.push({ path: "net/ipv6/conf/all/forwarding", value: "1" });
+  list.push({ path: IPV6_FORWARDING, value: "1" });
   const bridges = withFamily(own, 6).map((overlay) => bridgeName("m", overlay.name));
   for (const dev of [...tunnels, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
   // A bridge gets its link-local address when its first port is attached, and needs that address for neighbor

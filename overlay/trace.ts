@@ -75,6 +75,7 @@ function explain(ip: Ip, input: TraceInput): Explanation {
         objects: node === self ? [] : buildTunnelSteps(node, ip, input),
       };
     }
+    if (node.hasLeft) continue;
     if (equalIp(node.address, ip) || (node.address6 !== undefined && equalIp(node.address6, ip))) {
       return {
         about: `${text} is the underlay address of ${nodeLabel}`,

@@ -57,6 +57,8 @@ export interface ClusterNode {
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
   /** Path MTU to this node in bytes, if lower than the link MTU. */
   readonly pathMtu: number | undefined;
+  /** Set if the node has left. Its subnets stay reserved, but its underlay addresses belong to an external host. */
+  readonly hasLeft?: true;
 }
 
 /** The cluster data needed to configure the overlay, from the nodes file or from facts. */

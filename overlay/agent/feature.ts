@@ -39,9 +39,11 @@ export const overlayFeature: Feature<RunningOverlay> = {
     }
     const serviceSets = SERVICE_SETS_STATE.get(context.state);
     const guard = context.get(guardFeature);
+    const awaitsDocker = await (await import("./docker-boot.ts")).shouldAwaitDocker(context);
     return new (await import("./start.ts")).RunningOverlay({
       ...context,
       serviceSets,
+      awaitsDocker,
       wireguard: () => context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),

@@ -29,6 +29,7 @@ import { newOverlayMetrics, type OverlayMetrics } from "../metric.ts";
 import type { ServiceSets } from "../service-sets.ts";
 import { ContainerMtus } from "./container-mtu.ts";
 import { followContainerServices } from "./container-services.ts";
+import { awaitDocker } from "./docker-boot.ts";
 import { readLanSettings } from "./lan-settings.ts";
 import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
 import { RECONCILIATION_STATUS, type ReconciliationStatus } from "./status.ts";
@@ -73,6 +74,8 @@ export interface OverlayOptions
   readonly guards?: () => readonly GuardRequest[];
   /** Installs the protections that must exist before the pass creates links. */
   readonly beforePass?: () => void;
+  /** Set if Docker is about to start and should be the one to enable forwarding. */
+  readonly awaitsDocker?: boolean;
 }
 
 /** Reconciles the kernel and the CNI configuration files with the cluster's overlays. */
@@ -108,6 +111,9 @@ export class RunningOverlay implements RunningFeature {
   readonly #cniChanges: DirectoryChanges;
   #sinceDriftCheckMs = 0;
   #savedAllocated: readonly Prefix[];
+  readonly #stopping = new AbortController();
+  /** Set while forwarding is left to Docker. */
+  #dockerWait: Promise<void> | undefined;
 
   constructor(dependencies: OverlayOptions) {
     const { config, kernel, files, clock } = dependencies;
@@ -140,9 +146,18 @@ export class RunningOverlay implements RunningFeature {
         mesosAgent: services().mesosAgent,
       }),
       lan: () => readLanSettings(config),
+      defersForwarding: () => this.#dockerWait !== undefined,
       protectsTable: () => config.protect_tables === "on" && !isDcosMode(config),
     });
     this.#reconciler.reclaimTable(dependencies.log);
+    if (dependencies.awaitsDocker) {
+      this.#dockerWait = awaitDocker(dependencies, this.#stopping.signal).then(() => {
+        if (this.#stopping.signal.aborted) return;
+        this.#dockerWait = undefined;
+        // The pass also makes the host firewall feature add its exceptions to Docker's policy.
+        this.#controller?.requestUrgently();
+      });
+    }
     this.#stopPolling = startTimer(
       clock,
       "drift",
@@ -207,9 +222,11 @@ export class RunningOverlay implements RunningFeature {
   }
 
   async stop(): Promise<void> {
+    this.#stopping.abort();
     this.#stopPolling();
     this.#cniChanges.close();
     await this.#controller?.stop();
+    await this.#dockerWait;
     this.#reconciler.releaseTable();
   }
 

@@ -4,7 +4,7 @@ import { FAMILIES, type Family, formatPrefix, type Prefix } from "../../lib/addr
 import { ADDRESS_TYPE, forAddressFamily, perFamily } from "../filter-commands.ts";
 import { buildReadyCommands } from "../guard/ready.ts";
 import { ENCRYPTION_TABLE } from "./model.ts";
-import { listTunnelRanges, listUnderlayAddresses } from "./routing.ts";
+import { listTunneledAddresses, listTunnelRanges } from "./routing.ts";
 
 /** Any bit would do, because the next chain restores it. */
 const TOGGLE_MARK = "meta mark set meta mark ^ 0x100000";
@@ -49,7 +49,7 @@ export function buildBarrierTable(cluster: Cluster, self: ClusterNode, { uplinks
       listOperands("uplinks", links).map((operand) => `${link} ${operand} goto ${name}_uplink`),
     ),
   ];
-  const nodes = cluster.nodes.flatMap((node) => (node.name === self.name ? [] : listUnderlayAddresses(node)));
+  const nodes = cluster.nodes.flatMap((node) => (node.name === self.name ? [] : listTunneledAddresses(node)));
   const ranges = listPrivateRanges(cluster, self);
   const dropPrivate = (matches: readonly string[]) => {
     const forFamily = (family: Family) =>

@@ -55,8 +55,10 @@ export function computePeers(
     const peer = { node, publicKey, endpoint: { ip, port }, allowedIps: listPrefixes(node) };
     return [nat === undefined ? peer : applyNat(peer, port, nat)];
   });
-  // A replaced host can have the address of its predecessor. As with routes, the last node gets the prefix.
-  const owners = new Map(peers.flatMap((peer) => peer.allowedIps.map((prefix) => [prefixKey(prefix), peer])));
+  // A replaced host can have the address of its predecessor. As with routes, the last node gets the prefix, unless
+  // that node has left.
+  const claimants = [...peers.filter(({ node }) => node.hasLeft), ...peers.filter(({ node }) => !node.hasLeft)];
+  const owners = new Map(claimants.flatMap((peer) => peer.allowedIps.map((prefix) => [prefixKey(prefix), peer])));
   return peers.map((peer) => ({
     ...peer,
     allowedIps: peer.allowedIps.filter((prefix) => owners.get(prefixKey(prefix)) === peer),

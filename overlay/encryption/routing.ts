@@ -58,7 +58,7 @@ export function listHostRoutes(
   v6: boolean,
 ): Prefix[] {
   if (encryption === undefined) return [];
-  const isHidden = dev === WIREGUARD_DEVICE && encryption.hidden?.includes(peer.name) === true;
+  const isHidden = dev === WIREGUARD_DEVICE && !peer.hasLeft && encryption.hidden?.includes(peer.name) === true;
   return [...listTunnelAddresses(peer, v6), ...(isHidden ? [hostPrefix(peer.address)] : [])];
 }
 
@@ -66,6 +66,11 @@ export function listHostRoutes(
 export function listUnderlayAddresses({ address, address6, otherAddresses = [] }: ClusterNode, v6 = true): Prefix[] {
   const advertised = address.family === 4 && address6 !== undefined ? [address, address6] : [address];
   return [...advertised, ...otherAddresses].filter(({ family }) => v6 || family === 4).map(hostPrefix);
+}
+
+/** Returns the peer's underlay addresses that containers reach through the tunnel. */
+export function listTunneledAddresses(peer: ClusterNode, v6 = true): Prefix[] {
+  return peer.hasLeft ? [] : listUnderlayAddresses(peer, v6);
 }
 
 /** Returns the ranges from which all nodes have their tunnel addresses. */
