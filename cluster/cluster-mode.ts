@@ -18,7 +18,9 @@ import { isSynced } from "./change-support.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
 import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
 import type { DcosMasterList, MasterListOptions } from "./dcos/master-list.ts";
+import { listDeparted } from "./definition/contacts.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
+import { contactKind } from "./definition/kinds/contact.ts";
 import { earlyHostKind } from "./definition/kinds/dcos.ts";
 import { PoolDocuments } from "./definition/pool-documents.ts";
 import { Replicator } from "./definition/replicator.ts";
@@ -35,6 +37,7 @@ import { PROBE_CALLER, probeCaller } from "./membership/stopped-original.ts";
 import { probeNode } from "./membership/tunnel-probe.ts";
 import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
+import { markDeparted } from "./networks/departed.ts";
 import { addressCriteria, advertisedEndpoint, type StartupParameters } from "./prepare.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
@@ -218,6 +221,10 @@ export class ClusterMode implements ClusterSource {
       options.nat.watch(member.view),
       rpc.handle(PROBE_CALLER, ({ endpoint }, caller) => probeCaller(this, caller, endpoint)),
       definition.subscribe(earlyHostKind, () => this.onChange()),
+      definition.subscribe(contactKind, () => {
+        this.#isStale ||= this.#haveDeparturesChanged();
+        this.onChange();
+      }),
     );
     this.trust.start();
     this.dcos?.start();
@@ -474,7 +481,10 @@ export class ClusterMode implements ClusterSource {
    */
   #refresh(): void {
     this.#self.role = this.masters.role;
-    if (this.#members !== this.members()) this.masters.schedule();
+    if (this.#members !== this.members()) {
+      this.masters.schedule();
+      this.#isStale ||= this.#haveDeparturesChanged();
+    }
     this.#members = this.members();
     this.#replicator.update();
     this.dcos?.update();
@@ -495,12 +505,23 @@ export class ClusterMode implements ClusterSource {
 
   #computeCluster(): Cluster | undefined {
     const { overlay_mtu: mtu } = this.#options.config;
-    return clusterFromFacts(
+    const cluster = clusterFromFacts(
       this.facts.view.snapshot(),
       this.self.id,
       mtu === 0 ? undefined : mtu,
       this.#currentCluster?.cluster,
     );
+    return cluster && this.#markDeparted(cluster);
+  }
+
+  #markDeparted(cluster: Cluster): Cluster {
+    const ids = cluster.nodes.map(({ name }) => name);
+    return markDeparted(cluster, this.self.id, listDeparted(this.definition, this.members(), ids));
+  }
+
+  #haveDeparturesChanged(): boolean {
+    const cluster = this.#currentCluster?.cluster;
+    return cluster !== undefined && this.#markDeparted(cluster) !== cluster;
   }
 
   #ownProblem(): string | undefined {

@@ -4,10 +4,12 @@ import { FactView, type Snapshot } from "../../facts/view.ts";
 import { loadSnapshot } from "../../gossip/snapshot.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
+import { hasLeft } from "../definition/contacts.ts";
 import { readDefinition } from "../definition/file.ts";
 import { showStoredAssignments } from "../masters/stored-assignments.ts";
 import { readSavedId } from "../membership/identity.ts";
 import type { Cluster } from "../networks/cluster.ts";
+import { markDeparted } from "../networks/departed.ts";
 import type { MemberSettings } from "../settings.ts";
 import { snapshotPath, staticSnapshotPath } from "../state-paths.ts";
 import { buildStaticFacts } from "../static/facts.ts";
@@ -52,7 +54,9 @@ function buildOwnCluster(
   const cluster = clusterFromFacts(view, node, mtu === 0 ? undefined : mtu);
   if (cluster === undefined)
     throw missingStateError(snapshotPath(dir), `the snapshot has no assignment for this node, ${node}`);
-  return { cluster, node };
+  const definition = readDefinition(files, dir);
+  const departed = cluster.nodes.flatMap(({ name }) => (hasLeft(definition, name) ? name : []));
+  return { cluster: markDeparted(cluster, node, departed), node };
 }
 
 export function loadSavedView(files: Files, stateDir: string): Snapshot {

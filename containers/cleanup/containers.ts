@@ -3,8 +3,11 @@ import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { formatCount } from "../../agent/cli/output.ts";
 import { isCanaryLink } from "../../firewall/probe-links.ts";
 import type { Link } from "../../kernel/kernel.ts";
+import { formatList } from "../../lib/log.ts";
 import { isOverlayBridge } from "../../overlay/guard/bridges.ts";
 import { isInstalled, uninstallPlugins } from "../cni-install.ts";
+
+const MAX_NAMED_CONTAINERS = 5;
 
 /** Returns the host-side veth links of all containers attached by the dcos-net CNI plugins. */
 export function listContainerLinks({ kernel }: Pick<Host, "kernel">): readonly Link[] {
@@ -29,7 +32,7 @@ export function containerResources(host: Host): ManagedResource[] {
     {
       since: "eb7dac5",
       what: formatCount(links.length, "container link"),
-      inUse: "in use by running containers",
+      inUse: `in use by running containers: ${nameContainers(links)}`,
       remove: () => {
         const operations = links.map(({ name }) => ({ do: "link.delete", dev: name }) as const);
         // Ignore failures: a container that exits in the meantime removes its own link.
@@ -39,6 +42,15 @@ export function containerResources(host: Host): ManagedResource[] {
       },
     },
   ];
+}
+
+function nameContainers(links: readonly Link[]): string {
+  const names = links.map(({ alias = "" }) => {
+    const [, network, id = ""] = alias.split(" ");
+    // Docker and Podman show and accept the first 12 digits of an ID.
+    return `${/^[0-9a-f]{64}$/.test(id) ? id.slice(0, 12) : id} on ${network}`;
+  });
+  return formatList([...new Set(names)], MAX_NAMED_CONTAINERS);
 }
 
 /**

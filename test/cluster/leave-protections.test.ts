@@ -43,6 +43,7 @@ atFullLevel(() => {
     it("names only the containers' resources when it refuses to leave", async () => {
       expect(await hosts.b.refused("dcos-net leave"))
         .to.include("link m-red: containers are still attached")
+        .and.include("in use by running containers: db on red")
         .and.not.include("protects");
     });
 
