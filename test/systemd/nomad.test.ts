@@ -290,7 +290,9 @@ describePeer("Nomad", { programs: ["dpkg-deb", "debootstrap", "zstd"], unavailab
       await withoutLoss(async () => {
         for (const host of [master, worker]) {
           // A port that differs from the configuration must not fail the restarted client's CHECK.
-          await host.must("ls /sys/class/net/m-dcos/brif | xargs -I PORT bridge link set dev PORT hairpin off");
+          await host.must(
+            "ls /sys/class/net/m-dcos/brif | grep veth | xargs -I PORT bridge link set dev PORT hairpin off",
+          );
           await host.must("systemctl restart nomad");
           await waitForClient(host);
         }
