@@ -31,7 +31,8 @@ function request(destination: string): Promise<string> {
   return new Promise((resolve, reject) => {
     let response = "";
     const socket = connect({ host, port: Number(port) });
-    const deadline = setTimeout(() => socket.destroy(new Error("timeout")), timeoutMs);
+    const describeStage = () => (socket.connecting ? "while connecting" : `after ${response.length} bytes`);
+    const deadline = setTimeout(() => socket.destroy(new Error(`timeout ${describeStage()}`)), timeoutMs);
     socket.write(`GET / HTTP/1.0\r\nHost: ${hostname}\r\n\r\n`);
     socket.on("data", (data) => {
       response += data;
