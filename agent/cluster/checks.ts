@@ -27,6 +27,7 @@ export function listClusterChecks(context: CheckContext): (() => unknown)[] {
     () => checkDirectory(config, "state_dir"),
     () => checkMesosUrls(config),
     () => warnAboutMissingFiles(context, ["mesos_ca_file", "mesos_token_file", "mesos_cert_file", "mesos_key_file"]),
+    () => warnAboutMissingFiles(context, ["nomad_ca_file", "nomad_token_file", "nomad_cert_file", "nomad_key_file"]),
   ];
   if (isStatic) return [...common, () => checkNodesFile(context)];
   const { advertise_address: advertise } = config;
