@@ -7,10 +7,13 @@ import { QemuHost } from "../hosts/qemu-host.ts";
 
 /**
  * Boots a machine that has Bun and the programs in /suite. TypeScript programs are bundled. The paths are relative to
- * this directory.
+ * this directory. `data` has further files by their path in the machine.
  */
-export async function bootWithPrograms(programs: readonly string[]): Promise<QemuHost> {
-  const files: Record<string, Blob> = { "/suite/bun": Bun.file(process.execPath) };
+export async function bootWithPrograms(
+  programs: readonly string[],
+  data: Record<string, Blob> = {},
+): Promise<QemuHost> {
+  const files: Record<string, Blob> = { ...data, "/suite/bun": Bun.file(process.execPath) };
   for (const program of programs) {
     const path = join(import.meta.dir, program);
     files[`/suite/${basename(program)}`] = program.endsWith(".ts")
