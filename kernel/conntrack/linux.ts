@@ -236,12 +236,15 @@ export function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
   };
 }
 
-/** Includes the flow ID, so that a newer flow with the same addresses and ports is not deleted. */
+/**
+ * Spares a newer flow that has reused the client's port since the dump. The ID cannot show that, because the kernel
+ * derives it from the original tuple and from memory that it reuses at once. The reply tuple also names the backend.
+ */
 export function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
-  for (const type of [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE]) {
+  for (const type of [CTA_TUPLE_REPLY, CTA_ID, CTA_ZONE]) {
     const payload = attributes.get(type);
-    if (payload !== undefined) writer.attribute(type === CTA_TUPLE_ORIG ? type | NESTED : type, payload);
+    if (payload !== undefined) writer.attribute(type === CTA_TUPLE_REPLY ? type | NESTED : type, payload);
   }
   return { message: writer.finish(), tried: () => `delete a tracked IPv${family} connection` };
 }
