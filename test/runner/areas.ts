@@ -24,7 +24,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   inventory: "conformance nomad podman-labels lost-tasks docker-source",
   ipam: "dhcp static-addresses",
   isolation: "closed",
-  kernel: "address anchor bpf diag fake linux listener netlink netns nft nftables table timed watch",
+  kernel: "address anchor bpf conntrack diag fake linux listener netlink netns nft nftables table timed watch",
   l4lb: "ipvs/ vip vips bindings port-exhaustion",
   l7lb: "l7 certificates",
   mesos: "mesos/ fake-mesos/ recordio zookeeper",
