@@ -13,7 +13,7 @@ describe("deleting the conntrack entries of a removed backend", () => {
   let network: FirewallNetwork;
 
   before(function () {
-    needsRoot(this);
+    needsRoot.call(this);
     network = openFirewallNetwork();
   });
   after(() => network?.close());
