@@ -1,5 +1,4 @@
 import { findMissingTable } from "../../firewall/guard.ts";
-import { tryOr } from "../../lib/error.ts";
 import { asFlag, asObject, asText, type ConfigObject, child, optional } from "../../lib/formats/go-json.ts";
 import { executeCall, STDIN_LIMIT } from "../answer.ts";
 import { readGuard } from "../bridge-config.ts";
@@ -24,7 +23,6 @@ const PROCESS_RELATIVE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|st
 export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   const { name, env, stdin } = call;
   if (!isPluginName(name) || !canRunInServer(call, shared)) return DECLINED;
-  if (name === "firewall" && hidesFirewall(call, shared)) return DECLINED;
   const printed = { stdout: "", stderr: "" };
   const status = serve(
     { name, via: "server", load: () => ({ plugin: pluginFor(name), answer: executeCall }) },
@@ -67,13 +65,6 @@ function needsOwnProcess(config: ConfigObject): boolean {
   const delegate = optional(config, "delegate", asObject);
   if (delegate === undefined) return false;
   return !["bridge", "dcos"].includes(optional(delegate, "type", asText) ?? "") || needsOwnProcess(delegate);
-}
-
-/** `firewall` runs a second plugin of its name as an external plugin. A relative path depends on the caller. */
-function hidesFirewall({ env }: RelayedCall, { files }: SharedHost): boolean {
-  const mayHaveFirewall = (directory: string): boolean =>
-    !directory.startsWith("/") || tryOr(() => files.stat(`${directory}/firewall`) !== undefined, true);
-  return (env["CNI_PATH"] ?? "").split(":").filter(mayHaveFirewall).length > 1;
 }
 
 /** An ADD that waits for the agent's rules would delay the calls for all other networks. */
