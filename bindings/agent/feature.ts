@@ -36,13 +36,15 @@ export const bindingsFeature: Feature = {
     const { source } = context.get(clusterFeature);
     const { definition } = source;
     let probed: ProbedAddresses | undefined = context.config.l4lb === "off" ? undefined : { used: [], unused: [] };
+    const listLocalSubnets = () => LOCAL_NETWORKS.read(state)?.listSubnets() ?? [];
+    let localSubnets: readonly string[] = [];
     const publish = (known?: AppliedOverlay): void => {
       retries.track("publish the addresses of this node", () => {
         const addresses = known?.addresses ?? kernel.addresses();
         const host = { addresses, advertised: source.self.addresses, dns: DNS_STATE.read(state)?.report() };
         const overlayRanges = listOverlayRanges(source);
         const gateways = listGateways(known?.routes ?? kernel.routes(), overlayRanges);
-        const localSubnets = LOCAL_NETWORKS.read(state)?.listSubnets() ?? [];
+        localSubnets = listLocalSubnets();
         const selected = selectReserved({ ...host, overlayRanges, localSubnets });
         source.publishFields({ reserved: { ...selected, gateways, ...(probed && { probed }) } });
       });
@@ -62,6 +64,10 @@ export const bindingsFeature: Feature = {
       // The overlay runs a pass after every change of the host's addresses, so this feature needs no timer.
       overlayApplied: publish,
       reload: () => publish(),
+      // A pass can take seconds, during which the other nodes would use the addresses of a new local network.
+      stateChanged() {
+        if (!Bun.deepEquals(listLocalSubnets(), localSubnets)) publish();
+      },
     };
   },
   routes: (state) => [

@@ -173,7 +173,11 @@ export class DockerService implements RunningFeature, ContainerEngine {
       current: () => assessUserNetworks(reconciler.listed, driver.store),
       refresh: () => this.#awaitListing(clock),
     };
-    parts.onNetworkCreated = () => void userNetworks.refresh().then(notifyStateChanged);
+    parts.onNetworkCreated = () => {
+      // The other nodes must learn that a network is local before they learn of its first container.
+      notifyStateChanged();
+      void userNetworks.refresh().then(notifyStateChanged);
+    };
     this.state = {
       ...CONTAINER_ENGINE.provide(() => this),
       ...ENGINE_CONTAINERS.provide(() => this),
