@@ -52,6 +52,7 @@ import { bootBarrierFeature } from "../overlay/encryption/agent/wireguard/boot-b
 import { wireguardFeature } from "../overlay/encryption/agent/wireguard/feature.ts";
 import { flowCacheFeature } from "../overlay/flow-cache/agent/feature.ts";
 import { guardFeature } from "../overlay/guard/agent/feature.ts";
+import { multicastFeature } from "../overlay/multicast/agent/feature.ts";
 import { policyEngineFeature, policyFeature } from "../policy/agent/feature.ts";
 import { reachabilityFeature } from "../reachability/agent/feature.ts";
 import { webFeature } from "../web/agent/feature.ts";
@@ -94,6 +95,7 @@ export const FEATURES: readonly Feature[] = [
   policyFeature,
   policyEngineFeature,
   egressFeature,
+  multicastFeature,
   trackingFeature,
   overlayFeature,
   cniPluginsFeature,

@@ -1,8 +1,8 @@
 import type { Kernel, Link } from "../kernel/kernel.ts";
 import { contains, type Ip, tryParseIp } from "../lib/address.ts";
+import { CANARY_NAME } from "./agent-ports.ts";
 import type { FirewallElement } from "./commands.ts";
 import { isOwnerComment, ownerComment } from "./owner.ts";
-import { CANARY_NAME } from "./probe-links.ts";
 
 /** The kernel's alias length limit. An alias of this length may be truncated and cannot reliably identify a holder. */
 const MAX_ALIAS = 255;

@@ -1,4 +1,4 @@
-import { CANARY_NAME } from "./probe-links.ts";
+import { CANARY_NAME } from "./agent-ports.ts";
 
 /** The CNI attachment that owns a firewall element. */
 export interface Owner {

@@ -46,6 +46,10 @@ export interface VxlanSpec extends LinkCommon {
   readonly local?: Ip;
   /** Enables UDP checksums over IPv4. If omitted, the kernel's default applies. */
   readonly udpChecksum?: boolean;
+  /** The TTL of the outer packets. Defaults to the route's. */
+  readonly ttl?: number;
+  /** Never transmits ARP requests or neighbor solicitations (IFLA_VXLAN_PROXY). */
+  readonly keepsNeighborsLocal?: boolean;
 }
 
 export interface DummySpec extends LinkCommon {
@@ -122,6 +126,8 @@ export interface PortChanges {
   readonly hairpin?: boolean;
   /** Isolated ports exchange frames only with ports that are not isolated. */
   readonly isolated?: boolean;
+  /** The port gets all multicast and broadcast frames and no others, and the bridge learns no addresses from it. */
+  readonly carriesOnlyMulticast?: true;
 }
 
 export type Scope = "global" | "link" | "host";
@@ -249,6 +255,7 @@ export type Operation =
   | { readonly do: "neighbor.replace"; readonly neighbor: Neighbor }
   | { readonly do: "neighbor.delete"; readonly neighbor: Pick<Neighbor, "dev" | "ip"> }
   | { readonly do: "fdb.add"; readonly entry: FdbEntry }
+  | { readonly do: "fdb.append"; readonly entry: FdbEntry }
   | { readonly do: "fdb.replace"; readonly entry: FdbEntry }
   | { readonly do: "fdb.delete"; readonly entry: FdbEntry };
 

@@ -4,6 +4,7 @@ import { readStatus } from "../agent/status/status-file.ts";
 import type { ClusterSummary } from "../cluster/source.ts";
 import { inspectHealth } from "../diagnosis/assess.ts";
 import { addCachedTraffic, type LinkCounters } from "../diagnosis/traffic/agent/tunnel-counters.ts";
+import { isAgentPort } from "../firewall/agent-ports.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { linuxFiles } from "../kernel/system/file.ts";
 import { threadPath } from "../kernel/system/thread.ts";
@@ -87,7 +88,8 @@ async function collectNodeStatus(
 }
 
 function readTunnelCounters(host: Kernel): LinkCounters | undefined {
-  const device = host.link(WIREGUARD_DEVICE) ?? host.links().find(({ kind }) => kind === "vxlan");
+  const device =
+    host.link(WIREGUARD_DEVICE) ?? host.links().find((link) => link.kind === "vxlan" && !isAgentPort(link));
   if (device === undefined) return undefined;
   return parseLinkCounters(
     host.enter(() => new TextDecoder().decode(linuxFiles.read(threadPath("net/dev")))),

@@ -1,4 +1,4 @@
-import { isCanaryLink } from "../firewall/probe-links.ts";
+import { isAgentPort } from "../firewall/agent-ports.ts";
 import type {
   AddressSpec,
   BridgeSpec,
@@ -153,8 +153,9 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
  * Returns true if the overlay manages the link. Checks the link kind as well as the alias, because a container's veth
  * has the same alias prefix if its network is named `overlay`.
  */
-export function isOwnLink({ kind, alias }: Link): boolean {
-  return (kind === "bridge" || kind === "vxlan") && alias?.startsWith(OWNER_ALIAS) === true;
+export function isOwnLink(link: Link): boolean {
+  const { kind, alias } = link;
+  return (kind === "bridge" || kind === "vxlan") && alias?.startsWith(OWNER_ALIAS) === true && !isAgentPort(link);
 }
 
 /**
@@ -178,7 +179,7 @@ function findReplacedLinks(operations: readonly Operation[]): Set<string> {
 }
 
 function hasPort(bridge: Link, observed: KernelState): boolean {
-  return observed.links.some((link) => link.master === bridge.index && !isCanaryLink(link));
+  return observed.links.some((link) => link.master === bridge.index && !isAgentPort(link));
 }
 
 /** Compares the attributes that require recreating the device. Changing the MAC in place would flush its neighbors. */

@@ -1,6 +1,6 @@
 import type { LocalNetwork } from "../cluster/networks/applied.ts";
 import { MIN_MTU_IPV6 } from "../cluster/networks/mtu.ts";
-import { isCanaryLink } from "../firewall/probe-links.ts";
+import { isAgentPort } from "../firewall/agent-ports.ts";
 import type { Link, Operation } from "../kernel/kernel.ts";
 import { isOverlayBridge } from "./guard/bridges.ts";
 
@@ -42,7 +42,7 @@ export function planPortMtus(links: readonly Link[]): MtuChange[] {
   const mtus = new Map<number | undefined, number>(bridges.map(({ index, mtu }) => [index, mtu]));
   return links.flatMap((port) => {
     const wanted = mtus.get(port.master);
-    if (wanted === undefined || port.kind !== "veth" || isCanaryLink(port)) return [];
+    if (wanted === undefined || port.kind !== "veth" || isAgentPort(port)) return [];
     // Below this limit, the kernel deletes the container's IPv6 addresses for good.
     const mtu = Math.max(wanted, Math.min(port.mtu, MIN_MTU_IPV6));
     return mtu === port.mtu ? [] : { port, mtu };

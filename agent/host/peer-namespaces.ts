@@ -2,9 +2,15 @@ import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/links/netns.ts";
 import { inNamespace } from "../../kernel/netns/in-namespace.ts";
 import { listMounts } from "../../kernel/system/mounts.ts";
+import { listActiveNetns } from "./process.ts";
 
 export function listMountedNetns(): string[] {
   return listMounts().flatMap(({ type, path }) => (type === "nsfs" ? path : []));
+}
+
+/** Also finds the namespaces of a runtime that has its own mounts, at the cost of reading all processes. */
+export function listAllNetns(): string[] {
+  return [...listMountedNetns(), ...Array.from(listActiveNetns(), ({ path }) => path)];
 }
 
 /**

@@ -12,11 +12,16 @@ export const ISOLATION_FEATURE = "isolation";
 /** Announced by nodes that list their UDP flows for a node whose conntrack was flushed. */
 export const UDP_FLOWS_FEATURE = "udp-flows";
 
+/** Announced by nodes whose release can receive the multicast of project networks. */
+export const MULTICAST_FEATURE = "multicast";
+
 /** Returns the optional features that this node announces in its node fact. */
 export function listNodeFeatures(config: { readonly migration_mode: string }): string[] {
   // The DC/OS mode does not use nftables.
   const optional =
-    config.migration_mode === "dcos" ? [] : [POLICY_FEATURE, CANARY_FEATURE, NAT_FEATURE, UDP_FLOWS_FEATURE];
+    config.migration_mode === "dcos"
+      ? []
+      : [POLICY_FEATURE, CANARY_FEATURE, NAT_FEATURE, UDP_FLOWS_FEATURE, MULTICAST_FEATURE];
   return [
     DEFINITION_FEATURE,
     ISOLATION_FEATURE,

@@ -1,7 +1,7 @@
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { formatCount } from "../../agent/cli/output.ts";
-import { isCanaryLink } from "../../firewall/probe-links.ts";
+import { isAgentPort } from "../../firewall/agent-ports.ts";
 import type { Link } from "../../kernel/kernel.ts";
 import { formatList } from "../../lib/log.ts";
 import { isOverlayBridge } from "../../overlay/guard/bridges.ts";
@@ -18,7 +18,7 @@ export function listContainerLinks({ kernel }: Pick<Host, "kernel">): readonly L
 export function hasOverlayContainers({ kernel }: Pick<Host, "kernel">): boolean {
   const links = kernel.links();
   const bridges = new Set(links.flatMap((link) => (isOverlayBridge(link) ? link.index : [])));
-  return links.some((link) => link.master !== undefined && bridges.has(link.master) && !isCanaryLink(link));
+  return links.some((link) => link.master !== undefined && bridges.has(link.master) && !isAgentPort(link));
 }
 
 /**

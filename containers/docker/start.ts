@@ -175,7 +175,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
     };
     parts.onNetworkCreated = () => {
       // The other nodes must learn that a network is local before they learn of its first container.
-      notifyStateChanged();
+      notifyStateChanged?.();
       void userNetworks.refresh().then(notifyStateChanged);
     };
     this.state = {

@@ -1,6 +1,6 @@
 import { listActiveNetns, netnsIdentity } from "../../agent/host/process.ts";
 import { listListeningSockets } from "../../agent/host/socket-table.ts";
-import { isCanaryLink } from "../../firewall/probe-links.ts";
+import { isAgentPort } from "../../firewall/agent-ports.ts";
 import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/links/netns.ts";
 import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
@@ -53,9 +53,9 @@ export function* inspectContainers(
   }
 }
 
-/** Returns the ports of the bridges by interface index, except the canary's. */
+/** Returns the ports of the bridges by interface index, except the agent's own. */
 export function listBridgePorts(kernel: Kernel, bridges: readonly string[]): Map<number, Link> {
-  const links = kernel.links().filter((link) => !isCanaryLink(link));
+  const links = kernel.links().filter((link) => !isAgentPort(link));
   const names = new Set(bridges);
   const masters = new Set(links.filter(({ name }) => names.has(name)).map(({ index }) => index));
   return new Map(

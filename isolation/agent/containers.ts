@@ -1,7 +1,7 @@
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { Overlay } from "../../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet.ts";
-import { isCanaryLink } from "../../firewall/probe-links.ts";
+import { isAgentPort } from "../../firewall/agent-ports.ts";
 import type { Kernel, Link, Netns, Route } from "../../kernel/kernel.ts";
 import { listPeerNetnsIds, readNetnsId } from "../../kernel/links/netns.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
@@ -83,7 +83,7 @@ function listPorts(kernel: Kernel, overlays: readonly Overlay[]): Port[] {
   return links.flatMap(({ link, netnsId }) => {
     const bridge = names.get(link.master ?? 0) ?? "";
     const overlay = byBridge.get(bridge);
-    return overlay === undefined || netnsId === undefined || isCanaryLink(link)
+    return overlay === undefined || netnsId === undefined || isAgentPort(link)
       ? []
       : { link, netnsId, bridge, overlay };
   });

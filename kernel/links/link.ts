@@ -56,11 +56,16 @@ const NO_LINK_LOCAL_LEARNING = 0x1;
 const NF_CALL_ATTRIBUTES = [IFLA_BR_NF_CALL_IPTABLES, IFLA_BR_NF_CALL_IP6TABLES];
 const IFLA_BRPORT_STATE = 1;
 const IFLA_BRPORT_MODE = 4;
+const IFLA_BRPORT_LEARNING = 8;
+const IFLA_BRPORT_UNICAST_FLOOD = 9;
+const IFLA_BRPORT_MULTICAST_ROUTER = 25;
+const MDB_RTR_TYPE_PERM = 2;
 const IFLA_BRPORT_ISOLATED = 33;
 const IFLA_VXLAN_ID = 1;
 const IFLA_VXLAN_LOCAL = 4;
 const IFLA_VXLAN_TTL = 5;
 const IFLA_VXLAN_LEARNING = 7;
+const IFLA_VXLAN_PROXY = 11;
 const IFLA_VXLAN_PORT = 15;
 const IFLA_VXLAN_LOCAL6 = 17;
 const IFLA_VXLAN_UDP_CSUM = 18;
@@ -120,9 +125,10 @@ function writeVxlanData(writer: MessageWriter, spec: VxlanSpec): void {
     writer.attribute(spec.local.family === 4 ? IFLA_VXLAN_LOCAL : IFLA_VXLAN_LOCAL6, ipBytes(spec.local));
   }
   writer
-    .attributeU8(IFLA_VXLAN_TTL, 0)
+    .attributeU8(IFLA_VXLAN_TTL, spec.ttl ?? 0)
     .attributeU8(IFLA_VXLAN_LEARNING, spec.learning ? 1 : 0)
     .attributeU16Network(IFLA_VXLAN_PORT, spec.port);
+  if (spec.keepsNeighborsLocal === true) writer.attributeU8(IFLA_VXLAN_PROXY, 1);
   if (spec.udpChecksum !== undefined) writer.attributeU8(IFLA_VXLAN_UDP_CSUM, spec.udpChecksum ? 1 : 0);
 }
 
@@ -183,6 +189,11 @@ export function encodePortSet(index: number, changes: PortChanges): Uint8Array {
     info.nest(IFLA_INFO_SLAVE_DATA, (data) => {
       if (changes.hairpin !== undefined) data.attributeU8(IFLA_BRPORT_MODE, changes.hairpin ? 1 : 0);
       if (changes.isolated !== undefined) data.attributeU8(IFLA_BRPORT_ISOLATED, changes.isolated ? 1 : 0);
+      if (changes.carriesOnlyMulticast) {
+        data.attributeU8(IFLA_BRPORT_LEARNING, 0).attributeU8(IFLA_BRPORT_UNICAST_FLOOD, 0);
+        // A bridge that hears an IGMP querier sends a group's frames only to its members and to router ports.
+        data.attributeU8(IFLA_BRPORT_MULTICAST_ROUTER, MDB_RTR_TYPE_PERM);
+      }
     });
   });
   return writer.finish();

@@ -46,6 +46,7 @@ export function encodeOperation(operation: Operation, resolve: (dev: string) => 
     case "neighbor.delete":
       return encodeNeighborMessage(verbOf(operation.do), resolve(operation.neighbor.dev).index, operation.neighbor);
     case "fdb.add":
+    case "fdb.append":
     case "fdb.replace":
     case "fdb.delete":
       return encodeFdbMessage(verbOf(operation.do), resolve(operation.entry.dev).index, operation.entry);
@@ -101,6 +102,7 @@ export function describeOperation(operation: Operation): string {
     case "neighbor.delete":
       return `delete neighbor ${formatIp(operation.neighbor.ip)} dev ${operation.neighbor.dev}`;
     case "fdb.add":
+    case "fdb.append":
     case "fdb.replace":
     case "fdb.delete":
       return `${verbOf(operation.do)} fdb ${describeFdb(operation.entry)}`;

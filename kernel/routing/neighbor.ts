@@ -2,7 +2,14 @@ import { formatMac, type Ip, ipBytes, ipFromBytes } from "../../lib/address.ts";
 import type { FdbEntry, Mac, Neighbor } from "../kernel.ts";
 import { macBytes } from "../links/link.ts";
 import { MessageWriter, readAttributes, readU8, readU16, readU32 } from "../netlink/attribute.ts";
-import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "../netlink/netlink.ts";
+import {
+  type Message,
+  NLM_F_APPEND,
+  NLM_F_CREATE,
+  NLM_F_EXCL,
+  NLM_F_REPLACE,
+  NLM_F_REQUEST,
+} from "../netlink/netlink.ts";
 import { AF } from "./address.ts";
 
 /** Constants from linux/rtnetlink.h and linux/neighbour.h. */
@@ -21,10 +28,11 @@ const NTF_SELF = 0x02;
 const AF_BRIDGE = 7;
 const NDMSG_LENGTH = 12;
 
-type Verb = "add" | "replace" | "delete";
+type Verb = "add" | "append" | "replace" | "delete";
 
 const VERB_FLAGS: Readonly<Record<Verb, number>> = {
   add: NLM_F_CREATE | NLM_F_EXCL,
+  append: NLM_F_CREATE | NLM_F_APPEND,
   replace: NLM_F_CREATE | NLM_F_REPLACE,
   delete: 0,
 };
@@ -46,7 +54,7 @@ export function encodeNeighborMessage(
   return writer.finish();
 }
 
-/** Encodes `bridge fdb add|replace|delete MAC dev VXLAN dst REMOTE self permanent`. */
+/** Encodes `bridge fdb add|append|replace|delete MAC dev VXLAN dst REMOTE self permanent`. */
 export function encodeFdbMessage(verb: Verb, index: number, { mac, remote }: FdbEntry): Uint8Array {
   return startMessage(verb, AF_BRIDGE, index, NUD_NOARP | NUD_PERMANENT, NTF_SELF)
     .attribute(NDA_LLADDR, macBytes(mac))

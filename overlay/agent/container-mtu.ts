@@ -1,5 +1,4 @@
-import { findPeerNamespaces, listMountedNetns } from "../../agent/host/peer-namespaces.ts";
-import { listActiveNetns } from "../../agent/host/process.ts";
+import { findPeerNamespaces, listAllNetns } from "../../agent/host/peer-namespaces.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
@@ -31,9 +30,8 @@ export class ContainerMtus {
     const due = changes.filter((each) => (this.#attempts.get(keyOf(each)) ?? 0) <= MAX_ATTEMPTS);
     if (due.length === 0) return;
     this.#attempt({}, () => {
-      const paths = [...listMountedNetns(), ...Array.from(listActiveNetns(), ({ path }) => path)];
       const ports = due.map(({ port }) => port);
-      const namespaces = findPeerNamespaces(this.#kernel, ports, paths);
+      const namespaces = findPeerNamespaces(this.#kernel, ports, listAllNetns());
       for (const each of due)
         this.#attempt({ port: each.port.name }, () => this.#adjustPair(each, namespaces.get(each.port.name)));
     });

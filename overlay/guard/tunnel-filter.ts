@@ -10,7 +10,7 @@ const SOURCE_SETS = { 4: "sources4", 6: "sources6" } as const;
 const MAX_DROPPED = 64;
 const DROPPED_TIMEOUT = "2m";
 /** The VXLAN network identifier, which follows the UDP header and four bytes of flags (RFC 7348 section 5). */
-const VNI = "@th,96,24";
+export const VXLAN_VNI = "@th,96,24";
 const HEADER = { 4: "ip", 6: "ip6" } as const;
 
 export interface TunnelFilter {
@@ -74,7 +74,7 @@ export function buildTunnelFilter({ port, vni, sources, isStrict, untracked, gue
     FAMILIES.flatMap((family) => {
       const own = [...new Set(untracked?.filter((ip) => ip.family === family).map(formatIp))].sort();
       const [header, members] = [HEADER[family], SOURCE_SETS[family]];
-      const match = `${header} ${ownEnd} { ${own.join(", ")} } ${header} ${peerEnd} @${members} ${VNI} ${vni}`;
+      const match = `${header} ${ownEnd} { ${own.join(", ")} } ${header} ${peerEnd} @${members} ${VXLAN_VNI} ${vni}`;
       return own.length === 0 ? [] : `${match} notrack accept`;
     });
   const sets = FAMILIES.flatMap((family) => {
@@ -93,7 +93,7 @@ export function buildTunnelFilter({ port, vni, sources, isStrict, untracked, gue
     ...chain("vxlan", [
       ...FAMILIES.map((family) => `${HEADER[family]} saddr @${SOURCE_SETS[family]} accept`),
       // An IPv6 fragment that is too short to show the identifier does not match, and is judged by its source.
-      `${VNI} != ${vni} accept`,
+      `${VXLAN_VNI} != ${vni} accept`,
       // The verdict has its own rule, because a rule ends early if its set is full.
       ...FAMILIES.map((family) => `update @${DROPPED_SETS[family]} { ${HEADER[family]} saddr }`),
       "drop",

@@ -199,15 +199,23 @@ function buildDispatchChain(site: Site, direction: Direction, { discard }: Verdi
 
 /**
  * Judges an address on a guarded bridge that belongs to no workload. A link-local or multicast address can stand for
- * any container on the bridge, so it is usable only while no policy restricts one of them.
+ * any container on the bridge, so it is usable only while no policy restricts one of them. The node of a
+ * remote workload has already applied that workload's rules to its multicast.
  */
 function buildUnidentifiedChain(site: Site, direction: Direction, link: Field, discard: Chain): Chain {
-  const shared: Statement[] = [inRange(SUBJECT[direction], LINK_LOCAL)];
-  if (direction === "ingress") {
-    shared.push(hasAddressType("destination", "multicast"), hasAddressType("destination", "broadcast"));
-  }
+  const toGroup = [
+    hasAddressType("destination", "multicast"),
+    hasAddressType("destination", "broadcast"),
+    ...site.networks.flatMap(({ broadcast }) =>
+      broadcast ? inRange(DESTINATION, rangeOf(hostPrefix(broadcast))) : [],
+    ),
+  ];
+  const shared = [inRange(SUBJECT[direction], LINK_LOCAL), ...(direction === "ingress" ? toGroup : [])];
+  const copies = FAMILIES.flatMap((family) =>
+    toGroup.map((match) => [match, inSet([CLIENT[family]], KNOWN[family]), accept]),
+  );
   const rules = [
-    ...(direction === "egress" ? [...buildDnsRules(), ...buildRegistrationRules(site)] : []),
+    ...(direction === "egress" ? [...buildDnsRules(), ...buildRegistrationRules(site), ...copies] : []),
     ...buildCanaryRules(site, SUBJECT[direction]),
     ...shared.map((match) => [match, notInSet([link], RESTRICTED[direction]), accept]),
     [goto(discard)],

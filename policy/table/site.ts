@@ -23,6 +23,8 @@ export interface SiteNetwork {
   readonly bridges: readonly string[];
   /** The cluster-wide ranges. */
   readonly ranges: readonly Prefix[];
+  /** Set for a project network. The host's bridge has a smaller subnet, so the host does not recognize the address. */
+  readonly broadcast?: Ip | undefined;
 }
 
 export interface NodeAddresses {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { ShortNameEntry } from "../../dns/api/short-names.ts";
+import type { NodeBody } from "../../facts/kinds/node.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
@@ -168,7 +169,13 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   };
 
   it("keep the addresses of a local network from the other host, and report the network", async () => {
-    for (const host of [1, 2]) await docker(host, "network", "create", "--driver", "dcos", "solo");
+    for (const host of [1, 2]) {
+      // The node's fact must precede that of the network's first container, so this check must not wait.
+      const script = "docker network create --driver dcos solo >/dev/null; dcos-net facts --kind node --json";
+      const facts: { body: NodeBody }[] = JSON.parse(await onHost(host, "sh", "-ec", script)).facts;
+      const own = facts.find(({ body }) => body.name === `n${host}`);
+      expect(own?.body.reserved?.localSubnets).to.have.length(1);
+    }
     const listing = await onHost(1, "dcos-net", "network", "ls");
     expect(listing).to.match(/^solo +\S+ +- +local /m);
     expect(await onHost(1, "dcos-net", "network", "ls", "--json")).not.to.include("solo");

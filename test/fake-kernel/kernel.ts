@@ -23,7 +23,7 @@ import { type FailurePoint, FakeFailures } from "./failure.ts";
 import { SCHEDULERS } from "./ipvs.ts";
 import { addLink, addLoopback, deleteLink, destroyLink, serveLinkLocals, setLink, setPort } from "./link.ts";
 import { reportLink } from "./link-report.ts";
-import { addFdb, addNeighbor, deleteFdb, deleteNeighbor, fdbOf, reportNeighbor } from "./neighbor.ts";
+import { addFdb, addNeighbor, appendFdb, deleteFdb, deleteNeighbor, fdbOf, reportNeighbor } from "./neighbor.ts";
 import { KernelRefusal } from "./refusal.ts";
 import { addRoute, allRoutes, deleteRoute, reportRoute } from "./route.ts";
 import { addRule, deleteRule, rulesOf } from "./rule.ts";
@@ -54,6 +54,7 @@ const VERBS: Verbs = {
   "neighbor.replace": (stack, { neighbor }) => addNeighbor(stack.need(neighbor.dev), neighbor, true),
   "neighbor.delete": (stack, { neighbor }) => deleteNeighbor(stack.need(neighbor.dev), neighbor.ip),
   "fdb.add": (stack, { entry }) => addFdb(stack.need(entry.dev), entry, false),
+  "fdb.append": (stack, { entry }) => appendFdb(stack.need(entry.dev), entry),
   "fdb.replace": (stack, { entry }) => addFdb(stack.need(entry.dev), entry, true),
   "fdb.delete": (stack, { entry }) => deleteFdb(stack.need(entry.dev), entry),
 };

@@ -20,7 +20,7 @@ import type { FakeLink, FakeStack } from "./state.ts";
 import { joinDefaultVlan } from "./vlan.ts";
 
 const MTU_DEFAULT = 1500;
-const NO_PORT: Required<PortChanges> = { hairpin: false, isolated: false };
+const NO_PORT: FakeLink["port"] = { hairpin: false, isolated: false };
 
 /** Adds the loopback link, initially down, to a new namespace. */
 export function addLoopback(stack: FakeStack): void {

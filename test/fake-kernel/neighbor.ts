@@ -32,9 +32,15 @@ export function reportNeighbor({ link, ip, mac, permanent }: FakeNeighbor): Neig
 export function addFdb(link: FakeLink, { mac, remote }: FdbEntry, replace: boolean): void {
   macBytes(mac);
   if (link.vxlan !== undefined) checkRemote(link.vxlan, mac, remote, replace);
-  const key = fdbKey(link, mac);
+  const key = fdbKey(link, mac, remote);
   if (!replace && link.stack.fdb.has(key)) throw new KernelRefusal("EEXIST");
   link.stack.fdb.set(key, { link, mac: mac.toLowerCase(), remote });
+}
+
+/** `bridge fdb append`. The all-zeros address can have many remotes. */
+export function appendFdb(link: FakeLink, { mac, remote }: FdbEntry): void {
+  if (link.vxlan !== undefined) checkRemote(link.vxlan, mac, remote, false);
+  link.stack.fdb.set(fdbKey(link, mac, remote), { link, mac: mac.toLowerCase(), remote });
 }
 
 function checkRemote(vxlan: NonNullable<FakeLink["vxlan"]>, mac: Mac, remote: Ip, replace: boolean): void {
@@ -47,7 +53,7 @@ function checkRemote(vxlan: NonNullable<FakeLink["vxlan"]>, mac: Mac, remote: Ip
 
 /** `bridge fdb delete`. Succeeds without effect if the entry has a different remote. */
 export function deleteFdb(link: FakeLink, { mac, remote }: FdbEntry): void {
-  const key = fdbKey(link, mac);
+  const key = fdbKey(link, mac, remote);
   const entry = link.stack.fdb.get(key);
   if (entry === undefined) throw new KernelRefusal("ENOENT");
   if (link.vxlan !== undefined && remote.family !== (link.vxlan.local?.family ?? 4))
@@ -55,8 +61,8 @@ export function deleteFdb(link: FakeLink, { mac, remote }: FdbEntry): void {
   if (link.vxlan === undefined || equalIp(entry.remote, remote)) link.stack.fdb.delete(key);
 }
 
-function fdbKey(link: FakeLink, mac: Mac): string {
-  return `${link.index} ${mac.toLowerCase()}`;
+function fdbKey(link: FakeLink, mac: Mac, remote: Ip): string {
+  return `${link.index} ${mac === ZERO_MAC ? formatIp(remote) : mac.toLowerCase()}`;
 }
 
 /** Returns the FDB entries that have a remote. Only VXLAN links have them. */

@@ -29,7 +29,7 @@ export interface FakeLink {
    * port is added or removed or the MAC address changes. After that, its state depends on its ports.
    */
   readonly bridge: { readonly vlanFiltering: boolean; portsDecide: boolean } | undefined;
-  port: Required<PortChanges>;
+  port: Required<Pick<PortChanges, "hairpin" | "isolated">>;
   readonly vlans: Map<number, { readonly pvid: boolean; readonly untagged: boolean }>;
   /** The link is up and is waiting for its IPv6 link-local address. */
   linkLocalDue: boolean;

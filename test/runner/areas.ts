@@ -28,7 +28,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   l4lb: "ipvs/ vip vips bindings port-exhaustion",
   l7lb: "l7 certificates",
   mesos: "mesos/ fake-mesos/ recordio zookeeper",
-  overlay: "configuration encryption filter flow guard isolation nat path routing tunnel underlay wireguard",
+  overlay: "configuration encryption filter flow guard isolation multicast nat path routing tunnel underlay wireguard",
   packaging: "install/",
   test: "tidy/ harness",
   upgrade: "released/ released inherited mixed old-host rollback versions",

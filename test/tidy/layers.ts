@@ -26,7 +26,7 @@ const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "cluster/networks/",
     "cluster/membership/node-features.ts",
     "cni/managed-files.ts",
-    "firewall/probe-links.ts",
+    "firewall/agent-ports.ts",
     "kernel/nft/raw-rules.ts",
     "kernel/object-keys.ts",
   ],

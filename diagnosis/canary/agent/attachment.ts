@@ -1,10 +1,10 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { INTERFACE, type NamespaceLink, ProbeNamespace } from "../../../agent/host/probe-namespace.ts";
+import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import { addFirewall } from "../../../firewall/firewall.ts";
 import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
 import { isCanaryOwner, type Owner } from "../../../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../../../firewall/portmap-rules.ts";
-import { CANARY_NAME } from "../../../firewall/probe-links.ts";
 import { FirewallRecords } from "../../../firewall/records.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { formatIp, type Ip, type Prefix } from "../../../lib/address.ts";

@@ -1,7 +1,7 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { findOverlayContaining } from "../../../cluster/networks/subnet.ts";
-import { isCanaryLink } from "../../../firewall/probe-links.ts";
+import { isAgentPort } from "../../../firewall/agent-ports.ts";
 import type { DroppedPath, DropWatch } from "../../../kernel/trace/drop-watch.ts";
 import { contains, equalIp, parseIp } from "../../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../../lib/collections/memo.ts";
@@ -32,7 +32,7 @@ export class ContainerDrops {
   constructor(context: FeatureContext) {
     this.#context = context;
     this.#hasContainers = memoUntilChange(context.kernel, () =>
-      context.kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isCanaryLink(link)),
+      context.kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isAgentPort(link)),
     );
   }
 

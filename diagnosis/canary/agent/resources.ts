@@ -2,11 +2,11 @@ import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { removeLink } from "../../../agent/host/remove-link.ts";
+import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import { readTable } from "../../../firewall/commands.ts";
 import { removeFirewallWhere } from "../../../firewall/firewall.ts";
 import { wasFirewallUsed } from "../../../firewall/lock.ts";
 import { isCanaryOwner } from "../../../firewall/owner.ts";
-import { CANARY_NAME } from "../../../firewall/probe-links.ts";
 import { FirewallRecords } from "../../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../../firewall/tables.ts";
 

@@ -1,6 +1,6 @@
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../../cluster/networks/cluster.ts";
-import { PROBE_LINK_PREFIX } from "../../../firewall/probe-links.ts";
+import { PROBE_LINK_PREFIX } from "../../../firewall/agent-ports.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { equalIp, type Ip } from "../../../lib/address.ts";
 import { findUplinkObstacle, type UplinkObstacle } from "../obstacles.ts";

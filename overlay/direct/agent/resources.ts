@@ -1,7 +1,7 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { removeLink } from "../../../agent/host/remove-link.ts";
-import { PROBE_LINK_PREFIX } from "../../../firewall/probe-links.ts";
+import { PROBE_LINK_PREFIX } from "../../../firewall/agent-ports.ts";
 import { DIRECT_TABLE } from "../../../kernel/object-keys.ts";
 import { NO_OBJECTS, planDirectObjects, readDirectObjects } from "../routes.ts";
 

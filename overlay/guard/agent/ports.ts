@@ -3,10 +3,10 @@ import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import { isAttachmentIdle } from "../../../cni/attachment-lock.ts";
 import { attachmentNumber } from "../../../cni/container-link.ts";
 import { ADDRESS_BINDING, buildBindingEntry } from "../../../firewall/address-binding.ts";
+import { isAgentPort } from "../../../firewall/agent-ports.ts";
 import { addFirewall, removeFirewallWhere } from "../../../firewall/firewall.ts";
 import { planBridgeOptions } from "../../../firewall/guard.ts";
 import type { Owner } from "../../../firewall/owner.ts";
-import { isCanaryLink } from "../../../firewall/probe-links.ts";
 import { NetworkDirectory } from "../../../ipam/directory.ts";
 import { leasesForInterface } from "../../../ipam/lease.ts";
 import type { Link } from "../../../kernel/kernel.ts";
@@ -67,7 +67,7 @@ export class PortGuard {
     const bindings = this.#readBindings();
     const links = kernel.links();
     const masters = new Set<number | undefined>(links.flatMap(({ name, index }) => (bridges.has(name) ? index : [])));
-    const ports = links.filter((link) => masters.has(link.master) && !isCanaryLink(link));
+    const ports = links.filter((link) => masters.has(link.master) && !isAgentPort(link));
     // The overlay reattaches a detached port, which must then still be bound.
     const detached = bridges.size === 0 ? [] : links.filter(({ master }) => master === undefined);
     const kept = new Set([...ports, ...detached].map(({ name }) => name));

@@ -23,6 +23,7 @@ import { parseIp } from "../../../../lib/address.ts";
 import type { NetworkObservations } from "../../../../overlay/agent/networks/rules.ts";
 import type { EncryptionObservations } from "../../../../overlay/encryption/agent/rules.ts";
 import type { TunnelFilterObservations } from "../../../../overlay/guard/agent/rules.ts";
+import type { MulticastObservations } from "../../../../overlay/multicast/agent/rules.ts";
 import type { PolicyObservations } from "../../../../policy/agent/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../../../policy/agent/rules/policy-labels.ts";
 import type { PathObservation } from "../../../../reachability/observation.ts";
@@ -47,6 +48,7 @@ type Example = SettingsObservations &
   ComposeObservations &
   EngineObservations &
   TunnelFilterObservations &
+  MulticastObservations &
   ListenerObservations &
   CanaryObservations &
   DnsObservations &
@@ -416,6 +418,24 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
   "tunnel-source-dropped": [{ droppedTunnelSources: ["192.168.7.99"] }],
+  "multicast-not-carried": [
+    {
+      multicast: {
+        divided: [
+          {
+            name: "shop_default",
+            reason: "unsupported",
+            nodes: ["node-b"],
+            containers: ["shop-cache-1"],
+            groups: ["224.2.2.3"],
+          },
+        ],
+        limited: [],
+        limit: 10_000,
+      },
+    },
+  ],
+  "multicast-limited": [{ multicast: { divided: [], limited: ["shop_default"], limit: 10_000 } }],
   "dns-process": [{ dns: { ...DNS, processProblem: "the DNS process does not respond" } }],
   "dns-address": [
     { dns: { ...DNS, unboundAddresses: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },

@@ -1,0 +1,141 @@
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { removeLink } from "../../../agent/host/remove-link.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
+import { MULTICAST_FEATURE } from "../../../cluster/membership/node-features.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import type { Link, LinkAddress } from "../../../kernel/kernel.ts";
+import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { contains } from "../../../lib/address.ts";
+import { hasNoChanges } from "../../../lib/collections/delta.ts";
+import { memoUntilChange } from "../../../lib/collections/memo.ts";
+import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
+import { REST_MS } from "../../../lib/scheduling/rest.ts";
+import { listTunnelDevices } from "../../tunnel-devices.ts";
+import { NetworkMembers } from "../members.ts";
+import { MULTICAST_TABLE } from "../model.ts";
+import { type CarriedNetwork, selectNetworks } from "../networks.ts";
+import { createPort, listStalePorts, listWantedPorts, planPeers, type WantedPort } from "../ports.ts";
+import { buildReceiverTable, buildSenderTable, LIMITED_SET } from "../tables.ts";
+import { createListenerFinder } from "./listeners.ts";
+import { MULTICAST_STATE, type MulticastReport } from "./rules.ts";
+
+const OPERATION = "carry multicast between nodes";
+const MIN_GAP_MS = 100;
+const PACE_MS = 5000;
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "clock" | "log" | "retries" | "notifyStateChanged"> & {
+  readonly source: ClusterSource;
+};
+
+/** Keeps the ports, their peers and their tables in sync with the containers of the project networks. */
+export class RunningMulticast implements RunningFeature {
+  readonly state: SlotValues = MULTICAST_STATE.provide(() => this.#report);
+  readonly #dependencies: Dependencies;
+  readonly #tables: Readonly<Record<"sender" | "receiver", ManagedTable>>;
+  readonly #members = new NetworkMembers();
+  readonly #findListeners: ReturnType<typeof createListenerFinder>;
+  readonly #readHost: () => { readonly links: readonly Link[]; readonly addresses: readonly LinkAddress[] };
+  /** Undefined until the overlay's first pass, so that the ports of the previous run stay in effect. */
+  #overlay: AppliedOverlay | undefined;
+  #controller: Controller | undefined;
+  #report: MulticastReport | undefined;
+
+  constructor(dependencies: Dependencies) {
+    const { kernel, config, log } = dependencies;
+    this.#dependencies = dependencies;
+    const protects = () => config.protect_tables === "on";
+    this.#tables = {
+      sender: new ManagedTable(kernel.nftables, MULTICAST_TABLE, { family: "bridge" }),
+      receiver: new ManagedTable(kernel.nftables, MULTICAST_TABLE, { protects }),
+    };
+    this.#tables.receiver.reclaim(log);
+    this.#findListeners = createListenerFinder(kernel);
+    this.#readHost = memoUntilChange(kernel, () => ({ links: kernel.links(), addresses: kernel.addresses() }));
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    const { clock, retries, source } = this.#dependencies;
+    const hadProjects = this.#hasProjects();
+    this.#overlay = overlay;
+    if (hadProjects || this.#hasProjects()) this.#controller?.request();
+    this.#controller ??= startController(clock, {
+      name: "ports",
+      run: () => this.#reconcile(),
+      pace: [PACE_MS, REST_MS],
+      minGapMs: MIN_GAP_MS,
+      triggers: (request) => [
+        source.facts.view.subscribe(({ endpoints, nodes }) => {
+          if (this.#hasProjects() && !(hasNoChanges(endpoints) && hasNoChanges(nodes))) request();
+        }),
+      ],
+      finding: { retries, operation: OPERATION },
+    });
+  }
+
+  reload(): void {
+    this.#controller?.request();
+  }
+
+  async stop(): Promise<void> {
+    await this.#controller?.stop();
+    this.#tables.receiver.release();
+  }
+
+  #hasProjects(): boolean {
+    return this.#overlay?.cluster.overlays.some(({ project }) => project !== undefined) === true;
+  }
+
+  #reconcile(): void {
+    const { config, source, notifyStateChanged } = this.#dependencies;
+    const { cluster, node } = this.#overlay ?? {};
+    const self = cluster?.nodes.find(({ name }) => name === node);
+    if (cluster === undefined || self === undefined) return;
+    const snapshot = source.facts.view.snapshot();
+    const { inventory, nodes } = snapshot;
+    this.#members.update(this.#hasProjects() ? inventory : undefined);
+    const { carried, divided } = selectNetworks({
+      cluster,
+      self,
+      isEnabled: config.multicast_limit > 0,
+      listMembers: (network) => this.#members.listNodes(network),
+      supportsMulticast: (id) => nodes.get(id)?.fact.body.features?.includes(MULTICAST_FEATURE) === true,
+    });
+    const ports = listWantedPorts(carried, this.#readHost().links, cluster.port);
+    this.#apply(ports, cluster.port, listTunnelDevices(cluster.vni));
+    const report = {
+      divided: this.#findListeners(divided, snapshot),
+      limited: this.#listLimited(ports.map(({ network }) => network)),
+      limit: config.multicast_limit,
+    };
+    const hasChanged = !Bun.deepEquals(report, this.#report);
+    this.#report = report;
+    if (hasChanged) notifyStateChanged();
+  }
+
+  /** No port exists without its rules. */
+  #apply(ports: readonly WantedPort[], udpPort: number, tunnels: readonly string[]): void {
+    const { kernel, config } = this.#dependencies;
+    const { links, addresses } = this.#readHost();
+    const stale = listStalePorts(ports, links);
+    for (const { name } of stale) removeLink(kernel, name);
+    const networks = ports.map(({ network }) => network);
+    const subnets = networks.flatMap((network) => network.subnets);
+    const gateways = addresses.flatMap(({ address }) =>
+      subnets.some((each) => contains(each, address.ip)) ? address : [],
+    );
+    this.#tables.receiver.put(buildReceiverTable(networks, udpPort, tunnels));
+    this.#tables.sender.put(buildSenderTable(networks, gateways, config.multicast_limit));
+    const existing = new Set(links.flatMap((link) => (stale.includes(link) ? [] : link.name)));
+    for (const port of ports) {
+      if (!existing.has(port.network.port)) createPort(kernel, port);
+      kernel.apply(planPeers(kernel, port.network));
+    }
+  }
+
+  #listLimited(networks: readonly CarriedNetwork[]): string[] {
+    if (networks.length === 0) return [];
+    const elements = this.#dependencies.kernel.nftables.elements("bridge", MULTICAST_TABLE, LIMITED_SET) ?? [];
+    return networks.flatMap(({ name, port }) => (elements.some(({ key }) => key[0] === port) ? name : []));
+  }
+}

@@ -1,0 +1,2 @@
+/** The name of both tables: the sender's in the bridge family, and the receiver's in the inet family. */
+export const MULTICAST_TABLE = "dcos_multicast";

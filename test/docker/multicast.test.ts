@@ -1,0 +1,244 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect } from "chai";
+import { isMulticastPort } from "../../firewall/agent-ports.ts";
+import { formatIp } from "../../lib/address.ts";
+import { deriveVni } from "../../overlay/multicast/networks.ts";
+import { useClusterLab } from "../support/lab/cluster.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { describeDocker } from "../support/machine/docker-engines.ts";
+import { imageScript } from "../support/machine/image.ts";
+import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const IMAGE = "busybox:test";
+const PROGRAM = join(import.meta.dir, "../support/traffic/multicast.pl");
+const [GROUP, GROUP6] = ["239.2.2.3", "ff0e::8:8:8"];
+const BROADCAST = "10.201.15.255";
+const SHOP_PORT = `dcos-mc-${deriveVni("shop").toString(16)}`;
+
+interface Member {
+  readonly name: string;
+  readonly node: number;
+  readonly enter: readonly string[];
+  readonly address: string;
+  readonly address6: string;
+  readonly log: string;
+}
+
+restAtFullLevel();
+
+describeDocker("multicast on project networks", ["perl", "wireguard-go"], function () {
+  this.timeout(TEST_LIMIT_MS);
+  // The tests build on each other.
+  this.bail(true);
+  const lab = useClusterLab();
+  const children: Bun.Subprocess[] = [];
+  lab.onClose(() => children.map((child) => child.kill()));
+  const docker = async (node: number, ...args: string[]) => (await lab.onHost(node, "docker", ...args)).trim();
+  let [a, b, other] = [] as unknown as [Member, Member, Member];
+  let [containers, words] = [0, 0];
+
+  async function start(node: number, name: string, network: string): Promise<Member> {
+    const options = ["--name", name, "--network", network, "--label", `role=${name}`, "--stop-signal", "KILL"];
+    // The engine has its own PIDs, so the command line identifies the container's process.
+    const command = ["busybox", "sleep", String(86_000 + ++containers)];
+    await docker(node, "run", "--detach", ...options, IMAGE, ...command);
+    const pid = (await Bun.$`pgrep --full ${`^${command.join(" ")}$`}`.text()).trim();
+    const format = "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}";
+    const [address = "", address6 = ""] = (await docker(node, "inspect", "--format", format, name)).split(" ");
+    const [enter, log] = [["nsenter", `--net=/proc/${pid}/ns/net`], lab.path(node, `${name}.log`)];
+    const groups = address6 === "" ? [GROUP] : [GROUP, GROUP6];
+    children.push(Bun.spawn([...enter, "perl", PROGRAM, "listen", log, ...groups], { stderr: "inherit" }));
+    await retry(() => expect(readFileSync(log, "utf8")).to.include("ready"));
+    return { name, node, enter, address, address6, log };
+  }
+
+  const listHeard = ({ log }: Member, word: string) =>
+    readFileSync(log, "utf8")
+      .split("\n")
+      .filter((line) => line.split(" ")[1] === word);
+
+  /** Returns the word that identifies the datagrams. */
+  async function send(from: Member, destination = GROUP, size = 64, count = 1): Promise<string> {
+    const word = `word${++words}`;
+    await Bun.$`${from.enter} perl ${PROGRAM} send ${destination} ${word} ${size} ${count}`.quiet();
+    return word;
+  }
+
+  async function expectHeard(from: Member, to: Member, destination = GROUP, size = 64): Promise<void> {
+    const source = destination.includes(":") ? from.address6 : from.address;
+    const sent: string[] = [];
+    await retry(async () => {
+      sent.push(await send(from, destination, size));
+      const heard = sent.flatMap((word) => listHeard(to, word));
+      expect(heard, `${from.name} to ${destination}, ${size} bytes`).not.to.be.empty;
+      expect(heard).to.deep.equal([...new Set(heard)]);
+      for (const line of heard) expect(line).to.match(new RegExp(`^${source} \\w+ ${size}$`));
+    });
+  }
+
+  async function expectAllPaths(): Promise<void> {
+    for (const destination of [GROUP, GROUP6, "255.255.255.255", BROADCAST]) {
+      for (const size of destination === GROUP6 ? [64, 1200] : [64, 1400, 20_000]) {
+        await expectHeard(a, b, destination, size);
+        await expectHeard(b, a, destination, size);
+      }
+    }
+  }
+
+  const listPeers = (node: number) =>
+    lab
+      .host(node)
+      .fdb(SHOP_PORT)
+      .map(({ remote }) => formatIp(remote))
+      .sort();
+  const tunnelAddress = async (node: number): Promise<string> =>
+    JSON.parse(await lab.run(node, "overlay show --json")).tunnel.addresses[0].split("/")[0];
+  const listKinds = (node: number) => lab.findings(node).map(({ kind }) => kind);
+  const expectFinding = (node: number, kind: string) =>
+    retry(async () => {
+      await lab.tryRun(node, "status");
+      const finding = lab.findings(node).find((each) => each.kind === kind);
+      if (finding === undefined) throw new Error(`no finding ${kind} among ${listKinds(node)}`);
+      return finding;
+    });
+
+  before(async () => {
+    await lab.up("--nodes", "3", "--docker");
+    const tar = lab.path(1, "rootfs.tar");
+    await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
+    await lab.run(1, "network create shop --project shop --subnet 10.201.0.0/20 --ipv6");
+    await lab.run(1, "network create blog --project blog");
+    for (const node of lab.hosts) {
+      await docker(node, "import", tar, IMAGE);
+      for (const name of ["shop", "blog"]) {
+        const options = ["--driver", "dcos", "--ipam-driver", "null", "-o", `network=${name}`, "-o", `project=${name}`];
+        await retry(() => docker(node, "network", "create", ...options, name));
+      }
+    }
+    [a, b, other] = await Promise.all([start(1, "alpha", "shop"), start(2, "beta", "shop"), start(2, "other", "blog")]);
+  });
+
+  it("copies multicast and broadcast once, and only within the network", async () => {
+    await expectAllPaths();
+    expect(readFileSync(other.log, "utf8")).to.equal("ready\n");
+    await lab.agree();
+  });
+
+  it("sends copies only to the nodes that have containers on the network", async () => {
+    const [second, third] = [await tunnelAddress(2), await tunnelAddress(3)];
+    expect(listPeers(1)).to.deep.equal([second]);
+    const c = await start(3, "gamma", "shop");
+    await expectHeard(c, a);
+    await expectHeard(a, c);
+    expect(listPeers(1)).to.deep.equal([second, third].sort());
+    await docker(3, "rm", "--force", "gamma");
+    await retry(() => expect(listPeers(1)).to.deep.equal([second]));
+  });
+
+  it("accepts copies only from the kernel of another node, through the tunnel", async () => {
+    const forge = (destination: string, word: string) =>
+      ["perl", PROGRAM, "forge", destination, String(deriveVni("shop")), a.address, word] as const;
+    const outsider = await start(1, "outsider", "dcos");
+    await Bun.$`${outsider.enter} ${forge(await tunnelAddress(2), "routed")}`;
+    await Bun.$`${other.enter} ${forge(await tunnelAddress(2), "local")}`;
+    await lab.onHost(3, ...forge("10.77.0.2", "underlay"));
+    await lab.onHost(3, ...forge(await tunnelAddress(2), "control"));
+    await retry(() => expect(listHeard(b, "control")).to.have.length(1));
+    expect(["routed", "local", "underlay"].flatMap((word) => listHeard(b, word))).to.deep.equal([]);
+  });
+
+  it("continues without an agent, and repairs its port and tables", async () => {
+    await lab.signal(2, "SIGTERM");
+    await expectHeard(a, b);
+    await expectHeard(b, a);
+    await lab.shell(2, `ip link set ${SHOP_PORT} nomaster; nft delete table inet dcos_multicast`);
+    await lab.start(2);
+    await expectHeard(a, b);
+    await lab.shell(2, `ip link delete ${SHOP_PORT}; nft delete table bridge dcos_multicast`);
+    await expectHeard(b, a);
+    await retry(() => lab.shell(2, "nft list table inet dcos_multicast; nft list table bridge dcos_multicast"));
+  });
+
+  it("applies the sender's and the receiver's policies", async () => {
+    const apply = async (rules: object) => {
+      writeFileSync(lab.path(1, "policy.json"), JSON.stringify({ name: "test", ...rules }));
+      await lab.command(1, "policy", "apply", lab.path(1, "policy.json"));
+    };
+    const expectUnheard = async (from: Member, to: Member, control: () => Promise<void>) => {
+      const sent = [await send(from), await send(from, BROADCAST)];
+      await control();
+      expect(sent.flatMap((word) => listHeard(to, word))).to.deep.equal([]);
+    };
+    const local = await start(1, "local", "shop");
+    await apply({ tasks: { labels: { role: "alpha" }, network: "shop" }, egress: [] });
+    for (const destination of [GROUP, GROUP6, BROADCAST]) await expectHeard(local, b, destination);
+    await retry(() => expectUnheard(a, b, () => expectHeard(local, b)));
+    await apply({ tasks: { labels: { role: "beta" }, network: "shop" }, ingress: [] });
+    for (const destination of [GROUP, BROADCAST]) await expectHeard(b, a, destination);
+    await retry(() => expectUnheard(a, b, () => expectHeard(b, a)));
+    await lab.run(1, "policy rm test");
+    await docker(1, "rm", "--force", "local");
+    await expectHeard(a, b);
+  });
+
+  it("limits the rate, and reports that", async () => {
+    await lab.run(1, "config set multicast_limit 20");
+    await retry(async () => expect(await lab.shell(1, "nft list table bridge dcos_multicast")).to.include("20/second"));
+    const startedAt = performance.now();
+    const word = await send(a, GROUP, 64, 2000);
+    const seconds = (performance.now() - startedAt) / 1000;
+    await expectHeard(a, b);
+    expect(listHeard(b, word).length).to.be.within(1, 20 + 20 * Math.ceil(seconds));
+    expect(await expectFinding(1, "multicast-limited")).to.include({ object: "network shop" });
+  });
+
+  it("reports the containers that have joined a group if it is turned off", async () => {
+    await lab.run(1, "config set multicast_limit 0");
+    expect((await expectFinding(2, "multicast-not-carried")).cause).to.equal(
+      `beta joined multicast group ${GROUP}, ${GROUP6}, but multicast does not cross hosts`,
+    );
+    for (const kernel of lab.kernels) await retry(() => expect(kernel.links().filter(isMulticastPort)).to.be.empty);
+    await retry(async () => expect(await lab.shell(2, "nft list tables")).not.to.include("dcos_multicast"));
+    await lab.run(1, "config unset multicast_limit");
+    await expectHeard(a, b);
+    await lab.agree();
+  });
+
+  it("reports a node with an earlier release, which removes the port", async function () {
+    requireRelease(this, "a8c58f30");
+    await start(3, "old", "shop");
+    await retry(() => expect(listPeers(1)).to.have.length(2));
+    await lab.signal(3, "SIGTERM");
+    await lab.start(3, `PATH=${dirname(await releasedExecutable("a8c58f30"))}:${process.env["PATH"]}`);
+    expect((await expectFinding(1, "multicast-not-carried")).cause).to.include("does not reach node n3");
+    await retry(() => expect(lab.host(3).links().filter(isMulticastPort)).to.be.empty);
+    expect(listPeers(1)).to.have.length(1);
+    await lab.restart(3);
+    await retry(() => expect(listPeers(1)).to.have.length(2));
+    await docker(3, "rm", "--force", "old");
+  });
+
+  it("uses WireGuard if encryption is required", async () => {
+    await lab.run(1, "encryption set required");
+    const [program, log] = [join(dirname(PROGRAM), "marked-traffic.pl"), lab.path(1, "capture")];
+    const netns = join(lab.labs.root, "lab/underlay");
+    children.push(Bun.spawn(["nsenter", `--net=${netns}`, "perl", program, "capture", log]));
+    await retry(() => expect(readFileSync(log, "utf8")).to.include("ready"));
+    expect(lab.host(1).link("vtep1024")).to.equal(undefined);
+    await expectAllPaths();
+    expect(readFileSync(log, "utf8")).to.equal("ready\n");
+    await lab.shell(1, "echo plaintext-payload-marker >/dev/udp/10.77.0.2/9");
+    await retry(() => expect(readFileSync(log, "utf8")).to.include("plaintext"));
+    await lab.agree();
+  });
+
+  it("removes the ports and tables with the last container", async () => {
+    await Promise.all([docker(1, "rm", "--force", "alpha"), docker(2, "rm", "--force", "beta", "other")]);
+    for (const node of lab.hosts) {
+      await retry(() => expect(lab.host(node).links().filter(isMulticastPort)).to.be.empty);
+      await retry(async () => expect(await lab.shell(node, "nft list tables")).not.to.include("dcos_multicast"));
+    }
+  });
+});
