@@ -18,6 +18,9 @@ import { hostVethName } from "./endpoint-link.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
+/** With br_netfilter, NAT also sees bridged packets. As on Docker's bridges, a broadcast keeps its source address. */
+const BROADCAST = parsePrefix("255.255.255.255/32");
+
 /** The inputs for an endpoint's firewall entries. Traffic to `overlayRanges` is exempt from masquerading. */
 export interface EndpointFirewallSpec {
   readonly network: NetworkRecord;
@@ -117,6 +120,8 @@ function buildNatEntries({ network, endpoint, overlayRanges }: EndpointFirewallS
     ...(link && ipv4 && mappings.length > 0
       ? [buildDockerPortsEntry(owner, link, formatIp(ipv4.ip), mappings, ipv4Ports)]
       : []),
-    ...(network.masquerade ? buildMasqueradeEntries({ owner, addresses, excludes: overlayRanges }) : []),
+    ...(network.masquerade
+      ? buildMasqueradeEntries({ owner, addresses, excludes: [...overlayRanges, BROADCAST] })
+      : []),
   ];
 }

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import type { Cluster, ClusterNode, Overlay } from "../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import { MULTICAST_PORT_PREFIX } from "../../firewall/agent-ports.ts";
@@ -47,7 +46,7 @@ export interface MulticastNetworks {
 
 /** Every node derives the same identifier from the name, so the nodes need no allocation. */
 export function deriveVni(network: string): number {
-  return FIRST_VNI + (createHash("sha256").update(network).digest().readUIntBE(0, 3) % FIRST_VNI);
+  return FIRST_VNI + (new Bun.CryptoHasher("sha256").update(network).digest().readUIntBE(0, 3) % FIRST_VNI);
 }
 
 /**

@@ -3,8 +3,8 @@ import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import type { Kernel, Link } from "../../../kernel/kernel.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
-import { readJoinedGroups } from "../groups.ts";
 import type { DividedNetwork } from "../networks.ts";
+import { readJoinedGroups } from "./groups.ts";
 import type { Listeners } from "./rules.ts";
 
 /** Returns a function that selects the divided networks on which local containers have joined a group. */

@@ -12,12 +12,12 @@ import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
-import { NetworkMembers } from "../members.ts";
 import { MULTICAST_TABLE } from "../model.ts";
 import { type CarriedNetwork, selectNetworks } from "../networks.ts";
 import { createPort, listStalePorts, listWantedPorts, planPeers, type WantedPort } from "../ports.ts";
 import { buildReceiverTable, buildSenderTable, LIMITED_SET } from "../tables.ts";
 import { createListenerFinder } from "./listeners.ts";
+import { NetworkMembers } from "./members.ts";
 import { MULTICAST_STATE, type MulticastReport } from "./rules.ts";
 
 const OPERATION = "carry multicast between nodes";

@@ -22,8 +22,6 @@ import type { PoolObservations } from "../../../../l7lb/agent/rules/pools.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import type { NetworkObservations } from "../../../../overlay/agent/networks/rules.ts";
 import type { EncryptionObservations } from "../../../../overlay/encryption/agent/rules.ts";
-import type { TunnelFilterObservations } from "../../../../overlay/guard/agent/rules.ts";
-import type { MulticastObservations } from "../../../../overlay/multicast/agent/rules.ts";
 import type { PolicyObservations } from "../../../../policy/agent/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../../../policy/agent/rules/policy-labels.ts";
 import type { PathObservation } from "../../../../reachability/observation.ts";
@@ -33,6 +31,7 @@ import { DOCKER_EXAMPLES, type EngineObservations } from "./docker.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate.ts";
 import { ISOLATION_EXAMPLES, type IsolationExample } from "./isolation.ts";
+import { TUNNEL_EXAMPLES, type TunnelExample } from "./tunnel.ts";
 
 type Example = SettingsObservations &
   VipPoolObservations &
@@ -47,8 +46,7 @@ type Example = SettingsObservations &
   CniServerObservations &
   ComposeObservations &
   EngineObservations &
-  TunnelFilterObservations &
-  MulticastObservations &
+  TunnelExample &
   ListenerObservations &
   CanaryObservations &
   DnsObservations &
@@ -417,25 +415,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "migration-outdated": [{ migration: { isOutdated: true } }],
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
-  "tunnel-source-dropped": [{ droppedTunnelSources: ["192.168.7.99"] }],
-  "multicast-not-carried": [
-    {
-      multicast: {
-        divided: [
-          {
-            name: "shop_default",
-            reason: "unsupported",
-            nodes: ["node-b"],
-            containers: ["shop-cache-1"],
-            groups: ["224.2.2.3"],
-          },
-        ],
-        limited: [],
-        limit: 10_000,
-      },
-    },
-  ],
-  "multicast-limited": [{ multicast: { divided: [], limited: ["shop_default"], limit: 10_000 } }],
+  ...TUNNEL_EXAMPLES,
   "dns-process": [{ dns: { ...DNS, processProblem: "the DNS process does not respond" } }],
   "dns-address": [
     { dns: { ...DNS, unboundAddresses: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { formatIp } from "../../../../lib/address.ts";
-import { parseMemberships } from "../../../../overlay/multicast/groups.ts";
+import { formatIp } from "../../../../../lib/address.ts";
+import { parseMemberships } from "../../../../../overlay/multicast/agent/groups.ts";
 
 const IGMP = `Idx\tDevice    : Count Querier\tGroup    Users Timer\tReporter
 1\tlo        :     1      V3

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { factName } from "../../../../facts/fact.ts";
-import type { FactChange } from "../../../../facts/view.ts";
-import { NetworkMembers } from "../../../../overlay/multicast/members.ts";
-import { containerFact, localContainerFact, viewWith } from "../../../support/cluster/inventory.ts";
+import { factName } from "../../../../../facts/fact.ts";
+import type { FactChange } from "../../../../../facts/view.ts";
+import { NetworkMembers } from "../../../../../overlay/multicast/agent/members.ts";
+import { containerFact, localContainerFact, viewWith } from "../../../../support/cluster/inventory.ts";
 
 describe("the members of a network", () => {
   it("are the nodes with at least one container on it", () => {

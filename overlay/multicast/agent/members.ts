@@ -1,4 +1,4 @@
-import type { Inventory, Workload } from "../../inventory/workload.ts";
+import type { Inventory, Workload } from "../../../inventory/workload.ts";
 
 /** Tracks the containers of each network by node, at a cost proportional to the changes. */
 export class NetworkMembers {

@@ -1,7 +1,7 @@
-import type { Kernel, Link } from "../../kernel/kernel.ts";
-import { inNamespace } from "../../kernel/netns/in-namespace.ts";
-import { contains, formatIp, type Ip, ipFromBytes, parsePrefix } from "../../lib/address.ts";
-import { readText } from "../../lib/storage/text-file.ts";
+import type { Kernel, Link } from "../../../kernel/kernel.ts";
+import { inNamespace } from "../../../kernel/netns/in-namespace.ts";
+import { contains, formatIp, type Ip, ipFromBytes, parsePrefix } from "../../../lib/address.ts";
+import { readText } from "../../../lib/storage/text-file.ts";
 
 /** The groups that the kernel joins without a program's request, and those that never leave an interface. */
 const AUTOMATIC_GROUPS = [
