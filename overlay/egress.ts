@@ -1,6 +1,6 @@
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
-import { listRanges } from "../cluster/networks/ranges.ts";
-import { FAMILIES, type Family, formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
+import { findProjectBroadcast, listRanges } from "../cluster/networks/ranges.ts";
+import { FAMILIES, type Family, formatIp, formatPrefix, hostPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/net/address-runs.ts";
 import { placeCanary } from "./canary.ts";
 import { forAddressFamily } from "./filter-commands.ts";
@@ -31,8 +31,11 @@ export function buildEgressCommands({ cluster, node, claimed, routes }: EgressIn
   const routed = routes
     .filter(({ dst, protocol }) => protocol !== ROUTE_PROTOCOL && ranges.some((range) => covers(range, dst)))
     .map(({ dst }) => dst);
+  const broadcasts = cluster.overlays.flatMap((overlay) => findProjectBroadcast(overlay) ?? []).map(hostPrefix);
   const rules = FAMILIES.flatMap((family) => {
-    const [from, to, except] = [sources, ranges, [...claimed, ...routed]].map((each) => formatFamily(each, family));
+    const [from, to, except] = [sources, ranges, [...claimed, ...routed, ...broadcasts]].map((each) =>
+      formatFamily(each, family),
+    );
     if (!from || !to || !except) return [];
     return forAddressFamily(`IP daddr { ${to} } IP daddr != { ${except} } IP saddr { ${from} } masquerade`, family);
   });

@@ -1,4 +1,4 @@
-import type { Prefix } from "../../lib/address.ts";
+import { broadcastAddress, type Ip, type Prefix } from "../../lib/address.ts";
 import { mergePrefixes } from "../../lib/net/address-runs.ts";
 import type { Overlay } from "./cluster.ts";
 import type { OverlayScope } from "./scope.ts";
@@ -28,4 +28,12 @@ export function listRanges(overlays: readonly Overlay[]): Prefix[] {
 function mergeAdjacent(ranges: Prefix[]): Prefix[] {
   const merged = mergePrefixes(ranges);
   return merged.length < ranges.length ? merged : ranges;
+}
+
+/**
+ * Returns the broadcast address of a project network's containers. The host's bridge has a smaller subnet, so the host
+ * takes this address for an ordinary one.
+ */
+export function findProjectBroadcast({ project, v4 }: Overlay): Ip | undefined {
+  return project === undefined || v4 === undefined ? undefined : broadcastAddress(v4.subnet);
 }

@@ -1,7 +1,8 @@
 import type { Cluster, ClusterNode, Overlay } from "../../cluster/networks/cluster.ts";
+import { findProjectBroadcast } from "../../cluster/networks/ranges.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import { MULTICAST_PORT_PREFIX } from "../../firewall/agent-ports.ts";
-import { broadcastAddress, type Ip, type Prefix } from "../../lib/address.ts";
+import type { Ip, Prefix } from "../../lib/address.ts";
 
 /** Other programs, and the cluster's own tunnel, normally use the lower half of the identifiers. */
 const FIRST_VNI = 0x80_0000;
@@ -88,11 +89,12 @@ function findObstacle(
 }
 
 function describeNetwork(
-  { name, v4 }: Overlay,
+  overlay: Overlay,
   vni: number,
   self: ClusterNode,
   peers: readonly ClusterNode[],
 ): CarriedNetwork {
+  const { name } = overlay;
   const own = self.subnets.get(name);
   return {
     name,
@@ -100,7 +102,7 @@ function describeNetwork(
     port: `${MULTICAST_PORT_PREFIX}${vni.toString(16)}`,
     vni,
     subnets: [own?.v4 ?? [], own?.v6 ?? []].flat(),
-    broadcast: v4 && broadcastAddress(v4.subnet),
+    broadcast: findProjectBroadcast(overlay),
     peers: peers.map(({ vtep }) => vtep.ip.ip),
   };
 }

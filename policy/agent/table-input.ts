@@ -1,10 +1,10 @@
 import type { Config } from "../../agent/config/config.ts";
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import { listDnsAddresses } from "../../cluster/networks/name-servers.ts";
-import { listRanges } from "../../cluster/networks/ranges.ts";
+import { findProjectBroadcast, listRanges } from "../../cluster/networks/ranges.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { broadcastAddress, halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
+import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
 import { findMesosAgentPort, type MesosAgentSettings } from "../../lib/dcos/mesos-agent-port.ts";
 import { placeCanary } from "../../overlay/canary.ts";
 import { selectRanges } from "../../overlay/direct/ranges.ts";
@@ -48,7 +48,7 @@ export function describeNetworks({ overlays }: Cluster): Site["networks"] {
     name: overlay.name,
     bridges: [bridgeName("m", overlay.name), bridgeName("d", overlay.name)],
     ranges: listRanges([overlay]),
-    ...(overlay.project !== undefined && overlay.v4 && { broadcast: broadcastAddress(overlay.v4.subnet) }),
+    broadcast: findProjectBroadcast(overlay),
   }));
 }
 

@@ -23,7 +23,7 @@ export interface SiteNetwork {
   readonly bridges: readonly string[];
   /** The cluster-wide ranges. */
   readonly ranges: readonly Prefix[];
-  /** Set for a project network. The host's bridge has a smaller subnet, so the host does not recognize the address. */
+  /** Set for a project network, whose broadcast address the kernel does not recognize. */
   readonly broadcast?: Ip | undefined;
 }
 

@@ -166,21 +166,25 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
       writeFileSync(lab.path(1, "policy.json"), JSON.stringify({ name: "test", ...rules }));
       await lab.command(1, "policy", "apply", lab.path(1, "policy.json"));
     };
-    const expectUnheard = async (from: Member, to: Member, control: () => Promise<void>) => {
-      const sent = [await send(from), await send(from, BROADCAST)];
-      await control();
-      expect(sent.flatMap((word) => listHeard(to, word))).to.deep.equal([]);
-    };
+    const blocked: string[] = [];
+    const expectUnheard = (control: () => Promise<unknown>) =>
+      retry(async () => {
+        const sent = [await send(a), await send(a, BROADCAST)];
+        await control();
+        expect(sent.flatMap((word) => listHeard(b, word))).to.deep.equal([]);
+        blocked.push(...sent);
+      });
     const local = await start(1, "local", "shop");
     await apply({ tasks: { labels: { role: "alpha" }, network: "shop" }, egress: [] });
+    await expectUnheard(() => expectHeard(local, b));
     for (const destination of [GROUP, GROUP6, BROADCAST]) await expectHeard(local, b, destination);
-    await retry(() => expectUnheard(a, b, () => expectHeard(local, b)));
     await apply({ tasks: { labels: { role: "beta" }, network: "shop" }, ingress: [] });
-    for (const destination of [GROUP, BROADCAST]) await expectHeard(b, a, destination);
-    await retry(() => expectUnheard(a, b, () => expectHeard(b, a)));
+    await expectUnheard(() => expectHeard(a, local));
+    await expectHeard(a, local, BROADCAST);
     await lab.run(1, "policy rm test");
-    await docker(1, "rm", "--force", "local");
     await expectHeard(a, b);
+    expect(blocked.flatMap((word) => listHeard(b, word))).to.deep.equal([]);
+    await docker(1, "rm", "--force", "local");
   });
 
   it("limits the rate, and reports that", async () => {
