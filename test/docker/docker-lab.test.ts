@@ -172,7 +172,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     for (const host of [1, 2]) {
       // The node's fact must precede that of the network's first container, so this check must not wait.
       const script = "docker network create --driver dcos solo >/dev/null; dcos-net facts --kind node --json";
-      const facts: { body: NodeBody }[] = JSON.parse(await onHost(host, "sh", "-ec", script)).facts;
+      const facts: { body: NodeBody }[] = JSON.parse(await onHost(host, "sh", "-ec", script));
       const own = facts.find(({ body }) => body.name === `n${host}`);
       expect(own?.body.reserved?.localSubnets).to.have.length(1);
     }
