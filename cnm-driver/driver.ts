@@ -9,6 +9,7 @@ import { IpamDriver } from "./ipam.ts";
 import { buildMethodTable, type Method } from "./method.ts";
 import { type NetworkDependencies, NetworkDriver } from "./network.ts";
 import type { DockerOverlay } from "./overlay.ts";
+import { OwnHostnames } from "./own-hostname.ts";
 import { createPendingValue, type PendingValue } from "./ready.ts";
 import { Sandboxes } from "./sandbox.ts";
 import { DockerStore } from "./store.ts";
@@ -46,6 +47,7 @@ export class DockerDriver {
   readonly ipam: IpamDriver;
   readonly sandboxes: Sandboxes;
   readonly gateways: GatewayTakeover;
+  readonly hostnames: OwnHostnames;
   readonly overlays: PendingValue<readonly DockerOverlay[]>;
   readonly #methods: ReadonlyMap<string, Method>;
 
@@ -57,6 +59,7 @@ export class DockerDriver {
     const history = new AddressHistory(files, stateDir, log);
     const overlays = () => this.overlays.current() ?? [];
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
+    this.hostnames = new OwnHostnames({ files, clock, log, store: this.store, stateDir, findEngineRoot });
     const { awaitGatewayNetwork = async () => false, inquiry } = dependencies;
     this.gateways = new GatewayTakeover({
       kernel,
@@ -87,6 +90,7 @@ export class DockerDriver {
       history,
       sandboxes: this.sandboxes,
       gateways: this.gateways,
+      hostnames: this.hostnames,
       awaitGatewayNetwork,
       checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),
       async createOverlay(request) {

@@ -75,6 +75,8 @@ export interface Engine {
   networks(needsEndpoints?: (network: EngineNetwork) => boolean): Promise<readonly EngineNetwork[]>;
   /** Returns the API version, such as 1.41. */
   apiVersion(): Promise<string>;
+  /** Returns Docker's data directory, such as /var/lib/docker. The request is slow, because Docker runs programs. */
+  dataRoot(): Promise<string>;
   create(spec: NetworkSpec): Promise<void>;
   /** Creates a network of Docker's own bridge driver. */
   createBridge(name: string, subnet: string, options: Readonly<Record<string, string>>): Promise<void>;
@@ -135,6 +137,12 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
       return networks;
     },
     apiVersion: () => callApi("query the Docker version", async (docker) => (await docker.version()).ApiVersion),
+    dataRoot: () =>
+      callApi("query Docker's data directory", async (docker) => {
+        const path = readMember(await docker.info(), "DockerRootDir");
+        if (typeof path === "string" && path.startsWith("/")) return path;
+        throw new Error("the response has no absolute path in DockerRootDir");
+      }),
     create: (spec) =>
       callApi(`create Docker network ${spec.name}`, async (docker, abortSignal) => {
         await docker.createNetwork({ ...encode(spec), abortSignal });

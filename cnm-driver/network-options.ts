@@ -30,7 +30,7 @@ const MTU = "com.docker.network.driver.mtu";
 export const BRIDGE = "com.docker.network.bridge.name";
 export const ICC = "com.docker.network.bridge.enable_icc";
 const MASQUERADE = "com.docker.network.bridge.enable_ip_masquerade";
-const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
+export const IFACE_PREFIX = "com.docker.network.container_iface_prefix";
 export const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
 const SUPPORTED_OPTIONS = [
   NETWORK,

@@ -37,7 +37,7 @@ export function buildNetworkRecord(
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),
   };
-  // Docker would publish the ports on all addresses, because it applies the options of its gateway network.
+  // Earlier releases report ports only with this mark. See `reportsPorts` in gateway/network.ts.
   const canReportPorts = parsed.project !== undefined && !common.internal && hostBinding === undefined;
   const reporting = canReportPorts && { reportsPorts: true as const };
   const boundTo = readBinding(parsed, pools, overlays);

@@ -23,6 +23,7 @@ import {
 } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
+import { reportsPorts } from "./gateway/network.ts";
 import type { GatewayTakeover } from "./gateway/takeover.ts";
 import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
@@ -37,6 +38,7 @@ import {
   checkNetworkConflict,
 } from "./network-record.ts";
 import { type DockerOverlay, resolveOverlay } from "./overlay.ts";
+import type { OwnHostnames } from "./own-hostname.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import {
   type CreateEndpointRequest,
@@ -61,8 +63,9 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly history: AddressHistory;
   readonly sandboxes: Sandboxes;
   readonly gateways: GatewayTakeover;
+  readonly hostnames: OwnHostnames;
   /** Resolves to true once Docker's gateway network exists, or to false if the host cannot have one now. */
-  readonly awaitGatewayNetwork: () => Promise<boolean>;
+  readonly awaitGatewayNetwork: (network: NetworkRecord) => Promise<boolean>;
   /** Creates a cluster network and returns the node's overlays once they include it. */
   readonly createOverlay: (request: ClusterNetworkRequest) => Promise<readonly DockerOverlay[]>;
   /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
@@ -229,9 +232,10 @@ export class NetworkDriver {
    * call after it has attached a network, and before it starts the container's process.
    */
   endpointInfo(body: ConfigObject): object {
-    const { store, gateways } = this.#dependencies;
+    const { store, gateways, hostnames } = this.#dependencies;
     const endpoint = store.endpoint(readEndpointRequest(body).endpoint);
     if (endpoint === undefined) return { Value: {} };
+    hostnames.correct(endpoint.id);
     gateways.advance(endpoint.sandbox);
     const ports = endpoint.ports.map(
       ({ hostIp, hostPort, containerPort, protocol }) =>
@@ -242,16 +246,16 @@ export class NetworkDriver {
   }
 
   async join(body: ConfigObject): Promise<object> {
-    const { store, kernel, files, clock, sandboxes, gateways, awaitGatewayNetwork } = this.#dependencies;
+    const { store, kernel, files, clock, sandboxes, gateways, hostnames, awaitGatewayNetwork } = this.#dependencies;
     const request = readEndpointRequest(body);
     const readOverlay = (): DockerOverlay =>
       resolveOverlay(this.#dependencies.overlays(), this.#requireNetwork(request));
     if (readOverlay().guard !== undefined) await awaitGuard(kernel, clock, readOverlay);
     const sandbox = readSandbox(body);
-    const wantsGatewayLink = sandbox && this.#requireNetwork(request).reportsPorts && hasExposedPorts(body);
+    const wantsGatewayLink = sandbox && reportsPorts(this.#requireNetwork(request)) && hasExposedPorts(body);
     const gateway =
       wantsGatewayLink &&
-      (await awaitGatewayNetwork()) &&
+      (await awaitGatewayNetwork(this.#requireNetwork(request))) &&
       describeDockerPorts(this.#dependencies, readPortRequests(body));
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
@@ -275,6 +279,7 @@ export class NetworkDriver {
     gateways.update(sandbox, "joined");
     if (overlay.guard !== undefined) ensureBridgeOptions(kernel, overlay.guard, network.bridge);
     await sandboxes.joined(network, joined);
+    hostnames.joined(network, joined);
     return {
       InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
       ...buildRoutingFields(network, joined, routes),
@@ -290,7 +295,7 @@ export class NetworkDriver {
     const listAddresses = (): Ip[] => (existing === undefined ? [] : listEndpointIps(existing));
     if (overlay !== undefined) releaseEndpoint(kernel, files, overlay, endpoint, { usesFirewall: true, listAddresses });
     if (existing === undefined) return {};
-    const { sandbox: _sandbox, routes: _routes, gateway: _gateway, ...rest } = existing;
+    const { sandbox: _sandbox, routes: _routes, gateway: _gateway, hostsEntries: _entries, ...rest } = existing;
     store.putEndpoint({ ...rest, joined: false, ports: [] });
     this.#handleLeft(existing);
     return {};
@@ -364,7 +369,8 @@ export class NetworkDriver {
   }
 
   #handleLeft(endpoint: EndpointRecord): void {
-    const { sandboxes, gateways } = this.#dependencies;
+    const { sandboxes, gateways, hostnames } = this.#dependencies;
+    hostnames.left(endpoint);
     sandboxes.left(endpoint);
     // A removal must succeed. The repair loop reports host ports that cannot move to another endpoint.
     tryOr(() => gateways.update(endpoint.sandbox, "left"), undefined);

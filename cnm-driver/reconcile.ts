@@ -36,6 +36,8 @@ export class Reconciler {
   /** The IDs of the networks whose endpoints the next pass checks. Undefined selects all networks. */
   #due: ReadonlySet<string> | undefined;
   #rotation = 0;
+  /** The ID of the default bridge when Docker's data directory was read. Docker recreates that network at its start. */
+  #dataRootKey: string | undefined;
   /**
    * The names of recreated networks, whose stopped containers may have a stale network ID. Undefined selects all
    * networks, because the agent may have exited just after it recreated one.
@@ -105,16 +107,22 @@ export class Reconciler {
     }
     // A network that Docker rejects must not keep the other networks from being created.
     const errors: unknown[] = [];
-    await this.#gateway
-      ?.reconcile(networks, this.#driver.store.networks(), overlays)
-      .catch((error) => errors.push(error));
+    await this.#gateway?.reconcile(networks, this.#driver.store, overlays).catch((error) => errors.push(error));
     for (const overlay of overlays) {
       const spec = plan.create.find(({ name }) => name === overlay.name);
       if (spec === undefined || this.#isBeingCreated(overlay, networks)) continue;
       await this.#create(overlay, spec).catch((error: unknown) => errors.push(error));
     }
+    await this.#readDataRoot(networks).catch((error) => errors.push(error));
     if (this.#recreated?.size !== 0) await this.#reconnect();
     if (errors.length > 0) throw errors[0];
+  }
+
+  async #readDataRoot(networks: readonly EngineNetwork[]): Promise<void> {
+    const key = networks.find(({ name }) => name === "bridge")?.id ?? "";
+    if (key === this.#dataRootKey) return;
+    await this.#driver.hostnames.setDataRoot(await this.#engine.dataRoot());
+    this.#dataRootKey = key;
   }
 
   /**
@@ -196,6 +204,7 @@ export class Reconciler {
       this.#isReachable = false;
       // Endpoints are most often lost or leaked when Docker restarts.
       this.#due = undefined;
+      this.#dataRootKey = undefined;
       return undefined;
     }
   }

@@ -20,7 +20,7 @@ export interface NetworkRecord {
   readonly isFlat?: true;
   /** Marks a bound network of a project. Containers get the prefix length of the whole range, as on a flat network. */
   readonly isOneSubnet?: true;
-  /** Marks a network of a project. Docker attaches its gateway link to containers with ports, to report the ports. */
+  /** Marks a project's network that reports ports. Earlier releases report them only on such a network. */
   readonly reportsPorts?: true;
   readonly bridge: string;
   /** Defaults to the overlay's MTU. */
@@ -61,6 +61,15 @@ export interface GatewayRecord {
    * carries the container's ports has this field, once Docker has configured the container.
    */
   readonly link?: string | null;
+  /** The endpoint's position in Docker's order of the container's networks, if the container has several. */
+  readonly rank?: number;
+}
+
+/** A line that the driver has corrected in a container's /etc/hosts. */
+export interface HostsEntry {
+  /** The container's ID. */
+  readonly container: string;
+  readonly line: string;
 }
 
 /** A stored endpoint: one running container on one network. */
@@ -80,6 +89,8 @@ export interface EndpointRecord {
   readonly ports: readonly RecordedPort[];
   /** Set only while the endpoint is joined. */
   readonly gateway?: GatewayRecord;
+  /** Set only while the endpoint is joined. */
+  readonly hostsEntries?: readonly HostsEntry[];
   /** Unix time in milliseconds. */
   readonly createdAt: number;
 }

@@ -1,5 +1,6 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import {
+  compareIp,
   contains,
   type Family,
   formatPrefix,
@@ -10,6 +11,7 @@ import {
   overlaps,
   type Prefix,
   parsePrefix,
+  prefixSize,
 } from "../../lib/address.ts";
 
 /** An address range in use, with a description of the interface address or route that uses the range. */
@@ -25,6 +27,9 @@ const MIN_PREFIX_LENGTH = 2;
  * Docker allocates from it.
  */
 const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "fd01:e::/32"].map(parsePrefix);
+
+/** A range that is larger than necessary takes at most this fraction of the free addresses in its space. */
+const MAX_SHARE = 32n;
 
 const PRIVATE_SPACES = [...SPACES, ...["192.168.0.0/16", "fc00::/7"].map(parsePrefix)];
 
@@ -63,14 +68,51 @@ export function findFreeRange(
   family: Family = 4,
   pool: readonly Prefix[] = [],
 ): Prefix | undefined {
-  const spaces = pool.some(({ ip }) => ip.family === family) ? pool : SPACES;
   for (const length of lengths) {
-    for (const space of spaces) {
-      const found = space.ip.family === family && length >= space.length && findHighestFree(space, length, usedRanges);
+    for (const space of listSpaces(family, pool)) {
+      const found = length >= space.length && findHighestFree(space, length, usedRanges);
       if (found) return found;
     }
   }
   return undefined;
+}
+
+/**
+ * Returns a free IPv4 range whose prefix length is between `preferredLength` and `maxLength`. Ranges shrink as their
+ * space fills, so that a small pool still has room for many networks.
+ */
+export function findSharedRange(
+  preferredLength: number,
+  maxLength: number,
+  usedRanges: readonly UsedRange[],
+  pool: readonly Prefix[] = [],
+): Prefix | undefined {
+  for (const space of listSpaces(4, pool)) {
+    const maxSize = countFree(space, usedRanges) / MAX_SHARE;
+    for (let length = Math.max(space.length, Math.min(preferredLength, maxLength)); length <= maxLength; length++) {
+      if (length < maxLength && prefixSize({ ip: space.ip, length }) > maxSize) continue;
+      const found = findHighestFree(space, length, usedRanges);
+      if (found !== undefined) return found;
+    }
+  }
+  return undefined;
+}
+
+function listSpaces(family: Family, pool: readonly Prefix[]): Prefix[] {
+  const hasFamily = ({ ip }: Prefix): boolean => ip.family === family;
+  return (pool.some(hasFamily) ? pool : SPACES).filter(hasFamily);
+}
+
+function countFree(space: Prefix, usedRanges: readonly UsedRange[]): bigint {
+  const used = usedRanges.flatMap(({ prefix }) => (overlaps(prefix, space) ? networkPrefix(prefix) : []));
+  let free = prefixSize(space);
+  let enclosing: Prefix | undefined;
+  for (const prefix of used.sort((a, b) => compareIp(a.ip, b.ip) || a.length - b.length)) {
+    if (enclosing !== undefined && overlaps(enclosing, prefix)) continue;
+    enclosing = prefix;
+    free -= prefixSize(prefix);
+  }
+  return free > 0n ? free : 0n;
 }
 
 function findHighestFree(space: Prefix, length: number, usedRanges: readonly UsedRange[]): Prefix | undefined {

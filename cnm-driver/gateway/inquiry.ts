@@ -37,6 +37,12 @@ export class DockerInquiry {
     return endpoints.some((each) => own.some(({ id }) => id === each.id) && precedes(each, { ...rival, isInternal }));
   }
 
+  /** Returns the IDs of a container's endpoints, starting with the one that Docker prefers as the gateway. */
+  async listInOrder({ id }: EndpointRecord): Promise<string[] | undefined> {
+    const endpoints = (await this.#findContainer(id))?.endpoints;
+    return endpoints?.toSorted((a, b) => (precedes(a, b) ? -1 : 1)).map((each) => each.id);
+  }
+
   async #findContainer(endpoint: string | undefined): Promise<EngineContainer | undefined> {
     this.#nextList ??= this.#list();
     return (await this.#nextList).find(({ endpoints }) => endpoints.some(({ id }) => id === endpoint));

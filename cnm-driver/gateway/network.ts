@@ -2,9 +2,10 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import type { Services } from "../../lib/services.ts";
 import { type Engine, type EngineNetwork, MANAGED } from "../engine.ts";
-import { BRIDGE as BRIDGE_NAME, ICC } from "../network-options.ts";
+import { BRIDGE as BRIDGE_NAME, ICC, IFACE_PREFIX } from "../network-options.ts";
 import type { DockerOverlay } from "../overlay.ts";
 import type { NetworkRecord } from "../record.ts";
+import type { DockerStore } from "../store.ts";
 
 /** The name of the network, and of its bridge, that Docker attaches to a container without a gateway. */
 export const GATEWAY_NETWORK = "docker_gwbridge";
@@ -13,8 +14,20 @@ export const GATEWAY_NETWORK = "docker_gwbridge";
  * It avoids the addresses that cloud providers and DNS caches use.
  */
 const SUBNET = "169.254.212.0/22";
+/** Names the link `gw0` in the container, which leaves `eth1` to the container's second network. */
+const LINK_PREFIX = "gw";
 /** Docker's API is unavailable while the engine starts its containers, so a Join call cannot wait indefinitely. */
 const WAIT_MS = 10_000;
+
+/** Returns true if the network's containers get a gateway link if they have ports, so that Docker reports the ports. */
+export function reportsPorts(network: NetworkRecord | undefined): boolean {
+  if (network === undefined) return false;
+  const { isLocal, internal, hostBinding, isolated, masquerade, pools } = network;
+  // Docker applies the options of its gateway network, which publishes on all addresses, masquerades and has only IPv4.
+  const fitsGateway =
+    hostBinding === undefined && !isolated && masquerade && pools.some(({ pool }) => !pool.includes(":"));
+  return network.reportsPorts === true || (isLocal !== true && !internal && fitsGateway);
+}
 
 /** Returns the gateway network if the agent created it. */
 export function findOwnGatewayNetwork(networks: readonly EngineNetwork[]): EngineNetwork | undefined {
@@ -40,52 +53,74 @@ export class GatewayNetwork {
   readonly #dependencies: GatewayNetworkDependencies;
   /** True if waiting is pointless: the creation has failed or timed out, or an existing network has another bridge. */
   #isUnavailable = false;
-  /** The bridge appears before Docker can use the network. */
-  #isCreating = false;
+  /** The bridge appears before Docker can use the network, and disappears after Docker has stopped using it. */
+  #isChanging = false;
+  /** True once a container outside a project has needed the network. Other hosts do not get the network. */
+  #isRequested = false;
 
   constructor(dependencies: GatewayNetworkDependencies) {
     this.#dependencies = dependencies;
   }
 
-  /** Returns true once the bridge exists. `requestPass` must lead to a call of {@link reconcile}. */
-  async wait(requestPass: () => void): Promise<boolean> {
+  /** Returns true once the bridge exists for a container on `network`. `requestPass` must lead to {@link reconcile}. */
+  async wait(network: NetworkRecord, requestPass: () => void): Promise<boolean> {
     const { kernel, clock } = this.#dependencies;
-    const exists = (): boolean => !this.#isCreating && kernel.link(GATEWAY_NETWORK) !== undefined;
+    const exists = (): boolean => !this.#isChanging && kernel.link(GATEWAY_NETWORK) !== undefined;
+    this.#isRequested ||= network.reportsPorts !== true;
     if (exists()) return true;
     requestPass();
     if (!(await pollUntil(clock, WAIT_MS, () => this.#isUnavailable || exists()))) this.#isUnavailable = true;
     return exists();
   }
 
-  /** The network stays while the cluster has a project, which saves time at each start of the project. */
+  /** An idle network stays after a request, and while the cluster has a project, which saves time at each start. */
   async reconcile(
     listed: readonly EngineNetwork[],
-    records: readonly NetworkRecord[],
+    store: Pick<DockerStore, "networks" | "network" | "endpoints">,
     overlays: readonly DockerOverlay[],
   ): Promise<void> {
-    const { engine, kernel, log } = this.#dependencies;
-    const isNeeded = records.some(({ reportsPorts }) => reportsPorts === true);
-    const own = findOwnGatewayNetwork(listed);
-    if (own && !isNeeded && overlays.every(({ project }) => project === undefined) && !isGatewayNetworkInUse(kernel)) {
-      await engine.remove(own.id);
-      log.info("Docker network removed", { network: own.id.slice(0, 12) });
-    }
     const existing = listed.find(({ name }) => name === GATEWAY_NETWORK);
+    const own = findOwnGatewayNetwork(listed);
     this.#isUnavailable = existing !== undefined && existing.options[BRIDGE_NAME] !== GATEWAY_NETWORK;
-    if (!isNeeded || existing !== undefined) return;
+    const isNeeded =
+      this.#isRequested ||
+      store.networks().some((record) => record.reportsPorts === true) ||
+      // After an upgrade, such a container needs the network at its next start, when Docker's API may be unavailable.
+      store.endpoints().some(({ network, ports }) => ports.length > 0 && reportsPorts(store.network(network)));
+    const isUnwanted = !isNeeded && overlays.every(({ project }) => project === undefined);
+    const mustRemove =
+      own !== undefined &&
+      (isUnwanted || own.options[IFACE_PREFIX] !== LINK_PREFIX) &&
+      // Docker may be about to attach the link for a joined endpoint.
+      store.endpoints().every(({ gateway }) => gateway === undefined) &&
+      !isGatewayNetworkInUse(this.#dependencies.kernel);
+    this.#isChanging = true;
+    try {
+      if (mustRemove) await this.#remove(own);
+      if (isNeeded && (mustRemove || existing === undefined)) await this.#create();
+    } finally {
+      this.#isChanging = false;
+    }
+  }
+
+  async #remove({ id }: EngineNetwork): Promise<void> {
+    await this.#dependencies.engine.remove(id);
+    this.#dependencies.log.info("Docker network removed", { network: id.slice(0, 12) });
+  }
+
+  async #create(): Promise<void> {
+    const { engine, kernel, log } = this.#dependencies;
     // A later Swarm uses the same network, and expects it to keep its containers apart.
     const canSeparate = kernel.sysctl("net/bridge/bridge-nf-call-iptables") === "1";
-    this.#isCreating = true;
     try {
       await engine.createBridge(GATEWAY_NETWORK, SUBNET, {
         [BRIDGE_NAME]: GATEWAY_NETWORK,
         [ICC]: String(!canSeparate),
+        [IFACE_PREFIX]: LINK_PREFIX,
       });
     } catch (error) {
       this.#isUnavailable = true;
       throw error;
-    } finally {
-      this.#isCreating = false;
     }
     log.info("Docker network created", { network: GATEWAY_NETWORK, subnets: [SUBNET] });
   }

@@ -128,13 +128,30 @@ export class GatewayTakeover {
   /** Returns true if nothing remains to do. */
   async #followUp(sandbox: string): Promise<boolean> {
     let result = this.#takeOver(sandbox);
+    const isRanked = result !== undefined && (await this.#learnOrder(sandbox));
     if (result?.rival !== undefined) {
       const own = this.#listMembers(sandbox).map(({ endpoint }) => endpoint);
       const outranks = await this.#dependencies.inquiry?.outranks(own, result.rival);
       result = outranks === undefined || this.#isStopped ? undefined : this.#takeOver(sandbox, outranks);
     }
     if (result === undefined) return false;
-    return (result.link === null || (await this.#learnPorts(sandbox))) && !result.isDraining;
+    return (result.link === null || (await this.#learnPorts(sandbox))) && !result.isDraining && isRanked;
+  }
+
+  /** Applies `gw_priority` and the Docker networks' names. Returns false while Docker has not reported them. */
+  async #learnOrder(sandbox: string): Promise<boolean> {
+    const { store, inquiry } = this.#dependencies;
+    const before = this.#listMembers(sandbox);
+    const unranked = before.find(({ gateway }) => gateway.rank === undefined);
+    if (before.length < 2 || unranked === undefined || inquiry === undefined) return true;
+    const order = await inquiry.listInOrder(unranked.endpoint);
+    const members = this.#listMembers(sandbox);
+    if (order === undefined || this.#isStopped || members.some(({ endpoint }) => !order.includes(endpoint.id)))
+      return false;
+    for (const { endpoint, gateway } of members)
+      store.putEndpoint({ ...endpoint, gateway: { ...gateway, rank: order.indexOf(endpoint.id) } });
+    if (this.#listMembers(sandbox)[0]?.endpoint.id !== members[0]?.endpoint.id) this.#takeOver(sandbox);
+    return true;
   }
 
   #takeOver(sandbox: string, outranks?: boolean): Routing | undefined {
@@ -239,7 +256,7 @@ export class GatewayTakeover {
     return this.#groupMembers(sandbox).get(sandbox) ?? [];
   }
 
-  /** Groups the members by sandbox. As in Docker, the network with the lowest name comes first. */
+  /** Groups the members by sandbox, with the carrier first. */
   #groupMembers(only?: string): Map<string, Member[]> {
     const { store } = this.#dependencies;
     const members = store.endpoints().flatMap((endpoint) => {
@@ -248,7 +265,18 @@ export class GatewayTakeover {
       const network = store.network(endpoint.network);
       return network === undefined ? [] : { sandbox, network, endpoint, gateway };
     });
-    members.sort((a, b) => compareText(a.network.overlay, b.network.overlay));
-    return Map.groupBy(members, ({ sandbox }) => sandbox);
+    const groups = Map.groupBy(members, ({ sandbox }) => sandbox);
+    for (const group of groups.values()) group.sort(compareMembers);
+    return groups;
   }
+}
+
+/** Until Docker has reported its order, assumes its default: dual-stack networks first, and then by name. */
+function compareMembers(a: Member, b: Member): number {
+  const rank = ({ gateway }: Member): number => gateway.rank ?? Number.MAX_SAFE_INTEGER;
+  return (
+    rank(a) - rank(b) ||
+    b.endpoint.addresses.length - a.endpoint.addresses.length ||
+    compareText(a.network.overlay, b.network.overlay)
+  );
 }

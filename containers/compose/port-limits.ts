@@ -47,15 +47,15 @@ function describeLimit(service: string, ipv6Clients: string | undefined, cause: 
 /** Returns the reason if the dcos driver provides a gateway on the network. */
 function findOwnGateway({ model, planned, existing, engine }: PortLimitInput, key: string): string[] {
   const { name = key, driver, external, internal, driver_opts: options } = model.networks[key] ?? {};
-  if (planned.some((network) => network.key === key)) {
+  if (driver === "dcos" || planned.some((network) => network.key === key)) {
     const isBound = internal !== true && String(options?.[HOST_BINDING] ?? "0.0.0.0") !== "0.0.0.0";
     return isBound ? [`network ${key} sets host_binding_ipv4`] : [];
   }
   // A bridge with the same name keeps the agent from creating the cluster network in Docker.
   if (external === true && engine?.networks.some((each) => each.name === name && each.driver !== "dcos")) return [];
   const shared = external === true ? existing.find((network) => network.name === name) : undefined;
-  const isOwnGateway = driver === "dcos" || (shared !== undefined && shared.project === undefined && !shared.internal);
-  return isOwnGateway ? [`network ${shared?.name ?? key} belongs to no prepared project`] : [];
+  const isOwnGateway = shared !== undefined && shared.subnet === undefined && !shared.internal;
+  return isOwnGateway ? [`network ${shared.name} has only IPv6`] : [];
 }
 
 /** Returns the reason if another driver provides a gateway on the network, but publishes no ports. */

@@ -92,7 +92,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
-    awaitGatewayNetwork: () => parts.gatewayNetwork.wait(() => parts.requestPass?.()),
+    awaitGatewayNetwork: (network) => parts.gatewayNetwork.wait(network, () => parts.requestPass?.()),
     notifyStateChanged: dependencies.notifyStateChanged,
     inquiry: new DockerInquiry(engine, clock),
   });

@@ -3,7 +3,7 @@ import { listNetworkRanges } from "../../../cluster/allocation/network-ranges.ts
 import type { OverlaySpec } from "../../../cluster/definition/kinds/overlay.ts";
 import type { Overlay, OverlayRange } from "../../../cluster/networks/cluster.ts";
 import { type FlatKeys, findFlatProblem } from "../../../cluster/networks/flat.ts";
-import { findFreeRange, type UsedRange } from "../../../cluster/networks/free-range.ts";
+import { findFreeRange, findSharedRange, type UsedRange } from "../../../cluster/networks/free-range.ts";
 import { type Access, findAccessProblem, pickClosedKeys } from "../../../cluster/networks/network-keys.ts";
 import {
   blockCount,
@@ -30,6 +30,8 @@ import { completeFlatKeys, readFlatOptions } from "./flat-plan.ts";
 const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
 /** An open network's automatic range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
 const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
+/** A closed network's automatic IPv4 range preferably has subnets for at least 128 nodes. */
+const CLOSED_NODE_BITS = 7;
 /** Defaults leave room for the cluster to grow by this factor. */
 const GROWTH_FACTOR = 4;
 /** A flat network is usually a /24, so more room for nodes would leave each node too few addresses. */
@@ -146,11 +148,12 @@ function planRange(
   }
   if (!hasOptions && (before !== undefined || isWanted === undefined)) return before;
   const nodeBits = Math.ceil(Math.log2(Math.max(4, nodes) * GROWTH_FACTOR));
-  // A cluster can have hundreds of closed networks, so their IPv4 ranges are no larger than necessary.
-  const preferredBits = isClosed && family === 4 ? nodeBits : Math.max(MIN_NODE_BITS[family], nodeBits);
+  // A cluster can have hundreds of closed networks, so their IPv4 ranges are smaller if addresses are scarce.
+  const isShared = isClosed && family === 4;
+  const preferredBits = Math.max(isShared ? CLOSED_NODE_BITS : MIN_NODE_BITS[family], nodeBits);
   const subnet =
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
-    chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], [preferredBits, nodeBits]);
+    chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], [preferredBits, nodeBits], isShared);
   // If the range is small, give each node a smaller subnet than the default.
   const dynamic = flat?.dynamic === undefined ? subnet : parsePrefix(flat.dynamic);
   const blockBits = flat === undefined ? nodeBits : Math.ceil(Math.log2(Math.max(4, nodes) * FLAT_GROWTH_FACTOR));
@@ -181,16 +184,19 @@ function chooseSubnet(
   { network, reserved, hostRanges, upstreams, pool, tried }: PlanInput,
   family: Family,
   nodeLength: number,
-  nodeBits: readonly number[],
+  nodeBits: readonly [preferred: number, min: number],
+  isShared: boolean,
 ): Prefix {
-  const lengths = nodeBits.map((bits) => Math.min(nodeLength, addressBits(family)) - bits);
+  const [preferred = 0, max = 0] = nodeBits.map((bits) => Math.min(nodeLength, addressBits(family)) - bits);
   const used = [...listNetworkRanges(network), ...reserved, ...hostRanges, ...upstreams];
-  const subnet = findFreeRange(lengths, used, family, pool);
+  const subnet = isShared
+    ? findSharedRange(preferred, max, used, pool)
+    : findFreeRange([preferred, max], used, family, pool);
   if (subnet !== undefined) return subnet;
   if (pool.some(({ ip }) => ip.family === family)) {
     throw new NetError("exhausted", {
       tried,
-      said: `the network_pool setting has no free IPv${family} range of size /${lengths.at(-1)}`,
+      said: `the network_pool setting has no free IPv${family} range of size /${max}`,
       remedy: "remove unused networks, extend the pool with `dcos-net config set network_pool`, or specify the subnet",
     });
   }

@@ -38,6 +38,9 @@ class ScriptedEngine implements Engine {
   async apiVersion() {
     return "1.41";
   }
+  async dataRoot() {
+    return "/var/lib/docker";
+  }
   async create(spec: NetworkSpec) {
     this.created.push(spec);
   }

@@ -11,18 +11,23 @@ describe("findPortLimits", () => {
       api: {expose: [80], networks: {front: null, dcos: null}}
       mail: {ports: ["25:25"], networks: {bound: null}}
       job: {networks: {dcos: null}}
+      site: {ports: ["81:80"], networks: {team: null}}
     networks:
       front: {}
       outside: {external: true}
       dcos: {external: true, name: dcos}
+      team: {external: true}
       bound: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 192.0.2.1}}`);
-  const existing = [{ name: "dcos" }] as NetworkSpec[];
+  const existing = [
+    { name: "dcos", subnet6: "fd01:b::/64" },
+    { name: "team", subnet: "10.1.0.0/20" },
+  ] as NetworkSpec[];
   const { networks } = planNetworks({ model, project: "shop", existing, local: [], autoSubnet: false });
   const input = { model, planned: networks, existing, engine: undefined };
 
   it("names the services whose gateway is the driver", () => {
     expect(findPortLimits(input)).to.deep.equal([
-      "Docker and Traefik do not see the ports of service api, because network dcos belongs to no prepared project",
+      "Docker and Traefik do not see the ports of service api, because network dcos has only IPv6",
       "Docker and Traefik do not see the ports of service mail, " +
         "and IPv6 clients reach them only if the network has IPv6, because network bound sets host_binding_ipv4",
     ]);
