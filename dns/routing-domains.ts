@@ -15,9 +15,10 @@ const MAX_DOMAINS = 192;
 export function listRoutingDomains(zones: readonly Zone[], aliases: readonly Alias[]): Name[] {
   const served = zones.filter(({ name, countedAs }) => name !== "localhost" && countedAs === undefined);
   const names = new Set(["mesos", ...aliases.map(({ from }) => from), ...served.map(({ name }) => name)]);
-  const isReverse = (name: Name): number => Number(name.endsWith(".arpa"));
+  // Reverse zones are dropped first, starting with the smallest, of which one range can have 128.
+  const rank = (name: Name): number => (name.endsWith(".in-addr.arpa") ? name.split(".").length : Number(name.endsWith(".arpa")));
   return [...names]
     .filter((name) => !isBelow(name, names))
-    .sort((a, b) => isReverse(a) - isReverse(b))
+    .sort((a, b) => rank(a) - rank(b))
     .slice(0, MAX_DOMAINS);
 }

@@ -28,10 +28,8 @@ import type { NetworkRequest } from "../../api/networks.ts";
 import { completeFlatKeys, readFlatOptions } from "./flat-plan.ts";
 
 const DEFAULT_NODE_PREFIX = { 4: 24, 6: 80 } as const;
-/** An open network's automatic range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
+/** An automatic range preferably has subnets for at least 256 nodes (IPv4) or 65,536 nodes (IPv6). */
 const MIN_NODE_BITS = { 4: 8, 6: 16 } as const;
-/** A closed network's automatic IPv4 range preferably has subnets for at least 128 nodes. */
-const CLOSED_NODE_BITS = 7;
 /** Defaults leave room for the cluster to grow by this factor. */
 const GROWTH_FACTOR = 4;
 /** A flat network is usually a /24, so more room for nodes would leave each node too few addresses. */
@@ -150,7 +148,7 @@ function planRange(
   const nodeBits = Math.ceil(Math.log2(Math.max(4, nodes) * GROWTH_FACTOR));
   // A cluster can have hundreds of closed networks, so their IPv4 ranges are smaller if addresses are scarce.
   const isShared = isClosed && family === 4;
-  const preferredBits = Math.max(isShared ? CLOSED_NODE_BITS : MIN_NODE_BITS[family], nodeBits);
+  const preferredBits = Math.max(MIN_NODE_BITS[family], nodeBits);
   const subnet =
     (text === undefined ? before?.subnet : parseSubnet(text, family, tried)) ??
     chooseSubnet(input, family, length ?? DEFAULT_NODE_PREFIX[family], [preferredBits, nodeBits], isShared);

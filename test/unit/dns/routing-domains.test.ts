@@ -19,5 +19,6 @@ describe("routing domains", () => {
 
   it("omit only reverse zones to stay within the limit of systemd-resolved", () => {
     expect(domainsFor("9.0.0.0/9", "11.0.0.0/9")).to.include.members(FORWARD).and.have.length.below(256);
+    expect(domainsFor("10.64.0.0/17", "10.65.0.0/17", "10.66.0.0/16")).to.include("66.10.in-addr.arpa");
   });
 });

@@ -33,16 +33,29 @@ describe("planning a network", () => {
     expect(plan({ ipv4: false, ipv6: true })).to.have.keys("subnet6", "prefix6", "enabled", "closed");
   });
 
-  it("makes a closed network with a small range by default", () => {
+  it("makes a closed network with room for 256 nodes by default", () => {
     expect(plan({}, ["10.255.250.0/24"])).to.deep.equal({
-      subnet: "10.255.224.0/20",
+      subnet: "10.254.0.0/16",
       prefix: 24,
       enabled: true,
       closed: true,
     });
-    expect(plan({}, [], 5).subnet).to.equal("10.255.224.0/19");
+    expect(plan({}, [], 100).subnet).to.equal("10.254.0.0/15");
     expect(plan({ internal: true, project: "shop" })).to.include({ closed: true, internal: true, project: "shop" });
     expect(plan({ isolated: true })).to.have.keys("subnet", "prefix", "enabled", "isolated");
+  });
+
+  it("gives closed networks smaller ranges as the addresses run out", () => {
+    const listLengths = (count: number, pool: readonly string[], routes: readonly string[] = []) => {
+      const used = [...routes];
+      for (let index = 0; index < count; index++) used.push(plan({}, used, 3, pool).subnet ?? "");
+      const ranges = used.slice(routes.length);
+      const byLength = Map.groupBy(ranges, (range) => parsePrefix(range).length);
+      return Object.fromEntries([...byLength].map(([length, each]) => [length, each.length]));
+    };
+    expect(listLengths(97, ["10.64.0.0/12"])).to.deep.equal({ 17: 1, 18: 31, 19: 31, 20: 34 });
+    expect(listLengths(16, ["10.64.0.0/16"])).to.deep.equal({ 20: 16 });
+    expect(listLengths(40, [], ["10.0.0.0/8", "10.1.0.0/16"])).to.deep.equal({ 16: 33, 17: 7 });
   });
 
   it("selects ranges only from the pool", () => {
