@@ -10,6 +10,8 @@ import {
   whoServer,
   whoService,
 } from "../support/machine/compose-host.ts";
+import { buildLookupPrograms, LOOKUP_VOLUME, readSelfView, type SelfView } from "../support/machine/self-view.ts";
+import { startDocker } from "../support/manual/hosts.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
@@ -42,6 +44,60 @@ const OWN_ADDRESS = /(src|inet6|default via) ([\d.]+\.\d+|fd[\da-f:]+)/g;
 const STEPS = 6;
 const COMMANDS = ["up --detach --force-recreate", "restart --timeout 0", "stop", "start", "down"];
 const UP = "up --detach --remove-orphans";
+
+/** `web` and `db` have a gateway link, and `job` has only an internal network. */
+const OBSERVERS = {
+  web: { networks: ["front"], ports: ["8080:80"], hostname: "www", domainname: "shop.test" },
+  api: { networks: ["front"], extra_hosts: ["printer:192.0.2.9"], dns_search: ["shop.test"] },
+  db: { networks: ["front", "side"], expose: ["80"] },
+  job: { networks: ["back"] },
+};
+
+interface Difference {
+  readonly reason: string;
+  /** Matches `SERVICE SOURCE`. */
+  readonly source: RegExp;
+  readonly pattern: RegExp;
+  readonly replacement?: string;
+}
+
+/** The intended differences in a process's view. Each pattern is replaced on both sides, and empty lines are dropped. */
+const DIFFERENCES: readonly Difference[] = [
+  { reason: "the tunnel's headers need room", source: /links/, pattern: /mtu 1450/, replacement: "mtu 1500" },
+  {
+    reason: "Docker reports ports only through its gateway link, which is down and has no routes",
+    source: /^(web|db) (interfaces|links|addresses)/,
+    pattern: /^gw0($|: <BROADCAST,MULTICAST,M-DOWN> .*| inet 169\.254\..*)/,
+  },
+  {
+    reason: "Docker fails to add its own default route if one with the same metric exists",
+    source: /^(web|db) routes/,
+    pattern: /(?<=^default .*) metric (100|1100|1024)$/,
+  },
+  {
+    reason: "the bridge cannot answer neighbor solicitations for other nodes' IPv6 addresses, so those are routed",
+    source: /routes/,
+    pattern: /^fd01:e:[\da-f:]+\/(65 via|81 dev) .*/,
+  },
+  {
+    reason: "an internal network has routes to DNS and virtual IPs, and never Docker 20.10's unusable default route",
+    source: /^job routes/,
+    pattern: /^(default|11\.0\.0\.0\/8|198\.51\.100\.[123]) via .*/,
+  },
+];
+
+function hideDifferences(view: SelfView): SelfView {
+  const hide = (key: string, line: string): string =>
+    DIFFERENCES.filter(({ source }) => source.test(key)).reduce(
+      (text, { pattern, replacement = "" }) => text.replace(pattern, replacement),
+      line,
+    );
+  const entries = Object.entries(view).map(([key, lines]) => {
+    const kept = lines.map((line) => hide(key, line)).filter((line) => line !== "");
+    return [key, /interfaces|resolver/.test(key) ? kept : kept.sort()];
+  });
+  return Object.fromEntries(entries);
+}
 
 /** Returns edits of the file, each followed by `up`, and other commands. */
 function drawSteps(seed: number): Step[] {
@@ -208,8 +264,46 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       });
     }
 
+    /** Compares the view of each container's process after each event. */
+    async function compareSelfViews(front: object, flags = ""): Promise<void> {
+      const services = Object.entries(OBSERVERS).map(([name, each]) => [
+        name,
+        { ...each, restart: "always", volumes: [LOOKUP_VOLUME] },
+      ]);
+      const events = {
+        start: () => lab.compose(UP),
+        "network connect": () => lab.host.must(`docker network connect shop_side ${lab.idOf("web")}`),
+        "network disconnect": () => lab.host.must(`docker network disconnect shop_side ${lab.idOf("web")}`),
+        "container restart": () => lab.compose("restart --timeout 0"),
+        "Docker restart": async () => {
+          await lab.host.must("pid=$(pidof dockerd); kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done");
+          await startDocker(lab.host.machine);
+        },
+      };
+      await write(Object.fromEntries(services), { ...NETWORKS, front, side: {} });
+      const roles = new Map<string, string>();
+      const read = async () => hideDifferences(await readSelfView(lab, roles));
+      const expected = new Map<string, SelfView>();
+      for (const [title, run] of Object.entries(events)) {
+        await run();
+        expected.set(title, await read());
+      }
+      for (const library of ["glibc", "musl"])
+        expect(expected.get("start")?.[`api ${library}`]?.join("\n")).to.match(/^db IPv4: <db on shop_front> .*db.1/m);
+      await lab.compose("down");
+      await lab.manage(`prepare ${flags}`);
+      for (const [title, run] of Object.entries(events)) {
+        await run();
+        await retry(async () => expect(await read(), title).to.deep.equal(expected.get(title)));
+      }
+      // The comparison can wait, but an entry script reads the file at once.
+      const hosts = await lab.host.must("docker run --rm --network shop_front --hostname own busybox cat /etc/hosts");
+      expect(hosts).to.match(/^[\d.]+\town$/m);
+    }
+
     before(async () => {
       lab = await ComposeHost.start(program, engine);
+      await buildLookupPrograms(lab);
       await lab.host.must("ip link add lan0 up type veth peer name lan1; ip link set lan1 up");
     });
     afterEach(async () => {
@@ -222,6 +316,11 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       await compare([[SERVICES, UP]]);
       expect(await observe()).to.nested.include({ "web.answers.db": "db from web", "api.answers.db": "failed" });
     });
+
+    it("shows a process the same files, interfaces, routes and names", () => compareSelfViews({}));
+
+    it("shows a process the same with IPv6", () =>
+      compareSelfViews({ enable_ipv6: true, ipam: { config: [{ subnet: "fd00:46::/64" }] } }, "--auto-subnet"));
 
     it("follows a seeded sequence of edits and commands", () => compare([[SERVICES, UP], ...drawSteps(SEED)]));
 

@@ -7,6 +7,7 @@ import {
   HOST,
   outputOf,
   VISITOR,
+  whoServer,
   whoService,
 } from "../support/machine/compose-host.ts";
 import { startDocker } from "../support/manual/hosts.ts";
@@ -214,6 +215,57 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
       );
       const { findings } = JSON.parse((await lab.host.type("dcos-net status --json")).stdout);
       expect(findings).to.deep.equal([]);
+    });
+
+    it("are also reported on networks without a project", async () => {
+      const kinds = { closed: "", open: "--open", flat: "--subnet 172.20.0.0/24 --static 172.20.0.2" };
+      for (const [name, flags] of Object.entries(kinds))
+        await lab.host.must(`dcos-net network create ${name} ${flags}`);
+      await lab.host.machine.write("/run/site/serve", whoServer("site", "0.0.0.0:80"));
+      for (const network of ["dcos", ...Object.keys(kinds)]) {
+        const options = `--network ${network} --publish 8082:80 --expose 53/udp --volume /run/site:/site`;
+        await lab.host.must(`docker run --detach --name site --hostname site ${options} busybox sh /site/serve`);
+        expect(await lab.host.must("docker ps --format '{{.Ports}}'"), network)
+          .to.include("0.0.0.0:8082->80/tcp")
+          .and.include("53/udp");
+        await expectVisit(`${HOST[4]}:8082`, `^site ${VISITOR[4]}$`);
+        await expectVisit(`${HOST[6]}:8082`, "^site ");
+        expect(await lab.host.must("docker exec site busybox hostname -i"), network).to.match(/^[\d.]+\n$/);
+        await lab.host.must("docker rm --force site");
+      }
+    });
+
+    it("belong to the network that Docker prefers", async () => {
+      // The Docker network's name decides, not that of its cluster network.
+      await lab.host.must("docker network create --driver dcos --ipam-driver null --opt network=zone a_zone");
+      const cases = [["a_zone", "a_zone"], ...(engine.release < 28 ? [] : [["open", "--gw-priority 1 open"]])];
+      for (const [preferred, options] of cases) {
+        await lab.host.must(`
+          docker create --name site --network closed --publish 8082:80 --volume /run/site:/site busybox sh /site/serve
+          docker network connect ${options} site; docker start site`);
+        const format = `{{.NetworkSettings.Networks.${preferred}.IPAddress}}`;
+        const address = (await lab.host.must(`docker inspect --format '${format}' site`)).trim();
+        await retry(async () =>
+          expect(await lab.host.must(`docker exec site busybox ip route get ${VISITOR[4]}`)).to.include(
+            `src ${address} `,
+          ),
+        );
+        await expectVisit(`${HOST[4]}:8082`, `^site ${VISITOR[4]}$`);
+        await lab.host.must("docker rm --force site");
+      }
+    });
+
+    it("get a link that is not named eth after an earlier release created the gateway network", async () => {
+      await lab.host.must(`
+        systemctl stop dcos-net-agent; docker network rm docker_gwbridge
+        docker network create --label dcos-net.managed=true --subnet 169.254.212.0/22 \
+          --opt com.docker.network.bridge.name=docker_gwbridge docker_gwbridge
+        systemctl start dcos-net-agent`);
+      await retry(async () =>
+        expect(await lab.host.must("docker run --rm --network closed --expose 80 busybox busybox ip link"))
+          .to.include(" gw0@")
+          .and.not.include(" eth1@"),
+      );
     });
 
     /** Runs a script in a container of `web`'s role, and pauses the agent from Join until the script creates /out/go. */
