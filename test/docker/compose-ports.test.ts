@@ -223,14 +223,20 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
         await lab.host.must(`dcos-net network create ${name} ${flags}`);
       await lab.host.machine.write("/run/site/serve", whoServer("site", "0.0.0.0:80"));
       for (const network of ["dcos", ...Object.keys(kinds)]) {
-        const options = `--network ${network} --publish 8082:80 --expose 53/udp --volume /run/site:/site`;
+        const options = `--network ${network} --publish 8082:80 --expose 53/udp --label dcos.task=site --volume /run/site:/site`;
         await lab.host.must(`docker run --detach --name site --hostname site ${options} busybox sh /site/serve`);
         expect(await lab.host.must("docker ps --format '{{.Ports}}'"), network)
           .to.include("0.0.0.0:8082->80/tcp")
           .and.include("53/udp");
         await expectVisit(`${HOST[4]}:8082`, `^site ${VISITOR[4]}$`);
         await expectVisit(`${HOST[6]}:8082`, "^site ");
-        expect(await lab.host.must("docker exec site busybox hostname -i"), network).to.match(/^[\d.]+\n$/);
+        const address = await lab.host.must("docker exec site busybox hostname -i");
+        expect(address, network).to.match(/^[\d.]+\n$/);
+        // Clients in the cluster still connect to the container, not to the host's port.
+        if (network === "dcos" || network === "open") {
+          const query = "dig +short @198.51.100.1 site.docker.autoip.dcos.thisdcos.directory";
+          await retry(async () => expect(await lab.host.must(query), network).to.equal(address));
+        }
         await lab.host.must("docker rm --force site");
       }
     });
