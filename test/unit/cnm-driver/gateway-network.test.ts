@@ -23,7 +23,12 @@ const PROJECT: NetworkRecord = { ...TEAM, reportsPorts: true };
 
 describe("Docker's gateway network", () => {
   const buildListed = (labels: object, options: object) =>
-    ({ id: "b".repeat(64), name: GATEWAY_NETWORK, labels, options: { [BRIDGE]: GATEWAY_NETWORK, ...options } }) as EngineNetwork;
+    ({
+      id: "b".repeat(64),
+      name: GATEWAY_NETWORK,
+      labels,
+      options: { [BRIDGE]: GATEWAY_NETWORK, ...options },
+    }) as unknown as EngineNetwork;
   const [outdated, current] = [{}, { [IFACE_PREFIX]: "gw" }].map((each) => buildListed({ [MANAGED]: "true" }, each));
   const clock = fakeClock();
   let calls: string[];
@@ -39,7 +44,8 @@ describe("Docker's gateway network", () => {
 
   async function reconcile(listed: EngineNetwork | undefined, record: NetworkRecord, endpoint?: object) {
     calls = [];
-    const endpoints = endpoint === undefined ? [] : [{ network: record.id, ports: [], ...endpoint } as unknown as EndpointRecord];
+    const endpoints =
+      endpoint === undefined ? [] : [{ network: record.id, ports: [], ...endpoint } as unknown as EndpointRecord];
     const store = { networks: () => [record], network: () => record, endpoints: () => endpoints };
     await gateway.reconcile(listed === undefined ? [] : [listed], store, []);
     return calls;
