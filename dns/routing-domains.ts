@@ -16,7 +16,8 @@ export function listRoutingDomains(zones: readonly Zone[], aliases: readonly Ali
   const served = zones.filter(({ name, countedAs }) => name !== "localhost" && countedAs === undefined);
   const names = new Set(["mesos", ...aliases.map(({ from }) => from), ...served.map(({ name }) => name)]);
   // Reverse zones are dropped first, starting with the smallest, of which one range can have 128.
-  const rank = (name: Name): number => (name.endsWith(".in-addr.arpa") ? name.split(".").length : Number(name.endsWith(".arpa")));
+  const rank = (name: Name): number =>
+    name.endsWith(".in-addr.arpa") ? name.split(".").length : Number(name.endsWith(".arpa"));
   return [...names]
     .filter((name) => !isBelow(name, names))
     .sort((a, b) => rank(a) - rank(b))
