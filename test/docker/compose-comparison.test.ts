@@ -61,7 +61,7 @@ interface Difference {
   readonly replacement?: string;
 }
 
-/** The intended differences in a process's view. Each pattern is replaced on both sides, and empty lines are dropped. */
+/** The intended differences in a process's view. Each applies to both sides, and empty lines are dropped. */
 const DIFFERENCES: readonly Difference[] = [
   { reason: "the tunnel's headers need room", source: /links/, pattern: /mtu 1450/, replacement: "mtu 1500" },
   {

@@ -33,6 +33,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "cluster/rpc/tls-channel.ts": ["node:stream", "node:tls"],
   "cluster/trust/secret.ts": ["node:fs"],
   "cluster/trust/identity-key.ts": ["node:crypto"],
+  "cnm-driver/hosts-file.ts": ["node:fs"],
   "dns/own-endpoints.ts": ["node:os"],
   "dns/hosts.ts": ["node:dns/promises"],
   "dns/resolv-conf-file.ts": ["node:fs", "node:path"],

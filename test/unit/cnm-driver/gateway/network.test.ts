@@ -1,11 +1,11 @@
 import { expect } from "chai";
-import { type Engine, type EngineNetwork, MANAGED } from "../../../cnm-driver/engine.ts";
-import { GATEWAY_NETWORK, GatewayNetwork, reportsPorts } from "../../../cnm-driver/gateway/network.ts";
-import { BRIDGE, IFACE_PREFIX } from "../../../cnm-driver/network-options.ts";
-import type { EndpointRecord, NetworkRecord } from "../../../cnm-driver/record.ts";
-import { openFake } from "../../fake-kernel/kernel.ts";
-import { SILENT_LOG } from "../../support/cluster/definition.ts";
-import { fakeClock } from "../../support/fake-clock.ts";
+import { type Engine, type EngineNetwork, MANAGED } from "../../../../cnm-driver/engine.ts";
+import { GATEWAY_NETWORK, GatewayNetwork, reportsPorts } from "../../../../cnm-driver/gateway/network.ts";
+import { BRIDGE, IFACE_PREFIX } from "../../../../cnm-driver/network-options.ts";
+import type { EndpointRecord, NetworkRecord } from "../../../../cnm-driver/record.ts";
+import { openFake } from "../../../fake-kernel/kernel.ts";
+import { SILENT_LOG } from "../../../support/cluster/definition.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 
 /** The record of a cluster network without a project, as every release stores it. */
 const TEAM: NetworkRecord = {
