@@ -22,11 +22,14 @@ const WAIT_MS = 10_000;
 /** Returns true if the network's containers get a gateway link if they have ports, so that Docker reports the ports. */
 export function reportsPorts(network: NetworkRecord | undefined): boolean {
   if (network === undefined) return false;
-  const { isLocal, internal, hostBinding, isolated, masquerade, pools } = network;
+  const { isBound, isFlat, internal, hostBinding, isolated, masquerade, pools } = network;
   // Docker applies the options of its gateway network, which publishes on all addresses, masquerades and has only IPv4.
   const fitsGateway =
     hostBinding === undefined && !isolated && masquerade && pools.some(({ pool }) => !pool.includes(":"));
-  return network.reportsPorts === true || (isLocal !== true && !internal && fitsGateway);
+  // An open overlay is often a container's additional network, and Docker omits the ports from its calls for the later
+  // networks once it reports them. The driver needs them to restore addresses.
+  const isClosed = isBound === true || isFlat === true;
+  return network.reportsPorts === true || (isClosed && !internal && fitsGateway);
 }
 
 /** Returns the gateway network if the agent created it. */

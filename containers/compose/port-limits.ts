@@ -54,8 +54,8 @@ function findOwnGateway({ model, planned, existing, engine }: PortLimitInput, ke
   // A bridge with the same name keeps the agent from creating the cluster network in Docker.
   if (external === true && engine?.networks.some((each) => each.name === name && each.driver !== "dcos")) return [];
   const shared = external === true ? existing.find((network) => network.name === name) : undefined;
-  const isOwnGateway = shared !== undefined && shared.subnet === undefined && !shared.internal;
-  return isOwnGateway ? [`network ${shared.name} has only IPv6`] : [];
+  const isOwnGateway = shared !== undefined && !shared.internal && (!shared.closed || shared.subnet === undefined);
+  return isOwnGateway ? [`network ${shared.name} ${shared.closed ? "has only IPv6" : "is not closed"}`] : [];
 }
 
 /** Returns the reason if another driver provides a gateway on the network, but publishes no ports. */

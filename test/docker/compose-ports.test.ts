@@ -217,13 +217,13 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
       expect(findings).to.deep.equal([]);
     });
 
-    it("are also reported on networks without a project", async () => {
-      const kinds = { closed: "", open: "--open", flat: "--subnet 172.20.0.0/24 --static 172.20.0.2" };
+    it("are also reported on closed networks without a project", async () => {
+      const kinds = { closed: "", flat: "--subnet 172.20.0.0/24 --static 172.20.0.2" };
       for (const [name, flags] of Object.entries(kinds))
         await lab.host.must(`dcos-net network create ${name} ${flags}`);
       await lab.host.machine.write("/run/site/serve", whoServer("site", "0.0.0.0:80"));
-      for (const network of ["dcos", ...Object.keys(kinds)]) {
-        const options = `--network ${network} --publish 8082:80 --expose 53/udp --label dcos.task=site --volume /run/site:/site`;
+      for (const network of Object.keys(kinds)) {
+        const options = `--network ${network} --publish 8082:80 --expose 53/udp --volume /run/site:/site`;
         await lab.host.must(`docker run --detach --name site --hostname site ${options} busybox sh /site/serve`);
         expect(await lab.host.must("docker ps --format '{{.Ports}}'"), network)
           .to.include("0.0.0.0:8082->80/tcp")
@@ -232,11 +232,6 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
         await expectVisit(`${HOST[6]}:8082`, "^site ");
         const address = await lab.host.must("docker exec site busybox hostname -i");
         expect(address, network).to.match(/^[\d.]+\n$/);
-        // Clients in the cluster still connect to the container, not to the host's port.
-        if (network === "dcos" || network === "open") {
-          const query = "dig +short @198.51.100.1 site.docker.autoip.dcos.thisdcos.directory";
-          await retry(async () => expect(await lab.host.must(query), network).to.equal(address));
-        }
         await lab.host.must("docker rm --force site");
       }
     });
@@ -244,7 +239,7 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
     it("belong to the network that Docker prefers", async () => {
       // The Docker network's name decides, not that of its cluster network.
       await lab.host.must("docker network create --driver dcos --ipam-driver null --opt network=zone a_zone");
-      const cases = [["a_zone", "a_zone"], ...(engine.release < 28 ? [] : [["open", "--gw-priority 1 open"]])];
+      const cases = [["a_zone", "a_zone"], ...(engine.release < 28 ? [] : [["flat", "--gw-priority 1 flat"]])];
       for (const [preferred, options] of cases) {
         await lab.host.must(`
           docker create --name site --network closed --publish 8082:80 --volume /run/site:/site busybox sh /site/serve

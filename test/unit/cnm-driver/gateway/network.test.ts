@@ -12,6 +12,7 @@ const TEAM: NetworkRecord = {
   id: "a".repeat(64),
   overlay: "team",
   bridge: "d-team",
+  isBound: true,
   internal: false,
   isolated: false,
   masquerade: true,
@@ -51,10 +52,11 @@ describe("Docker's gateway network", () => {
     return calls;
   }
 
-  it("serves every cluster network whose options it can honor", () => {
-    expect(reportsPorts(TEAM)).to.equal(true);
+  it("serves every closed network whose options it can honor", () => {
+    const { isBound: _, ...open } = TEAM;
+    expect([TEAM, { ...open, isFlat: true as const }, open].map(reportsPorts)).to.deep.equal([true, true, false]);
     const pools = [{ pool: "fd00::/81", gateway: "fd00::1", aux: [] }];
-    const exceptions = [{ internal: true }, { isLocal: true }, { isolated: true }, { masquerade: false }] as const;
+    const exceptions = [{ internal: true }, { isolated: true }, { masquerade: false }] as const;
     for (const each of [...exceptions, { hostBinding: "192.0.2.1" }, { pools }])
       expect(reportsPorts({ ...TEAM, ...each }), JSON.stringify(each)).to.equal(false);
     expect(reportsPorts({ ...PROJECT, masquerade: false })).to.equal(true);

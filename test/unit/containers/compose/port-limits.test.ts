@@ -19,15 +19,15 @@ describe("findPortLimits", () => {
       team: {external: true}
       bound: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 192.0.2.1}}`);
   const existing = [
-    { name: "dcos", subnet6: "fd01:b::/64" },
-    { name: "team", subnet: "10.1.0.0/20" },
+    { name: "dcos", subnet: "9.0.0.0/8" },
+    { name: "team", subnet: "10.1.0.0/20", closed: true },
   ] as NetworkSpec[];
   const { networks } = planNetworks({ model, project: "shop", existing, local: [], autoSubnet: false });
   const input = { model, planned: networks, existing, engine: undefined };
 
   it("names the services whose gateway is the driver", () => {
     expect(findPortLimits(input)).to.deep.equal([
-      "Docker and Traefik do not see the ports of service api, because network dcos has only IPv6",
+      "Docker and Traefik do not see the ports of service api, because network dcos is not closed",
       "Docker and Traefik do not see the ports of service mail, " +
         "and IPv6 clients reach them only if the network has IPv6, because network bound sets host_binding_ipv4",
     ]);
