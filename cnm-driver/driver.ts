@@ -27,6 +27,8 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly serviceRanges?: (overlay: DockerOverlay) => readonly Prefix[];
   /** The `docker_address_order` setting. */
   readonly addressOrder?: "stable" | "round-robin";
+  /** Reads the `docker_reported_ports` setting. */
+  readonly reportedPorts?: NetworkDependencies["reportedPorts"];
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
   readonly findEngineRoot?: () => string | undefined;
   /** Creates a cluster network and resolves once this node has applied it. */
@@ -91,6 +93,7 @@ export class DockerDriver {
       sandboxes: this.sandboxes,
       gateways: this.gateways,
       hostnames: this.hostnames,
+      reportedPorts: dependencies.reportedPorts ?? (() => "projects"),
       awaitGatewayNetwork,
       checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),
       async createOverlay(request) {

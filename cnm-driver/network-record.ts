@@ -12,6 +12,7 @@ import {
 import { NetError } from "../lib/error.ts";
 import { BINDING_OPTIONS, checkBinding, readBinding, toBoundPools, toFlatField } from "./binding.ts";
 import { deriveMac } from "./endpoint-link.ts";
+import { canReportPorts, type ReportedPorts } from "./gateway/network.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
 import { type DockerOverlay, describePools, requireOverlay } from "./overlay.ts";
@@ -20,6 +21,17 @@ import type { CreateEndpointRequest, CreateNetworkRequest, PoolData } from "./re
 
 /** Builds a network record. Throws `invalid` if an overlay network's pools are not assigned to this node. */
 export function buildNetworkRecord(
+  request: CreateNetworkRequest,
+  overlays: readonly DockerOverlay[],
+  now: number,
+  reportedPorts: ReportedPorts,
+): NetworkRecord {
+  const record = describeNetwork(request, overlays, now);
+  const overlay = overlays.find(({ name }) => name === record.overlay);
+  return overlay && canReportPorts(record, overlay, reportedPorts) ? { ...record, reportsPorts: true } : record;
+}
+
+function describeNetwork(
   { network: id, options, pools }: CreateNetworkRequest,
   overlays: readonly DockerOverlay[],
   now: number,
@@ -37,9 +49,6 @@ export function buildNetworkRecord(
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),
   };
-  // Earlier releases report ports only with this mark. See `reportsPorts` in gateway/network.ts.
-  const canReportPorts = parsed.project !== undefined && !common.internal && hostBinding === undefined;
-  const reporting = canReportPorts && { reportsPorts: true as const };
   const boundTo = readBinding(parsed, pools, overlays);
   if (boundTo !== undefined) {
     const overlay = requireOverlay(overlays, boundTo);
@@ -47,7 +56,7 @@ export function buildNetworkRecord(
     checkClosedBridge(overlay, bridge);
     const boundFields = { overlay: overlay.name, isBound: true, bridge: bridge ?? overlay.bridge } as const;
     const layout = { ...toFlatField(overlay), ...(overlay.project !== undefined && { isOneSubnet: true as const }) };
-    return { ...common, ...boundFields, ...layout, ...reporting, foreignIpam: true, pools: toBoundPools(overlay) };
+    return { ...common, ...boundFields, ...layout, foreignIpam: true, pools: toBoundPools(overlay) };
   }
   if (overlayName === undefined && isHostLocal(overlays, pools)) {
     const shortId = id.slice(0, 12);
@@ -79,7 +88,6 @@ export function buildNetworkRecord(
   return {
     ...common,
     ...toFlatField(overlay),
-    ...reporting,
     overlay: overlay.name,
     bridge: bridge ?? overlay.bridge,
     foreignIpam,

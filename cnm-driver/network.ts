@@ -23,7 +23,7 @@ import {
 } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
-import { reportsPorts } from "./gateway/network.ts";
+import type { ReportedPorts } from "./gateway/network.ts";
 import type { GatewayTakeover } from "./gateway/takeover.ts";
 import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
@@ -64,6 +64,7 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly sandboxes: Sandboxes;
   readonly gateways: GatewayTakeover;
   readonly hostnames: OwnHostnames;
+  readonly reportedPorts: () => ReportedPorts;
   /** Resolves to true once Docker's gateway network exists, or to false if the host cannot have one now. */
   readonly awaitGatewayNetwork: (network: NetworkRecord) => Promise<boolean>;
   /** Creates a cluster network and returns the node's overlays once they include it. */
@@ -124,7 +125,7 @@ export class NetworkDriver {
   async recordNetwork(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
     const { store, kernel, clock } = this.#dependencies;
     const request = readCreateNetwork(body);
-    const record = buildNetworkRecord(request, overlays, clock.now());
+    const record = buildNetworkRecord(request, overlays, clock.now(), this.#dependencies.reportedPorts());
     const existing = store.network(record.id);
     checkNetworkConflict(store.networks(), record);
     const overlay = resolveOverlay(overlays, record);
@@ -252,7 +253,7 @@ export class NetworkDriver {
       resolveOverlay(this.#dependencies.overlays(), this.#requireNetwork(request));
     if (readOverlay().guard !== undefined) await awaitGuard(kernel, clock, readOverlay);
     const sandbox = readSandbox(body);
-    const wantsGatewayLink = sandbox && reportsPorts(this.#requireNetwork(request)) && hasExposedPorts(body);
+    const wantsGatewayLink = sandbox && this.#requireNetwork(request).reportsPorts && hasExposedPorts(body);
     const gateway =
       wantsGatewayLink &&
       (await awaitGatewayNetwork(this.#requireNetwork(request))) &&

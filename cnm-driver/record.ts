@@ -20,7 +20,7 @@ export interface NetworkRecord {
   readonly isFlat?: true;
   /** Marks a bound network of a project. Containers get the prefix length of the whole range, as on a flat network. */
   readonly isOneSubnet?: true;
-  /** Marks a project's network that reports ports. Earlier releases report them only on such a network. */
+  /** Docker attaches its gateway link to the network's containers with ports, to report the ports. */
   readonly reportsPorts?: true;
   readonly bridge: string;
   /** Defaults to the overlay's MTU. */

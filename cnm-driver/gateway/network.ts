@@ -19,17 +19,20 @@ const LINK_PREFIX = "gw";
 /** Docker's API is unavailable while the engine starts its containers, so a Join call cannot wait indefinitely. */
 const WAIT_MS = 10_000;
 
-/** Returns true if the network's containers get a gateway link if they have ports, so that Docker reports the ports. */
-export function reportsPorts(network: NetworkRecord | undefined): boolean {
-  if (network === undefined) return false;
-  const { isBound, isFlat, internal, hostBinding, isolated, masquerade, pools } = network;
+/** The networks on which Docker reports ports: those of projects, also other closed ones, or also open ones. */
+export type ReportedPorts = "projects" | "closed" | "all";
+
+/**
+ * Decides whether a new network's containers get a gateway link if they have ports. The link has side effects on a
+ * container's other networks, so an existing network never changes, and open overlays need the operator's consent.
+ */
+export function canReportPorts(network: NetworkRecord, overlay: DockerOverlay, scope: ReportedPorts): boolean {
+  const { internal, hostBinding, isolated, masquerade, pools } = network;
   // Docker applies the options of its gateway network, which publishes on all addresses, masquerades and has only IPv4.
-  const fitsGateway =
-    hostBinding === undefined && !isolated && masquerade && pools.some(({ pool }) => !pool.includes(":"));
-  // An open overlay is often a container's additional network, and Docker omits the ports from its calls for the later
-  // networks once it reports them. The driver needs them to restore addresses.
-  const isClosed = isBound === true || isFlat === true;
-  return network.reportsPorts === true || (isClosed && !internal && fitsGateway);
+  if (internal || hostBinding !== undefined) return false;
+  if (overlay.project !== undefined) return true;
+  const isSelected = scope === "all" || (scope === "closed" && overlay.closed === true);
+  return isSelected && !isolated && masquerade && pools.some(({ pool }) => !pool.includes(":"));
 }
 
 /** Returns the gateway network if the agent created it. */
@@ -58,8 +61,8 @@ export class GatewayNetwork {
   #isUnavailable = false;
   /** The bridge appears before Docker can use the network, and disappears after Docker has stopped using it. */
   #isChanging = false;
-  /** True once a container outside a project has needed the network. Other hosts do not get the network. */
-  #isRequested = false;
+  /** The overlays on which a container has needed the link. Only a project gets the network in advance. */
+  readonly #requested = new Set<string>();
 
   constructor(dependencies: GatewayNetworkDependencies) {
     this.#dependencies = dependencies;
@@ -69,7 +72,7 @@ export class GatewayNetwork {
   async wait(network: NetworkRecord, requestPass: () => void): Promise<boolean> {
     const { kernel, clock } = this.#dependencies;
     const exists = (): boolean => !this.#isChanging && kernel.link(GATEWAY_NETWORK) !== undefined;
-    this.#isRequested ||= network.reportsPorts !== true;
+    this.#requested.add(network.overlay);
     if (exists()) return true;
     requestPass();
     if (!(await pollUntil(clock, WAIT_MS, () => this.#isUnavailable || exists()))) this.#isUnavailable = true;
@@ -79,17 +82,18 @@ export class GatewayNetwork {
   /** An idle network stays after a request, and while the cluster has a project, which saves time at each start. */
   async reconcile(
     listed: readonly EngineNetwork[],
-    store: Pick<DockerStore, "networks" | "network" | "endpoints">,
+    store: Pick<DockerStore, "networks" | "endpoints">,
     overlays: readonly DockerOverlay[],
   ): Promise<void> {
     const existing = listed.find(({ name }) => name === GATEWAY_NETWORK);
     const own = findOwnGatewayNetwork(listed);
     this.#isUnavailable = existing !== undefined && existing.options[BRIDGE_NAME] !== GATEWAY_NETWORK;
-    const isNeeded =
-      this.#isRequested ||
-      store.networks().some((record) => record.reportsPorts === true) ||
-      // After an upgrade, such a container needs the network at its next start, when Docker's API may be unavailable.
-      store.endpoints().some(({ network, ports }) => ports.length > 0 && reportsPorts(store.network(network)));
+    const isUsed = (network: NetworkRecord): boolean =>
+      this.#requested.has(network.overlay) ||
+      overlays.some(({ name, project }) => name === network.overlay && project !== undefined) ||
+      // Such a container needs the network at its next start, when Docker's API may be unavailable.
+      store.endpoints(network.id).some(({ ports }) => ports.length > 0);
+    const isNeeded = store.networks().some((network) => network.reportsPorts === true && isUsed(network));
     const isUnwanted = !isNeeded && overlays.every(({ project }) => project === undefined);
     const mustRemove =
       own !== undefined &&

@@ -27,6 +27,12 @@ export const DOCKER_SETTINGS = {
       },
     }),
   }),
+  ...since("0.5.0", {
+    docker_reported_ports: choice(["projects", "closed", "all"], "closed", {
+      doc: "The cluster networks on which `docker ps` and Traefik see ports. An existing Docker network does not change.",
+      scope: "cluster-default",
+    }),
+  }),
 };
 
 declare module "../../agent/config/schema.ts" {

@@ -89,6 +89,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     // An internal cluster network behaves the same on all nodes, so the node's setting does not apply to it.
     serviceRanges: ({ internal }) =>
       internal === true || config.docker_internal_services === "on" ? listServiceRanges(config) : [],
+    reportedPorts: () => config.docker_reported_ports,
     addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,

@@ -217,13 +217,14 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
       expect(findings).to.deep.equal([]);
     });
 
-    it("are also reported on closed networks without a project", async () => {
+    it("are also reported on networks without a project", async () => {
       const kinds = { closed: "", flat: "--subnet 172.20.0.0/24 --static 172.20.0.2" };
       for (const [name, flags] of Object.entries(kinds))
         await lab.host.must(`dcos-net network create ${name} ${flags}`);
+      await lab.host.must("dcos-net config set docker_reported_ports all; dcos-net network create open --open");
       await lab.host.machine.write("/run/site/serve", whoServer("site", "0.0.0.0:80"));
-      for (const network of Object.keys(kinds)) {
-        const options = `--network ${network} --publish 8082:80 --expose 53/udp --volume /run/site:/site`;
+      for (const network of [...Object.keys(kinds), "open"]) {
+        const options = `--network ${network} --publish 8082:80 --expose 53/udp --label dcos.task=site --volume /run/site:/site`;
         await lab.host.must(`docker run --detach --name site --hostname site ${options} busybox sh /site/serve`);
         expect(await lab.host.must("docker ps --format '{{.Ports}}'"), network)
           .to.include("0.0.0.0:8082->80/tcp")
@@ -232,8 +233,13 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
         await expectVisit(`${HOST[6]}:8082`, "^site ");
         const address = await lab.host.must("docker exec site busybox hostname -i");
         expect(address, network).to.match(/^[\d.]+\n$/);
+        // Clients in the cluster still connect to the container, not to the host's port.
+        const query = "dig +short @198.51.100.1 site.docker.autoip.dcos.thisdcos.directory";
+        if (network === "open") await retry(async () => expect(await lab.host.must(query)).to.equal(address));
         await lab.host.must("docker rm --force site");
       }
+      await lab.host.must("docker run --detach --name site --network dcos --publish 8082:80 busybox sleep 60");
+      expect(await lab.host.must("docker port site; docker rm --force site"), "an existing network").to.equal("site\n");
     });
 
     it("belong to the network that Docker prefers", async () => {

@@ -5,6 +5,6 @@ import { DOCKER_PORTS } from "../../../firewall/docker-gateway.ts";
 export function listRollbackEffects({ kernel }: RollbackContext): RollbackEffect[] {
   if (readTableOutline(kernel, DOCKER_PORTS.family, DOCKER_PORTS.name) === undefined) return [];
   const blocker =
-    "the earlier release cannot serve the published ports of running Compose projects; run `docker compose stop` in each project, and `docker compose start` after the rollback";
+    "the earlier release cannot serve the published ports of running Compose projects and closed networks; run `docker compose stop` in each project and stop other such containers, and start them after the rollback";
   return [{ blocker }];
 }

@@ -59,11 +59,13 @@ export function containerToTask(
   return taskShape(task, "");
 }
 
-/** On project networks, Docker reports the ports of its gateway link, but clients in the cluster use the overlay. */
+/** On cluster networks, Docker reports the ports of its gateway link, but clients in the cluster use the overlay. */
 function omitGatewayPorts(container: ContainerInspection, overlays: Pick<LocalOverlays, "find">): ContainerInspection {
   const addresses = containerAddresses(container);
-  const isClosed = addresses.length > 0 && addresses.every(({ address }) => overlays.find(address)?.closed === true);
-  return isClosed ? { ...container, NetworkSettings: { ...container.NetworkSettings, Ports: {} } } : container;
+  const isOwn = ({ address, network }: (typeof addresses)[number]): boolean =>
+    overlays.find(address)?.closed === true || container.NetworkSettings.Networks?.[network]?.hasDcosDriver === true;
+  const hasLink = addresses.length > 0 && addresses.every(isOwn);
+  return hasLink ? { ...container, NetworkSettings: { ...container.NetworkSettings, Ports: {} } } : container;
 }
 
 /** Docker does not report the driver's host ports, which are the only way to a container that is on no overlay. */

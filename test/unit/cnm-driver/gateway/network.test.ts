@@ -1,18 +1,19 @@
 import { expect } from "chai";
 import { type Engine, type EngineNetwork, MANAGED } from "../../../../cnm-driver/engine.ts";
-import { GATEWAY_NETWORK, GatewayNetwork, reportsPorts } from "../../../../cnm-driver/gateway/network.ts";
+import { canReportPorts, GATEWAY_NETWORK, GatewayNetwork } from "../../../../cnm-driver/gateway/network.ts";
 import { BRIDGE, IFACE_PREFIX } from "../../../../cnm-driver/network-options.ts";
+import type { DockerOverlay } from "../../../../cnm-driver/overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "../../../../cnm-driver/record.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
 import { SILENT_LOG } from "../../../support/cluster/definition.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
-/** The record of a cluster network without a project, as every release stores it. */
 const TEAM: NetworkRecord = {
   id: "a".repeat(64),
   overlay: "team",
   bridge: "d-team",
   isBound: true,
+  reportsPorts: true,
   internal: false,
   isolated: false,
   masquerade: true,
@@ -20,7 +21,12 @@ const TEAM: NetworkRecord = {
   pools: [{ pool: "10.1.0.128/25", gateway: "10.1.0.129", aux: [] }],
   createdAt: 0,
 };
-const PROJECT: NetworkRecord = { ...TEAM, reportsPorts: true };
+const PROJECT: NetworkRecord = { ...TEAM, overlay: "shop" };
+const OVERLAYS = [
+  { name: "shop", closed: true, project: "shop" },
+  { name: "team", closed: true },
+  { name: "dcos" },
+] as DockerOverlay[];
 
 describe("Docker's gateway network", () => {
   const buildListed = (labels: object, options: object) =>
@@ -47,19 +53,25 @@ describe("Docker's gateway network", () => {
     calls = [];
     const endpoints =
       endpoint === undefined ? [] : [{ network: record.id, ports: [], ...endpoint } as unknown as EndpointRecord];
-    const store = { networks: () => [record], network: () => record, endpoints: () => endpoints };
-    await gateway.reconcile(listed === undefined ? [] : [listed], store, []);
+    const store = { networks: () => [record], endpoints: () => endpoints };
+    await gateway.reconcile(
+      listed === undefined ? [] : [listed],
+      store,
+      OVERLAYS.filter(({ name }) => name === record.overlay),
+    );
     return calls;
   }
 
-  it("serves every closed network whose options it can honor", () => {
-    const { isBound: _, ...open } = TEAM;
-    expect([TEAM, { ...open, isFlat: true as const }, open].map(reportsPorts)).to.deep.equal([true, true, false]);
+  it("serves the selected networks whose options it can honor", () => {
+    const listServed = (scope: "projects" | "closed" | "all", options = {}) =>
+      OVERLAYS.filter((overlay) => canReportPorts({ ...TEAM, ...options }, overlay, scope)).map(({ name }) => name);
+    expect(listServed("projects")).to.deep.equal(["shop"]);
+    expect(listServed("closed")).to.deep.equal(["shop", "team"]);
+    expect(listServed("all")).to.deep.equal(["shop", "team", "dcos"]);
     const pools = [{ pool: "fd00::/81", gateway: "fd00::1", aux: [] }];
-    const exceptions = [{ internal: true }, { isolated: true }, { masquerade: false }] as const;
-    for (const each of [...exceptions, { hostBinding: "192.0.2.1" }, { pools }])
-      expect(reportsPorts({ ...TEAM, ...each }), JSON.stringify(each)).to.equal(false);
-    expect(reportsPorts({ ...PROJECT, masquerade: false })).to.equal(true);
+    for (const each of [{ isolated: true }, { masquerade: false }, { pools }])
+      expect(listServed("all", each), JSON.stringify(each)).to.deep.equal(["shop"]);
+    for (const each of [{ internal: true }, { hostBinding: "192.0.2.1" }]) expect(listServed("all", each)).to.be.empty;
   });
 
   it("is created only for a project or a container with ports", async () => {
@@ -67,6 +79,8 @@ describe("Docker's gateway network", () => {
     expect(await reconcile(current, TEAM)).to.deep.equal(["remove"]);
     expect(await reconcile(undefined, PROJECT)).to.deep.equal(["create gw"]);
     expect(await reconcile(undefined, TEAM, { ports: [{ hostPort: 80 }] })).to.deep.equal(["create gw"]);
+    const { reportsPorts: _, ...earlier } = TEAM;
+    expect(await reconcile(undefined, earlier, { ports: [{ hostPort: 80 }] })).to.deep.equal([]);
     const waiting = gateway.wait(TEAM, () => {});
     expect(await reconcile(undefined, TEAM)).to.deep.equal(["create gw"]);
     expect(await reconcile(current, TEAM)).to.deep.equal([]);
