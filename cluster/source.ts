@@ -141,7 +141,7 @@ export interface ClusterSource {
   probeTunnel?(id: string): Promise<string | undefined>;
   /** Returns the status of each task source. */
   taskSources(): readonly SourceReport[];
-  /** Returns the running Docker containers on this node, if `docker_tasks` is on. */
+  /** Returns this node's running Docker containers and its stopped Compose containers, if `docker_tasks` is on. */
   containers(): readonly ContainerInspection[];
   /** Undefined for a static cluster. */
   gossip(): GossipReport | undefined;

@@ -59,6 +59,8 @@ interface ClientState {
 }
 
 const NONE: readonly NetworkMember[] = [];
+/** In Swarm, `tasks.SERVICE` lists the replicas instead of the virtual IP. Here, the plain name already does. */
+const SWARM_PREFIX = "tasks.";
 
 /** Resolves container names, aliases and links within the networks of the querying container, as Docker does. */
 export class ShortNames {
@@ -106,10 +108,11 @@ export class ShortNames {
     return this.#byAddress.get(overlay, address).length > 0;
   }
 
-  /** Returns the client's networks for which the name could be `NAME`, or end in `.NETWORK`. */
+  /** Returns the client's networks for which the name could be `NAME` or `tasks.NAME`, or end in `.NETWORK`. */
   listCandidateNetworks(client: DnsClient, name: string): string[] {
+    const isPlain = !name.includes(".", name.startsWith(SWARM_PREFIX) ? SWARM_PREFIX.length : 0);
     const matches = ({ overlay, network }: Scope): boolean =>
-      !name.includes(".") || [overlay, network].some((suffix) => name.endsWith(`.${suffix.toLowerCase()}`));
+      isPlain || [overlay, network].some((suffix) => name.endsWith(`.${suffix.toLowerCase()}`));
     return this.#scopesOf(client).flatMap((scope) => (matches(scope) ? scope.overlay : []));
   }
 
@@ -133,6 +136,12 @@ export class ShortNames {
   /** Returns the containers that a name resolves to for a local container on these networks. */
   find(scopes: readonly Scope[], name: string): readonly NetworkMember[] {
     const wanted = normalize(name);
+    const found = this.#findNamed(scopes, wanted);
+    if (found.length > 0 || !wanted.startsWith(SWARM_PREFIX)) return found;
+    return this.#findNamed(scopes, wanted.slice(SWARM_PREFIX.length));
+  }
+
+  #findNamed(scopes: readonly Scope[], wanted: string): readonly NetworkMember[] {
     const found = this.#findExact(scopes, wanted);
     if (found.length > 0) return found;
     // Container names and network names may both contain dots, so any dot can be the separator.

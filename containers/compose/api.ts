@@ -4,7 +4,7 @@ import { strictObject } from "../../lib/formats/schema.ts";
 
 export const PROJECTS_PATH = "/v1/compose/projects";
 export const MAX_PROJECTS = 256;
-const MAX_ITEMS = 1024;
+export const MAX_ITEMS = 1024;
 
 const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,255}$/, "must consist of letters, digits, '.', '_' and '-'"));
 const text = v.pipe(v.string(), v.maxLength(4096));
@@ -23,6 +23,8 @@ const RECORD_FIELDS = {
   options: listOf(text),
   /** The services that this node runs. Absent if the project has no placement on this node. */
   here: v.optional(listOf(name)),
+  /** Set if `here` comes from the Compose file. Lists the services in `here` that the file ties to no host. */
+  unpinned: v.optional(listOf(name)),
   /** All services of the project when it was prepared. */
   defined: v.optional(listOf(name)),
   /** Docker's names of the networks that are meant to stay on each host. */
@@ -39,15 +41,31 @@ export const PROJECT_CHANGE = v.variant("action", [
 ]);
 export type ProjectChange = v.InferOutput<typeof PROJECT_CHANGE>;
 
+const CONTAINER_STATE = v.object({
+  service: text,
+  name: text,
+  /** `stopped` means by request. A container that Docker could not start is `created`, and has an `exitCode`. */
+  state: v.picklist(["created", "running", "restarting", "exited", "stopped"]),
+  /** Absent unless the container is running and has a health check. */
+  health: v.optional(v.picklist(["starting", "healthy", "unhealthy"])),
+  exitCode: v.optional(v.number()),
+  /** Set if the node's Compose files or environment file have changed since the container started. */
+  isOutdated: v.optional(v.boolean()),
+});
+export type ContainerState = v.InferOutput<typeof CONTAINER_STATE>;
+
 /** One project as one node has it. */
 export const PROJECT_STATE = v.object({
   project: text,
   /** Absent if the node runs containers of the project, but has no record of `prepare`. */
   directory: v.optional(text),
   here: v.optional(listOf(text)),
+  unpinned: v.optional(listOf(text)),
   defined: v.optional(listOf(text)),
   /** The numbers of running containers. */
   services: listOf(v.object({ name: text, running: v.number() })),
+  /** Absent in older releases. */
+  containers: v.optional(listOf(CONTAINER_STATE)),
   /** `digest` is absent if the file cannot be read. */
   files: listOf(v.object({ path: text, digest: v.optional(text) })),
 });

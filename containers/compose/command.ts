@@ -11,6 +11,8 @@ import { NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
 import { PROJECTS_PATH, type ProjectState, type ProjectsReport } from "./api.ts";
+import { answerDirectory } from "./gate-request.ts";
+import { builtInGate } from "./gates.ts";
 import type { LocalEngine } from "./port-limits.ts";
 import {
   type ClusterNetworks,
@@ -56,7 +58,10 @@ export function addCommands(program: Command, app: App): void {
   const compose = program.command("compose").description("run a Docker Compose project across hosts");
   withProjectOptions(compose.command("prepare"))
     .description("create a project's cluster networks and write a Compose override file that uses them")
-    .option("--here <service...>", "run only these services on this host (default: the recorded placement)")
+    .option(
+      "--here <service...>",
+      "run only these services on this host (default: the last list, or the file's constraints)",
+    )
     .addOption(
       new Option("--anywhere", "remove this host's placement, so that it can run every service").conflicts("here"),
     )
@@ -65,15 +70,20 @@ export function addCommands(program: Command, app: App): void {
     .action(async (directory: string | undefined, options: ComposeOptions) => {
       const { here, anywhere = false, local = [], autoSubnet = false } = options;
       const project = { ...toProjectOptions(app, directory, options), here, anywhere, local, autoSubnet };
-      const result = await prepareProject({ ...project, engine: await inspectEngine(app) }, connect(app, options));
+      const gateHost = { program: builtInGate(), answers: answerDirectory(app.inspectSettings().config.run_dir) };
+      const engine = await inspectEngine(app);
+      const result = await prepareProject({ ...project, engine, gateHost }, connect(app, options));
       print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
     });
   withApi(compose.command("status"))
-    .description("show where each service is placed and running, and whether the hosts' files differ")
+    .description("show each service's hosts, health and exit status, and whether the hosts' files differ")
     .argument("[directory]", "project directory (default: the current directory's project, or else all projects)")
     .option("-f, --file <file>", "show only the project with this Compose file (repeatable)", repeatable(String))
     .option("-p, --project-name <name>", "show only this project")
-    .addHelpText("after", "\nThe command exits with status 1 if the hosts' Compose files differ.")
+    .addHelpText(
+      "after",
+      "\nThe command exits with status 1 if a service has failed or the hosts' Compose files differ.",
+    )
     .action((directory: string | undefined, options: ComposeOptions) => showStatus(app, directory, options));
   withProjectOptions(compose.command("remove"))
     .description("undo `compose prepare`; fails if a host still uses the project's networks")
@@ -109,7 +119,7 @@ async function showStatus(app: App, directory: string | undefined, options: Comp
     });
   }
   show(app.out, json, status, formatComposeStatus);
-  if (status.projects.some(({ filesDiffer }) => filesDiffer)) app.exitCode = EXIT.bad;
+  if (status.projects.some(({ filesDiffer, failed }) => filesDiffer || failed.length > 0)) app.exitCode = EXIT.bad;
 }
 
 /** Only warnings depend on the result, and a project can be prepared while Docker is down. */
@@ -183,6 +193,7 @@ function formatResult({ project, dryRun, networks, files, here, command }: Proje
   if (changes.length === 0) return [`project ${project} has no cluster networks and no override file`];
   if (command === undefined || dryRun || networks.length === 0) return changes;
   const up = `${command.map(quoteWord).join(" ")} up --detach`;
+  if (here?.length === 0) return [...changes, `This host runs no service of project ${project}.`];
   return [
     ...changes,
     here === undefined

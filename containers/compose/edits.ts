@@ -5,13 +5,17 @@ import {
   fchownSync,
   fstatSync,
   fsyncSync,
+  mkdirSync,
   openSync,
+  readdirSync,
   realpathSync,
   renameSync,
+  rmdirSync,
   rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
+import { dirname } from "node:path";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/storage/text-file.ts";
 
@@ -20,6 +24,10 @@ export interface FileEdit {
   readonly path: string;
   readonly before: string | undefined;
   readonly after: string | undefined;
+  /** The mode of a new file. By default, the umask decides. */
+  readonly mode?: number;
+  /** Set if the file's directory exists only for such files, and is created and removed with them. */
+  readonly ownsDirectory?: boolean;
 }
 
 export function readLatin1(path: string): string | undefined {
@@ -32,20 +40,23 @@ export async function applyEdits(edits: readonly FileEdit[], finish: () => Promi
   const applied: FileEdit[] = [];
   try {
     for (const edit of edits) {
-      setContent(edit.path, edit.after);
+      setContent(edit, edit.after);
       applied.unshift(edit);
     }
     await finish();
   } catch (error) {
-    for (const { path, before } of applied) setContent(path, before);
+    for (const edit of applied) setContent(edit, edit.before);
     throw error;
   }
 }
 
-function setContent(path: string, content: string | undefined): void {
+function setContent({ path, mode, ownsDirectory }: FileEdit, content: string | undefined): void {
+  const directory = dirname(path);
   try {
+    if (ownsDirectory) mkdirSync(directory, { recursive: true });
     if (content === undefined) rmSync(path, { force: true });
-    else replace(existsSync(path) ? realpathSync(path) : path, Buffer.from(content, "latin1"));
+    else replace(existsSync(path) ? realpathSync(path) : path, Buffer.from(content, "latin1"), mode);
+    if (ownsDirectory && readdirSync(directory).length === 0) rmdirSync(directory);
   } catch (cause) {
     const isDenied = cause instanceof Error && "code" in cause && ["EACCES", "EPERM"].includes(String(cause.code));
     throw new NetError(isDenied ? "permission" : "io", { tried: `change ${path}`, said: messageOf(cause), cause });
@@ -53,7 +64,7 @@ function setContent(path: string, content: string | undefined): void {
 }
 
 /** Replaces a file atomically. Keeps the owner and mode, because `.env` files contain secrets. */
-function replace(path: string, content: Uint8Array): void {
+function replace(path: string, content: Uint8Array, mode: number | undefined): void {
   const previous = statSync(path, { throwIfNoEntry: false });
   const temporary = `${path}.dcos-net.part`;
   rmSync(temporary, { force: true });
@@ -64,7 +75,7 @@ function replace(path: string, content: Uint8Array): void {
       const { uid, gid } = fstatSync(descriptor);
       if (uid !== previous.uid || gid !== previous.gid) fchownSync(descriptor, previous.uid, previous.gid);
       fchmodSync(descriptor, previous.mode & 0o777);
-    }
+    } else if (mode !== undefined) fchmodSync(descriptor, mode);
     fsyncSync(descriptor);
     renameSync(temporary, path);
   } finally {

@@ -44,14 +44,6 @@ function findServiceLimits(name: string, service: ComposeService, here: readonly
       ({ kind, target, setting }) =>
         `service ${name} must run on the same host as ${kind} ${target}, because it uses ${setting}`,
     );
-  const awaited = Object.entries(Array.isArray(service.depends_on) ? {} : (service.depends_on ?? {})).flatMap(
-    ([other, { condition = "service_started" }]) =>
-      condition === "service_started" || (here?.includes(other) ?? true) ? [] : other,
-  );
-  if (awaited.length > 0)
-    warnings.push(
-      `service ${name} does not wait for ${awaited.join(", ")}, because depends_on has no effect across hosts`,
-    );
   if (listRemoteLinks(service, here).length > 0)
     warnings.push(
       `the override file repeats the links of service ${name}; run prepare again if you change them or rename the service`,

@@ -13,11 +13,19 @@ const options = v.nullish(v.record(v.string(), v.union([v.string(), v.number()])
 
 const endpoint = v.object({ ipv4_address: text, ipv6_address: text, link_local_ips: list });
 const mount = v.union([v.string(), v.object({ type: text, source: text, read_only: flag })]);
+const dependency = v.object({ condition: text, required: flag });
+const deploy = v.looseObject({
+  mode: text,
+  replicas: v.optional(v.unknown()),
+  placement: v.nullish(v.looseObject({ constraints: list })),
+});
 const service = v.object({
   image: text,
   build: v.optional(v.unknown()),
   scale: v.optional(v.unknown()),
-  depends_on: v.optional(v.union([v.array(v.string()), v.record(v.string(), v.object({ condition: text }))])),
+  depends_on: v.optional(v.union([v.array(v.string()), v.record(v.string(), dependency)])),
+  deploy: v.nullish(deploy),
+  profiles: list,
   networks: v.optional(v.record(v.string(), v.nullable(endpoint))),
   network_mode: text,
   pid: v.nullish(v.string()),

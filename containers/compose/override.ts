@@ -1,4 +1,5 @@
 import { Document, Scalar } from "yaml";
+import { formatGate, type Gate, type Gates } from "./gates.ts";
 import { listRemoteLinks } from "./limits.ts";
 import { type ComposeModel, listServiceNetworks } from "./model.ts";
 import type { PlannedNetwork } from "./plan.ts";
@@ -24,7 +25,8 @@ export interface OverrideHeader {
 /**
  * Returns the override file that moves `networks` to the dcos driver, and keeps all services off this host that are not
  * in `here`. Compose merges each entry with the user's file, so an entry should repeat nothing that an edit can change,
- * and should stay valid if the user deletes the original.
+ * and should stay valid if the user deletes the original. The entry of a service with remote links or dependencies
+ * cannot, so Compose then fails until the next `prepare`.
  */
 export function formatOverride(
   project: string,
@@ -32,18 +34,20 @@ export function formatOverride(
   networks: readonly PlannedNetwork[],
   dialect: Dialect,
   here?: readonly string[],
+  gates?: Gates,
 ): string {
-  const services = Object.keys(model.services)
+  const overrides = Object.keys(model.services)
     .map(
       (name) =>
         [
           name,
           here?.includes(name) === false
             ? disableService(name, model, dialect)
-            : overrideService(name, model, networks, here),
+            : { ...overrideService(name, model, networks, here), ...dependOnGates(name, gates?.list ?? []) },
         ] as const,
     )
     .filter(([, settings]) => Object.keys(settings).length > 0);
+  const services = [...overrides, ...(gates?.list.map((gate) => [gate.name, formatGate(gate, gates)] as const) ?? [])];
   const content = {
     networks: Object.fromEntries(networks.map((network) => [network.key, overrideNetwork(project, network, dialect)])),
     ...(services.length > 0 && { services: Object.fromEntries(services) }),
@@ -109,6 +113,17 @@ function overrideService(
   const links = listRemoteLinks(service, here);
   const spansHosts = listServiceNetworks(service).some((key) => networks.some((network) => network.key === key));
   return spansHosts && links.length > 0 ? { external_links: links } : {};
+}
+
+function dependOnGates(name: string, gates: readonly Gate[]): object {
+  const entries = gates
+    .filter(({ dependent }) => dependent === name)
+    .map((gate) => [
+      gate.name,
+      // Compose 1 has no optional dependencies, and rejects the key.
+      { condition: "service_completed_successfully", ...(!gate.isRequired && { required: false }) },
+    ]);
+  return entries.length === 0 ? {} : { depends_on: Object.fromEntries(entries) };
 }
 
 /**

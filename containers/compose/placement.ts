@@ -1,11 +1,12 @@
 import { NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import type { ProjectState, ProjectsReport } from "./api.ts";
+import type { FilePlacement } from "./constraints.ts";
 import { listCompanions } from "./limits.ts";
 import type { ComposeModel } from "./model.ts";
 
 export interface PlacementRequest {
-  /** The services to run on this host. By default, the recorded placement stays. */
+  /** The services to run on this host. By default, an earlier list stays, or else the Compose file decides. */
   readonly here: readonly string[] | undefined;
   /** Removes the recorded placement. */
   readonly anywhere: boolean;
@@ -14,24 +15,35 @@ export interface PlacementRequest {
 export interface Placement {
   /** Undefined if this host can run every service. */
   readonly here: readonly string[] | undefined;
+  /** Set if the Compose file has selected the services. Lists those that it ties to no host. */
+  readonly unpinned?: readonly string[];
   readonly warnings: readonly string[];
 }
 
 /**
- * Selects this host's services. `recorded` is the previous selection, and `isFilePlaced` tells whether the existing
- * override file has one. Throws a NetError if the selection cannot work.
+ * Selects this host's services. `previous` is the recorded selection, `isFilePlaced` tells whether the existing
+ * override file has one, and `declared` is the Compose file's. Throws a NetError if the selection cannot work.
  */
 export function planPlacement(
   model: ComposeModel,
   request: PlacementRequest,
-  recorded: readonly string[] | undefined,
+  previous: Pick<ProjectState, "here" | "unpinned"> | undefined,
   isFilePlaced: boolean,
+  declared?: FilePlacement,
 ): Placement {
   const names = Object.keys(model.services).sort();
-  const wanted = request.anywhere ? undefined : (request.here ?? recorded);
+  const wasDeclared = previous?.unpinned !== undefined;
+  const wanted = request.anywhere ? undefined : (request.here ?? (wasDeclared ? undefined : previous?.here));
   const tried = "select the services of this host";
   if (wanted === undefined) {
-    if (request.anywhere || !isFilePlaced) return { here: undefined, warnings: [] };
+    if (request.anywhere) return { here: undefined, warnings: [] };
+    if (declared !== undefined) {
+      requireCompanions(model, declared.here, tried, "give both services the same placement constraints");
+      return declared;
+    }
+    if (wasDeclared)
+      return { here: undefined, warnings: ["the file no longer places any service, so this host can run all of them"] };
+    if (!isFilePlaced) return { here: undefined, warnings: [] };
     throw new NetError("conflict", {
       tried,
       said: "the override file has a placement that this node did not record, so it may be a copy from another host",
@@ -48,10 +60,15 @@ export function planPlacement(
     });
   }
   const here = names.filter((name) => wanted.includes(name));
-  requireCompanions(model, here, tried);
+  requireCompanions(model, here, tried, "list both services after --here, or neither");
   const others = names.filter((name) => !here.includes(name));
   const isKept = request.here === undefined && others.length > 0;
-  return { here, warnings: isKept ? [`this host keeps its placement, and does not run ${others.join(", ")}`] : [] };
+  const warnings = isKept ? [`this host keeps its placement, and does not run ${others.join(", ")}`] : [];
+  if (declared !== undefined)
+    warnings.push(
+      "--here overrides the placement in the file; to use the file's, run prepare with --anywhere, and then without options",
+    );
+  return { here, warnings };
 }
 
 /** Warns about the services that were added or removed since the last `prepare`. `compose` starts Compose. */
@@ -61,7 +78,7 @@ export function listServiceChanges(
   keepsPlacement: boolean,
   compose: readonly string[],
 ): string[] {
-  const isPlaced = keepsPlacement && recorded?.here !== undefined;
+  const isPlaced = keepsPlacement && recorded?.here !== undefined && recorded.unpinned === undefined;
   const added = isPlaced ? defined.filter((name) => recorded.defined?.includes(name) === false) : [];
   const orphans = (recorded?.services ?? []).flatMap(({ name }) => (defined.includes(name) ? [] : name));
   const up = `${compose.map(quoteWord).join(" ")} up --detach --remove-orphans`;
@@ -89,7 +106,7 @@ export function listSharedPlacements(
   });
 }
 
-function requireCompanions({ services }: ComposeModel, here: readonly string[], tried: string): void {
+function requireCompanions({ services }: ComposeModel, here: readonly string[], tried: string, remedy: string): void {
   for (const name of here) {
     const missing = listCompanions(services[name] ?? {}).find(
       ({ kind, target }) => kind === "service" && !here.includes(target),
@@ -98,7 +115,7 @@ function requireCompanions({ services }: ComposeModel, here: readonly string[], 
     throw new NetError("invalid", {
       tried,
       said: `service ${name} must run on the same host as ${missing.target}, because it uses ${missing.setting}`,
-      remedy: `list both services after --here, or neither`,
+      remedy,
     });
   }
 }

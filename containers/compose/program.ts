@@ -17,6 +17,8 @@ export interface ComposeProgram {
   readonly isLegacy: boolean;
   /** Returns the output of `config`, with all profiles enabled. Throws a NetError with Compose's message. */
   config(directory: string, args: readonly string[]): Promise<string>;
+  /** Builds the images of these services. Returns Compose's message if it fails. */
+  build(directory: string, args: readonly string[], services: readonly string[]): Promise<string | undefined>;
   /** Returns true if the project, or a given service, has containers on this host. False if Docker is not running. */
   hasContainers(directory: string, args: readonly string[], services?: readonly string[]): Promise<boolean>;
 }
@@ -47,6 +49,13 @@ export async function findCompose(explicit: string | undefined, env: Environment
           tried: `read the project with \`${command.join(" ")} config\``,
           said: summarizeErrors(result.stderr) || `exit status ${result.status}`,
         });
+      },
+      async build(directory, args, services) {
+        const words = [...start, ...args, "build", ...services];
+        if ((await run(words, directory, env)).status === 0) return undefined;
+        // Compose refuses to use a Buildx that is too old for it, but Docker's classic builder needs none.
+        const { status, stderr } = await run(words, directory, { ...env, DOCKER_BUILDKIT: "0" });
+        return status === 0 ? undefined : summarizeErrors(stderr) || `exit status ${status}`;
       },
       async hasContainers(directory, args, services = []) {
         const result = await run(

@@ -4,8 +4,10 @@ import { NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import type { NetworkEntry, NetworkRequest, NetworkResult } from "../../overlay/api/networks.ts";
 import type { ProjectChange, ProjectRecord, ProjectsReport } from "./api.ts";
+import { declaresPlacement, listIgnoredKeys, readPlacement } from "./constraints.ts";
 import { applyEdits, type FileEdit, readLatin1 } from "./edits.ts";
 import { ensureClusterNetwork, planAction } from "./ensure.ts";
+import { findGateLimits, type Gate, type GateHost, listGates, locateContext, planContextEdits } from "./gates.ts";
 import { findLayout, type Layout, type ProjectSelection, planEdits } from "./layout.ts";
 import { findPlacementLimits } from "./limits.ts";
 import { type ComposeModel, parseModel } from "./model.ts";
@@ -50,6 +52,7 @@ export interface PrepareOptions extends ProjectOptions, PlacementRequest {
   readonly local: readonly string[];
   readonly autoSubnet: boolean;
   readonly engine: LocalEngine | undefined;
+  readonly gateHost: GateHost;
 }
 
 /** Writes the override file and creates the cluster networks. A failure leaves the project's files unchanged. */
@@ -59,23 +62,18 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
   const layout = findLayout(options, options.env, compose.isLegacy);
   const { model, project, args: originalArgs } = await loadProject(compose, layout, options);
   const existing = await cluster.list();
-  const report = await cluster.listProjects(options.here === undefined ? "self" : "all").catch((error: unknown) => {
-    // The agent of an earlier release keeps no records.
-    if (options.here === undefined && error instanceof NetError && error.code === "unsupported") return undefined;
-    throw error;
-  });
-  const recorded = report?.nodes.find(({ self }) => self)?.projects.find((each) => each.project === project);
-  const placement = planPlacement(
-    model,
-    options,
-    recorded?.here,
-    layout.generated.some(({ isPlaced }) => isPlaced),
-  );
-  const { here } = placement;
+  const { report, recorded, placement } = await findPlacement(model, project, layout, options, cluster);
+  const { here, unpinned } = placement;
+  const { program, answers } = options.gateHost;
+  const wanted = listGates(model, here);
+  const gates = { list: program === undefined ? [] : wanted, answers, context: locateContext(layout) };
   const { networks, localNetworks, warnings } = planNetworks({ model, project, existing, local, autoSubnet, here });
   const isNeeded = networks.length > 0 || here !== undefined;
-  const override = isNeeded ? formatOverride(project, model, networks, compose, here) : undefined;
-  const edits = planEdits(layout, override);
+  const override = isNeeded ? formatOverride(project, model, networks, compose, here, gates) : undefined;
+  const edits = [
+    ...planContextEdits(layout, gates.list.length > 0 ? program : undefined),
+    ...planEdits(layout, override),
+  ];
   const listed = layout.activation === "manual" ? [...layout.files, ...(override ? [layout.overrideFile] : [])] : [];
   const args = [...commonArguments(options), ...listed.flatMap((path) => ["--file", path])];
 
@@ -93,7 +91,8 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
     !needsDown && moved.length > 0 && (await compose.hasContainers(layout.directory, originalArgs, moved));
   const { directory, files, overrideFile } = layout;
   const defined = Object.keys(model.services).sort();
-  const record = { project, directory, files, overrideFile, ...listOptions(options), here, defined, localNetworks };
+  const paths = { directory, files, overrideFile };
+  const record = { project, ...paths, ...listOptions(options), here, unpinned, defined, localNetworks };
   await ensureAll(true);
   if (!dryRun) {
     await applyEdits(edits, async () => {
@@ -103,6 +102,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
         await cluster.changeProject(isNeeded ? { action: "record", ...record } : { action: "forget", project });
     });
   }
+  const buildWarnings = dryRun ? [] : await buildGates(compose, directory, args, gates.list);
   const isKept = override !== undefined && !edits.some(({ path }) => path === layout.overrideFile);
   return {
     project,
@@ -116,6 +116,9 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...placement.warnings,
       ...listServiceChanges(recorded, defined, options.here === undefined, [...compose.command, ...args]),
       ...listSharedPlacements(model, project, options.here ?? [], report),
+      ...listIgnoredKeys(model),
+      ...findGateLimits(wanted, options.gateHost, project, report),
+      ...buildWarnings,
       ...findPlacementLimits(model, here),
       ...findPortLimits({ model, planned: networks, existing, engine: options.engine, here }),
       ...findFileWarnings(layout, project, override !== undefined),
@@ -123,6 +126,37 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
     ...(here !== undefined && { here }),
     command: [...compose.command, ...args],
   };
+}
+
+async function findPlacement(
+  model: ComposeModel,
+  project: string,
+  layout: Layout,
+  options: PrepareOptions,
+  cluster: ClusterNetworks,
+) {
+  const isFilePlaced = layout.generated.some(({ isPlaced }) => isPlaced);
+  const needsRecords = options.here !== undefined || (!options.anywhere && declaresPlacement(model));
+  const report = await cluster.listProjects(needsRecords || isFilePlaced ? "all" : "self").catch((error: unknown) => {
+    // The agent of an earlier release keeps no records.
+    if (!needsRecords && error instanceof NetError && error.code === "unsupported") return undefined;
+    throw error;
+  });
+  const recorded = report?.nodes.find(({ self }) => self)?.projects.find((each) => each.project === project);
+  const placement = planPlacement(model, options, recorded, isFilePlaced, report && readPlacement(model, report));
+  return { report, recorded, placement };
+}
+
+/** Compose would build the images on demand, but not in `up --no-build`. Returns a warning if the build fails. */
+async function buildGates(
+  compose: ComposeProgram,
+  directory: string,
+  args: readonly string[],
+  gates: readonly Gate[],
+): Promise<string[]> {
+  const names = gates.map(({ name }) => name);
+  const error = names.length === 0 ? undefined : await compose.build(directory, args, names);
+  return error === undefined ? [] : [`cannot build ${names.join(", ")}, so \`up\` will try again: ${error}`];
 }
 
 /** Removes the project's cluster networks and undoes the file changes. Changes nothing if a network is in use. */
@@ -139,7 +173,8 @@ export async function removeProject(
     options.projectName ?? recorded ?? (await loadProject(compose, layout, options)).project,
   );
   // The files may belong to another project that runs from the same directory.
-  const edits = recorded === undefined || recorded === project ? planEdits(layout, undefined) : [];
+  const isOwner = recorded === undefined || recorded === project;
+  const edits = isOwner ? [...planEdits(layout, undefined), ...planContextEdits(layout, undefined)] : [];
   const owned = keepNetworks ? [] : await listOwnedNetworks(cluster, project);
   const deleteAll = async (isTrial: boolean): Promise<void> => {
     // Another host may be removing the project at the same time.

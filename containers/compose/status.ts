@@ -2,6 +2,7 @@ import { basename } from "node:path";
 import { table } from "../../agent/cli/output.ts";
 import { formatList } from "../../lib/log.ts";
 import type { ProjectState, ProjectsReport } from "./api.ts";
+import { describeState, hasFailed } from "./container-state.ts";
 
 /** The result of `compose status`, as printed with `--json`. */
 export interface ComposeStatus {
@@ -13,6 +14,8 @@ interface ProjectStatus {
   readonly project: string;
   /** True if two nodes have different Compose files, or if a node cannot read one of its files. */
   readonly filesDiffer: boolean;
+  /** The services with a container that is unhealthy, or that has ended with an error. */
+  readonly failed: readonly string[];
   readonly nodes: readonly (Omit<ProjectState, "project"> & { readonly id: string; readonly name: string })[];
 }
 
@@ -23,9 +26,16 @@ export function summarizeProjects({ nodes, unknown }: ProjectsReport, only?: rea
   const projects = groups.map(([project, group]) => {
     const digests = group.flatMap(({ files }) => (files.length === 0 ? [] : [files.map(({ digest }) => digest)]));
     const filesDiffer = new Set(digests.map(String)).size > 1 || digests.flat().includes(undefined);
-    return { project, filesDiffer, nodes: group.map(({ project: _, ...node }) => node) };
+    const failed = [...new Set(group.flatMap(listFailed))].sort();
+    return { project, filesDiffer, failed, nodes: group.map(({ project: _, ...node }) => node) };
   });
   return { projects: projects.sort((a, b) => (a.project < b.project ? -1 : 1)), unknown };
+}
+
+/** Ignores the containers that a service has left behind when it was moved or deleted. */
+function listFailed({ containers = [], here, defined }: ProjectState): string[] {
+  const current = containers.filter(({ service }) => (here ?? defined)?.includes(service) ?? true);
+  return current.filter(hasFailed).map(({ service }) => service);
 }
 
 /** Describes the services that a node runs although its project or its placement omits them. */
@@ -63,12 +73,15 @@ export function formatComposeStatus({ projects, unknown }: ComposeStatus): strin
   return [...(projects.length === 0 ? ["no Compose project uses the cluster's networks"] : sections), ...gaps];
 }
 
-function formatProject({ project, filesDiffer, nodes }: ProjectStatus): string[] {
-  const rows = nodes.flatMap(({ name: node, here, services }) => {
+function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus): string[] {
+  const older = nodes.flatMap(({ name, containers }) => (containers === undefined ? name : []));
+  const rows = nodes.flatMap(({ name: node, here, services, containers }) => {
     const running = new Map(services.map(({ name, running }) => [name, running]));
-    return [...new Set([...(here ?? []), ...running.keys()])].map((service) => {
+    const states = Map.groupBy(containers ?? [], ({ service }) => service);
+    return [...new Set([...(here ?? []), ...running.keys(), ...states.keys()])].map((service) => {
+      const state = [...new Set(states.get(service)?.map(describeState))].join(", ") || (containers ? "-" : "unknown");
       const placed = here === undefined ? "-" : here.includes(service) ? "yes" : "no";
-      return [service, node, placed, String(running.get(service) ?? 0)];
+      return [service, node, placed, String(running.get(service) ?? 0), state];
     });
   });
   rows.sort((a, b) => (a.join(" ") < b.join(" ") ? -1 : 1));
@@ -76,7 +89,11 @@ function formatProject({ project, filesDiffer, nodes }: ProjectStatus): string[]
     `project ${project}`,
     ...(rows.length === 0
       ? ["no service is placed or running"]
-      : table(["SERVICE", "NODE", "PLACED", "RUNNING"], rows)),
+      : table(["SERVICE", "NODE", "PLACED", "RUNNING", "STATE"], rows)),
+    ...(failed.length === 0
+      ? []
+      : [`Failed: ${formatList(failed)}. Run \`docker compose logs\` on the service's node.`]),
+    ...(older.length === 0 ? [] : [`The older release on ${formatList(older)} reports no health or exit status.`]),
     ...nodes.flatMap(describeMisplaced),
     ...describeUnplaced(nodes),
     ...formatFiles(nodes, filesDiffer),

@@ -75,7 +75,7 @@ export interface Source {
   readonly containerPrefix?: string;
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */
   authority?(): SourceAuthority;
-  /** Returns the running Docker containers, even those that are not tasks. The array changes only with them. */
+  /** Returns Docker's running containers and its stopped Compose containers. The array changes only with them. */
   containers?(): readonly ContainerInspection[];
   /** Returns the reported problems that affect only one task, such as an invalid label. */
   listTaskProblems?(): readonly NetError[];

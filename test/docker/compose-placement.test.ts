@@ -98,7 +98,7 @@ function testPlacement(program: string, engine: DockerEngine): void {
       await prepare(a, "--here db");
       expect(await prepare(b))
         .to.include("does not run db")
-        .and.include("web does not wait for db");
+        .and.not.include("does not wait");
       for (const words of ["up --detach", "restart", "down", "up --detach --force-recreate"]) {
         for (const host of [a, b]) await compose(host, words);
         const expected = words === "down" ? ["", ""] : ["db", "web"];
@@ -136,6 +136,13 @@ function testPlacement(program: string, engine: DockerEngine): void {
       expect(await b.must(`dcos-net compose status --file ${DIRECTORY}/compose.yaml`)).to.include("project shop");
       await edit(b, { ...SERVICES, web: WEB });
       expect(await readFailure(a, "dcos-net compose status")).to.include("The Compose files differ");
+    });
+
+    it("needs another `prepare` to rename a service that waits for another host", async () => {
+      await edit(b, { db: DB, site: WEB });
+      expect(await readFailure(b, `${program} up --detach`)).to.include("neither an image nor a build context");
+      await edit(b, { db: DB, web: WEB });
+      await prepare(b);
     });
 
     it("follows edits of the file without another `prepare`", async () => {

@@ -5,7 +5,7 @@ import { isReachable } from "../../../inventory/reachable.ts";
 import type { Workload } from "../../../inventory/workload.ts";
 import type { ProjectRecord } from "../api.ts";
 import { toClusterName } from "../names.ts";
-import type { LocalBridge } from "./rules.ts";
+import type { LocalBridge, UnplacedService } from "./rules.ts";
 import type { LocalService } from "./services.ts";
 
 /** Returns the other nodes on which a service's name resolves in the same cluster network, for each such service. */
@@ -54,6 +54,15 @@ export function findLocalBridges({ services, records, overlays, isOwnNetwork }: 
     const isAdded = record !== undefined && network.startsWith(`${service.project}_`);
     if (record?.localNetworks.includes(network) === true || !(isPlanned || isAdded)) return [];
     return { ...describeProject(service, record), network, services: group.map((use) => use.service.name), isPlanned };
+  });
+}
+
+/** The override file can keep a service off this node only if `prepare` has seen it. */
+export function findUnplaced(services: readonly LocalService[], records: readonly ProjectRecord[]): UnplacedService[] {
+  return services.flatMap((service) => {
+    const record = records.find(({ project }) => project === service.project);
+    const isUnplaced = record?.here !== undefined && record.defined?.includes(service.name) === false;
+    return isUnplaced ? { ...describeProject(service, record), service: service.name } : [];
   });
 }
 

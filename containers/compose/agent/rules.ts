@@ -31,9 +31,18 @@ export interface LocalBridge extends ProjectRef {
   readonly isPlanned: boolean;
 }
 
+/** A service that runs on a node whose placement was made without it. */
+export interface UnplacedService extends ProjectRef {
+  readonly service: string;
+}
+
 export interface ComposeObservations {
   readonly compose?:
-    | { readonly divided?: readonly DividedService[]; readonly localBridges?: readonly LocalBridge[] }
+    | {
+        readonly divided?: readonly DividedService[];
+        readonly localBridges?: readonly LocalBridge[];
+        readonly unplaced?: readonly UnplacedService[];
+      }
     | undefined;
 }
 
@@ -73,6 +82,21 @@ export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
           cause: `the network is local to this host, because ${reason}; ${formatList(services)} cannot reach the services on other hosts`,
           remedy: `stop the project with Compose's down command, run \`${formatPrepare(selection)}\`, and start the project with the command that it prints`,
           ...(isRecorded && { severity: "failing", impact: `project ${project} does not span hosts` }),
+        };
+      }
+    },
+  },
+  {
+    kind: "compose-unplaced",
+    severity: "degraded",
+    area: "application",
+    *find({ compose }) {
+      for (const { project, selection, service } of compose?.unplaced ?? []) {
+        yield {
+          object: `service ${service} of project ${project}`,
+          cause:
+            "the project did not have this service at its last `compose prepare`, so the service runs on every host that starts it",
+          remedy: `run \`${formatPrepare(selection)}\` on each host, and then Compose's up command with --remove-orphans`,
         };
       }
     },

@@ -1,6 +1,11 @@
 import { type ContainerInspection, containerName, isRunning } from "../../../inventory/adapters/docker/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { compareText } from "../../../lib/text/compare.ts";
+import type { ContainerState } from "../api.ts";
+import { GATE_LABEL } from "../gate-request.ts";
+
+/** A shell reports these for SIGINT, SIGKILL and SIGTERM. */
+const STOP_EXIT_CODES = [130, 137, 143];
 
 /** The running containers of one Compose service on this node. */
 export interface LocalService {
@@ -14,14 +19,42 @@ export interface LocalService {
   readonly networks: ReadonlyMap<string, string>;
 }
 
-/** Omits the containers of `compose run`, which do not have their service's name. */
-export function listLocalServices(containers: readonly ContainerInspection[]): LocalService[] {
-  const members = containers.flatMap((container) => {
+interface Member {
+  readonly project: string;
+  readonly name: string;
+  readonly container: ContainerInspection;
+}
+
+/** Omits gates, and the containers of `compose run`, which do not have their service's name. */
+export function listMembers(containers: readonly ContainerInspection[]): Member[] {
+  return containers.flatMap((container) => {
     const labels = container.Config.Labels ?? {};
     const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name } = labels;
-    const isMember = isRunning(container) && labels["com.docker.compose.oneoff"] !== "True";
+    const isMember = labels[GATE_LABEL] === undefined && labels["com.docker.compose.oneoff"] !== "True";
     return isMember && project && name ? { project, name, container } : [];
   });
+}
+
+/** `changedAt` is the Unix time in milliseconds at which the project's files last changed on this node. */
+export function toContainerState({ name: service, container }: Member, changedAt: number): ContainerState {
+  const { Status, Health, StartedAt = "", ExitCode: exitCode = 0, OOMKilled } = container.State;
+  const startedAt = Date.parse(StartedAt);
+  // A container that has never started has a time in year 1.
+  const isOutdated = startedAt > 0 && startedAt < changedAt;
+  const common = { service, name: containerName(container), ...(isOutdated && { isOutdated }) };
+  if (isRunning(container)) {
+    const health = (["starting", "healthy", "unhealthy"] as const).find((each) => each === Health?.Status);
+    return { ...common, state: "running", ...(health && { health }) };
+  }
+  if (Status === "created") return { ...common, state: "created", ...(exitCode !== 0 && { exitCode }) };
+  if (Status === "restarting") return { ...common, state: "restarting", exitCode };
+  // Only the exit status reveals a stop that this agent has not seen.
+  const isStopped = container.wasStopped || Status === "removing" || (STOP_EXIT_CODES.includes(exitCode) && !OOMKilled);
+  return { ...common, state: isStopped ? "stopped" : "exited", exitCode };
+}
+
+export function listLocalServices(containers: readonly ContainerInspection[]): LocalService[] {
+  const members = listMembers(containers).filter(({ container }) => isRunning(container));
   const groups = [...Map.groupBy(members, ({ project, name }) => `${project} ${name}`)];
   return groups
     .sort(([a], [b]) => compareText(a, b))

@@ -1,5 +1,6 @@
 import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import * as v from "valibot";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { callEveryNode, nodeName } from "../../../cluster/change-support.ts";
@@ -9,16 +10,19 @@ import type { Snapshot } from "../../../facts/view.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { NetError } from "../../../lib/error.ts";
 import { withTimeLimit } from "../../../lib/scheduling/time-limit.ts";
-import { PROJECT_STATE, type ProjectState, type ProjectsReport } from "../api.ts";
+import { compareText } from "../../../lib/text/compare.ts";
+import { MAX_ITEMS, PROJECT_STATE, type ProjectRecord, type ProjectState, type ProjectsReport } from "../api.ts";
 import { toClusterName } from "../names.ts";
-import { describeProject, findCopies, findLocalBridges } from "./problems.ts";
+import { answerGates } from "./gates.ts";
+import { describeProject, findCopies, findLocalBridges, findUnplaced } from "./problems.ts";
 import { ProjectRecords } from "./records.ts";
 import type { ComposeObservations, DividedService } from "./rules.ts";
-import { type LocalService, listLocalServices } from "./services.ts";
+import { type LocalService, listLocalServices, listMembers, toContainerState } from "./services.ts";
 
 const DESCRIBE_PROJECTS = defineMethod({
   name: "compose.describe",
-  request: v.object({ withFiles: v.boolean() }),
+  // Older releases ignore `project`, and describe all projects.
+  request: v.object({ withFiles: v.boolean(), project: v.optional(v.string()) }),
   response: v.array(PROJECT_STATE),
 });
 
@@ -53,16 +57,18 @@ export class ComposeProjects {
     this.records = new ProjectRecords(files, config.state_dir, (problem) =>
       log.warn("cannot read the records of Compose projects", { problem }),
     );
-    own(source.rpc.handle(DESCRIBE_PROJECTS, ({ withFiles }) => this.#describe(withFiles)));
+    own(source.rpc.handle(DESCRIBE_PROJECTS, ({ withFiles, project }) => this.#describe(withFiles, project)));
+    answerGates({ ...dependencies, gather: (project) => this.gather(undefined, project) });
   }
 
-  /** Collects the projects of one node, or of all nodes. */
-  async gather(node: string | undefined): Promise<ProjectsReport> {
+  /** Collects the projects of one node, or of all nodes. Nodes may omit the projects other than `project`. */
+  async gather(node: string | undefined, project?: string): Promise<ProjectsReport> {
     const { source, isStatic } = this.#dependencies;
     if (node !== undefined && node !== source.self.id)
       throw new NetError("invalid", { tried: "list Compose projects", said: "the parameter node must be self" });
     const isLocal = isStatic || node !== undefined;
-    const { answers, unknown } = await callEveryNode(source, DESCRIBE_PROJECTS, { withFiles: true }, isLocal);
+    const request = { withFiles: true, ...(project !== undefined && { project }) };
+    const { answers, unknown } = await callEveryNode(source, DESCRIBE_PROJECTS, request, isLocal);
     const nodes = answers.map(({ response, ...each }) => ({
       ...each,
       self: each.id === source.self.id,
@@ -82,6 +88,7 @@ export class ComposeProjects {
     return {
       divided: [...copies].flatMap(([service, nodes]) => this.#assess(service, nodes, services, copies) ?? []),
       localBridges: findLocalBridges({ services, records: this.records.list(), overlays, isOwnNetwork }),
+      unplaced: findUnplaced(services, this.records.list()),
     };
   }
 
@@ -94,12 +101,12 @@ export class ComposeProjects {
   ): DividedService | undefined {
     const { project, name: service, containers } = local;
     const record = this.records.list().find((each) => each.project === project);
-    const isPlaced = record?.here?.includes(service) === true;
+    const isPlaced = record !== undefined && isPinned(record, service);
     const others = isPlaced ? nodes.filter((node) => this.#isPlacedOn(node, local) === false) : nodes;
     if (others.length === 0) return undefined;
     const undivided = services.flatMap((each) => (each.project === project && !copies.has(each) ? each.name : []));
     const names = others.map((id) => nodeName(this.#dependencies.source, id));
-    const remaining = record?.here ?? undivided;
+    const remaining = record?.here?.filter((name) => isPlaced || name !== service) ?? undivided;
     return { ...describeProject(local, record), service, containers, nodes: names, isPlaced, remaining };
   }
 
@@ -116,30 +123,54 @@ export class ComposeProjects {
         () => {},
       );
     }
-    return known?.projects?.some((each) => each.project === project && each.here?.includes(name));
+    return known?.projects?.some((each) => each.project === project && isPinned(each, name));
   }
 
   /** Omits the projects that use no cluster network. */
-  #describe(withFiles: boolean): Promise<ProjectState[]> {
+  #describe(withFiles: boolean, only: string | undefined): Promise<ProjectState[]> {
     const { source } = this.#dependencies;
+    const members = Map.groupBy(listMembers(source.containers()), ({ project }) => project);
     const running = Map.groupBy(this.#listServices(source.containers()), ({ project }) => project);
     const owners = new Set(source.current()?.cluster.overlays.map(({ project }) => project));
     const records = new Map(this.records.list().map((record) => [record.project, record]));
-    const names = new Set([...records.keys(), ...running.keys().filter((name) => owners.has(toClusterName(name)))]);
+    const names = new Set([...records.keys(), ...members.keys().filter((name) => owners.has(toClusterName(name)))]);
     return Promise.all(
-      [...names].sort().map(async (project) => {
-        const { directory, here, defined, files = [] } = records.get(project) ?? {};
-        return {
-          project,
-          directory,
-          here,
-          defined,
-          services: (running.get(project) ?? []).map(({ name, containers }) => ({ name, running: containers.length })),
-          files: withFiles
-            ? await Promise.all(files.map(async (path) => ({ path, digest: await this.#digest(path) })))
-            : [],
-        };
-      }),
+      [...names]
+        .filter((name) => (only ?? name) === name)
+        .sort()
+        .map(async (project) => {
+          const record = records.get(project);
+          const { directory, here, unpinned, defined, files = [] } = record ?? {};
+          const changedAt = withFiles && record !== undefined ? await this.#findLastChange(record) : 0;
+          const containers = (members.get(project) ?? []).map((member) => toContainerState(member, changedAt));
+          return {
+            project,
+            directory,
+            here,
+            unpinned,
+            defined,
+            services: (running.get(project) ?? []).map(({ name, containers }) => ({
+              name,
+              running: containers.length,
+            })),
+            containers: containers.sort((a, b) => compareText(a.name, b.name)).slice(0, MAX_ITEMS),
+            files: withFiles
+              ? await Promise.all(files.map(async (path) => ({ path, digest: await this.#digest(path) })))
+              : [],
+          };
+        }),
+    );
+  }
+
+  /** Uses the inode's change time, because a copy can keep the modification time of its original. */
+  async #findLastChange({ directory, files, selection }: ProjectRecord): Promise<number> {
+    const envFile = selection.find((_, index) => selection[index - 1] === "--env-file");
+    const paths = [...files, envFile ?? join(files[0] === undefined ? directory : dirname(files[0]), ".env")];
+    const none = async (): Promise<number> => 0;
+    const read = (path: string) => stat(path).then((file) => (file.isFile() ? file.ctimeMs : 0), none);
+    const { clock } = this.#dependencies;
+    return Math.max(
+      ...(await Promise.all(paths.map((path) => withTimeLimit(READ_TIMEOUT_MS, read(path), clock, none)))),
     );
   }
 
@@ -154,4 +185,9 @@ export class ComposeProjects {
     const none = async (): Promise<undefined> => undefined;
     return withTimeLimit(READ_TIMEOUT_MS, read().catch(none), this.#dependencies.clock, none);
   }
+}
+
+/** A service that runs on a node only because the Compose file does not place it is no deliberate copy. */
+function isPinned({ here, unpinned }: Pick<ProjectState, "here" | "unpinned">, service: string): boolean {
+  return here?.includes(service) === true && unpinned?.includes(service) !== true;
 }

@@ -10,6 +10,9 @@ export interface ContainerInspection {
     readonly Status: string;
     readonly Pid?: number | undefined;
     readonly StartedAt?: string | undefined;
+    /** Also set if Docker could not start the container, whose status then remains `created`. */
+    readonly ExitCode?: number | undefined;
+    readonly OOMKilled?: boolean | undefined;
     readonly Health?: { readonly Status: string } | undefined;
   };
   readonly Config: {
@@ -32,6 +35,8 @@ export interface ContainerInspection {
   readonly sharesNetwork?: true;
   /** Set if the container can write to a volume or directory that exists only on this host. */
   readonly hasLocalData?: true;
+  /** Set if the source has seen that the container exited because Docker was asked to stop it. */
+  readonly wasStopped?: true;
   /** Set if the container has the environment that Mesos gives to an executor. */
   readonly isMesosExecutor?: true;
 }

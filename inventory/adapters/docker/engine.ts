@@ -3,6 +3,7 @@ import { openDockerClient } from "../../../lib/clients/docker.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { readMember, readString } from "../../../lib/formats/lenient-json.ts";
 import { isHostPath } from "../../../lib/host/path.ts";
+import { COMPOSE_SERVICE } from "../../identity.ts";
 import type { ContainerInspection } from "./container.ts";
 
 /** A container event. */
@@ -25,6 +26,8 @@ export interface EngineListener {
 export interface DockerEngine {
   /** Returns the IDs of running containers. */
   list(): Promise<readonly string[]>;
+  /** Returns the IDs of the Compose containers that have exited or have not started. */
+  listStopped?(): Promise<readonly string[]>;
   /**
    * Returns undefined if the container does not exist. A container that shares another container's network inherits its
    * addresses and ports.
@@ -72,6 +75,14 @@ class SocketEngine implements PodmanEngine {
   async list(): Promise<readonly string[]> {
     const containers = await this.#request("list containers", (docker, abortSignal) =>
       docker.listContainers({ abortSignal }),
+    );
+    return containers.map(({ Id }) => Id);
+  }
+
+  async listStopped(): Promise<readonly string[]> {
+    const filters = { label: [COMPOSE_SERVICE], status: ["created", "exited"] };
+    const containers = await this.#request("list stopped containers", (docker, abortSignal) =>
+      docker.listContainers({ all: true, filters, abortSignal }),
     );
     return containers.map(({ Id }) => Id);
   }
@@ -174,6 +185,8 @@ class SocketEngine implements PodmanEngine {
             Status: State.Status === "running" && State.Running === false ? "stopping" : State.Status,
             Pid: State.Pid,
             StartedAt: State.StartedAt,
+            ExitCode: State.ExitCode,
+            OOMKilled: State.OOMKilled,
             Health: State.Health && { Status: State.Health.Status },
           },
           Config: { Hostname, Labels, ExposedPorts, StopSignal },

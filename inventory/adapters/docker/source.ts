@@ -5,6 +5,7 @@ import { type Controller, startController, startTimer } from "../../../lib/sched
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import type { Services } from "../../../lib/services.ts";
 import type { ContainerReport } from "../../container.ts";
+import { COMPOSE_SERVICE } from "../../identity.ts";
 import { keyOfTask, type Task } from "../../task.ts";
 import type { LocalAgent } from "../agent.ts";
 import { findSharedAllocation, joinAllocation, type LocalAllocations } from "../nomad/docker-task.ts";
@@ -70,7 +71,9 @@ export class DockerSource implements Source {
   readonly #signals = new Map<string, Set<number>>();
   /** The start time of each signaled container when the event stream ended. It may restart unnoticed after that. */
   readonly #signaledStarts = new Map<string, string | undefined>();
-  /** Running and restarting containers by ID. */
+  /** The containers whose `stop` event has not been applied to an inspection yet. */
+  readonly #stops = new Set<string>();
+  /** Running and restarting containers, and all containers of Compose services, by ID. */
   readonly #containers = new Map<string, KnownContainer>();
   #listed: readonly ContainerInspection[] | undefined;
   #hasReported = false;
@@ -134,6 +137,7 @@ export class DockerSource implements Source {
   #disconnect(): void {
     this.#close?.();
     this.#close = undefined;
+    this.#stops.clear();
     for (const id of this.#signals.keys())
       this.#signaledStarts.set(id, this.#containers.get(id)?.container.State.StartedAt);
   }
@@ -175,6 +179,8 @@ export class DockerSource implements Source {
     if (IRRELEVANT_EVENT.test(action)) return;
     if (action === "kill") this.#signals.set(id, (this.#signals.get(id) ?? new Set<number>()).add(Number(signal)));
     else if (action === "start" || action === "die" || action === "destroy") this.#forgetSignals(id);
+    if (action === "stop") this.#stops.add(id);
+    else if (action === "start" || action === "destroy") this.#stops.delete(id);
     const connection = this.#close;
     this.#inspections.request(id).catch((error) => {
       // After a disconnect, the loop lists all containers again anyway.
@@ -184,7 +190,9 @@ export class DockerSource implements Source {
 
   async #inspectAll(): Promise<void> {
     const before = new Map(this.#containers);
-    const ids = await this.#options.engine.list();
+    const { engine } = this.#options;
+    // In this order, a container that exits between the requests is in both lists instead of neither.
+    const ids = new Set([...(await engine.list()), ...((await engine.listStopped?.()) ?? [])]);
     const rest = ids.values();
     const worker = async (): Promise<void> => {
       for (const id of rest) await this.#inspections.request(id);
@@ -203,7 +211,13 @@ export class DockerSource implements Source {
   }
 
   async #inspect(id: string): Promise<void> {
-    if (this.#sink !== undefined) this.#update(id, await this.#options.engine.inspect(id));
+    if (this.#sink === undefined) return;
+    const container = await this.#options.engine.inspect(id);
+    if (container?.State.Status !== "exited") return this.#update(id, container);
+    const known = this.#containers.get(id)?.container;
+    const wasStopped =
+      this.#stops.delete(id) || (known?.wasStopped && known.State.StartedAt === container.State.StartedAt);
+    this.#update(id, wasStopped ? { ...container, wasStopped } : container);
   }
 
   /** Reports the differences to the container's previous state. */
@@ -217,8 +231,7 @@ export class DockerSource implements Source {
       container && hasEndpoints && findSharedAllocation(container) === undefined
         ? (reportContainer(container, overlays, this.#options.followsMesos?.()) ?? reportName(container, task))
         : undefined;
-    if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
-      this.#containers.set(id, { container, task, endpoint });
+    if (container !== undefined && isRetained(container)) this.#containers.set(id, { container, task, endpoint });
     else this.#containers.delete(id);
     this.#listed = undefined;
 
@@ -261,6 +274,12 @@ export class DockerSource implements Source {
     this.#hasReported = true;
     this.#sink?.replace([...this.#containers.values()].flatMap(({ task }) => task ?? []));
   }
+}
+
+/** Services on other nodes depend on the exit status of a Compose container. */
+function isRetained(container: ContainerInspection): boolean {
+  const { State, Config } = container;
+  return isRunning(container) || State.Status === "restarting" || Config.Labels?.[COMPOSE_SERVICE] !== undefined;
 }
 
 function toTaskMap(task: Task | undefined): TaskMap {

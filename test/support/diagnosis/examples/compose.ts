@@ -7,4 +7,5 @@ export const COMPOSE_EXAMPLES = {
   "compose-local-bridge": [true, false].map((isPlanned) => ({
     compose: { localBridges: [{ ...PROJECT, network: "shop_back", services: ["web"], isPlanned }] },
   })),
+  "compose-unplaced": [{ compose: { unplaced: [{ ...PROJECT, service: "cache" }] } }],
 };

@@ -41,7 +41,6 @@ describe("findPlacementLimits", () => {
       "services db, backup share volume data only if they run on the same host",
     ]);
     expect(findPlacementLimits(model, ["web"])).to.deep.equal([
-      "service web does not wait for db, because depends_on has no effect across hosts",
       "the override file repeats the links of service web; run prepare again if you change them or rename the service",
     ]);
   });

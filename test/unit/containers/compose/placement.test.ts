@@ -7,15 +7,15 @@ const KEEP = { here: undefined, anywhere: false };
 
 describe("planPlacement", () => {
   it("keeps the recorded placement unless the user changes it", () => {
-    expect(planPlacement(model, KEEP, ["web"], true)).to.deep.equal({
+    expect(planPlacement(model, KEEP, { here: ["web"] }, true)).to.deep.equal({
       here: ["web"],
       warnings: ["this host keeps its placement, and does not run job, vpn"],
     });
-    expect(planPlacement(model, { ...KEEP, here: ["vpn", "job", "vpn"] }, ["web"], true).here).to.deep.equal([
+    expect(planPlacement(model, { ...KEEP, here: ["vpn", "job", "vpn"] }, { here: ["web"] }, true).here).to.deep.equal([
       "job",
       "vpn",
     ]);
-    expect(planPlacement(model, { ...KEEP, anywhere: true }, ["web"], true).here).to.equal(undefined);
+    expect(planPlacement(model, { ...KEEP, anywhere: true }, { here: ["web"] }, true).here).to.equal(undefined);
     expect(planPlacement(model, KEEP, undefined, false).here).to.equal(undefined);
   });
 
@@ -27,7 +27,7 @@ describe("planPlacement", () => {
     expect(() => planPlacement(model, { ...KEEP, here: ["wb"] }, undefined, false)).to.throw(
       "the project has no service wb; after --here, list some of: job, vpn, web",
     );
-    expect(() => planPlacement(model, KEEP, ["db"], true)).to.throw("no service db, which was placed here");
+    expect(() => planPlacement(model, KEEP, { here: ["db"] }, true)).to.throw("no service db, which was placed here");
   });
 
   it("does not separate a service from its network namespace", () => {
