@@ -115,7 +115,11 @@ atFullLevel(() => {
       const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)] as T;
       for (let round = 0; round < ROUNDS; round++) {
         const steps = [0, 1, 2].map((): [SystemdHost, string] => [pick(pair().lan.hosts), pick(COMMANDS)]);
-        for (const [host, words] of steps) await host.run(inProject(words));
+        for (const [host, words] of steps) {
+          // These commands wait for the database, which an earlier step may have stopped.
+          const waits = host === pair().worker && /^(?:up|start|run)\b/.test(words);
+          await Promise.all([host.run(inProject(words)), waits && pair().master.must(inProject("up --detach"))]);
+        }
         await expectOneDatabase(`${round}: ${steps.map(([{ name }, words]) => `${words} on ${name}`).join(", ")}`);
       }
     });

@@ -50,6 +50,19 @@ describe("short names", () => {
       expect(v4(on("a.b"), name)).to.equal(undefined);
   });
 
+  it("include Swarm's tasks.SERVICE, unless a container has that name", () => {
+    const { names, put, v4 } = setUp(db("n1", "shop", "10.1.0.2"), db("n2", "shop", "10.1.1.2"));
+    for (const name of ["tasks.db", "Tasks.DB.", "tasks.db.shop"])
+      expect(v4(on("shop"), name), name).to.deep.equal(["10.1.0.2", "10.1.1.2"]);
+    for (const name of ["tasks", "tasks.", "tasks.tasks.db", "tasks.db.com"])
+      expect(v4(on("shop"), name), name).to.equal(undefined);
+    expect(v4(on("blog"), "tasks.db")).to.equal(undefined);
+    expect(names.listCandidateNetworks(on("shop"), "tasks.web")).to.deep.equal(["shop"]);
+    expect(names.listCandidateNetworks(on("shop"), "tasks.example.com")).to.deep.equal([]);
+    put(endpointFact("n2", "tasks.db", { overlay: "shop", addresses: ["10.1.1.3"] }));
+    expect(v4(on("shop"), "tasks.db")).to.deep.equal(["10.1.1.3"]);
+  });
+
   it("distinguish a missing address family from an unknown name", () => {
     const { names } = setUp(db("n2", "shop", "fd02::2"));
     expect(names.lookup(on("shop"), "db")).to.deep.equal({ ipv4: [], ipv6: ["fd02::2"], isLocal: false });

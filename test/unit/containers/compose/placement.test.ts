@@ -19,6 +19,21 @@ describe("planPlacement", () => {
     expect(planPlacement(model, KEEP, undefined, false).here).to.equal(undefined);
   });
 
+  it("follows the Compose file, unless --here has overridden it", () => {
+    const declared = { here: ["web"], unpinned: [], warnings: [] };
+    const earlier = { here: ["job", "vpn"], unpinned: [] };
+    for (const previous of [undefined, earlier])
+      expect(planPlacement(model, KEEP, previous, true, declared)).to.equal(declared);
+    const kept = planPlacement(model, KEEP, { here: ["vpn"] }, true, declared);
+    expect([kept.here, kept.unpinned]).to.deep.equal([["vpn"], undefined]);
+    expect(kept.warnings.join()).to.include("--here overrides the placement in the file");
+    expect(planPlacement(model, { ...KEEP, anywhere: true }, earlier, true, declared).here).to.equal(undefined);
+    expect(planPlacement(model, KEEP, earlier, true).warnings.join()).to.include("no longer places");
+    expect(() => planPlacement(model, KEEP, undefined, false, { ...declared, here: ["job"] })).to.throw(
+      "the same placement constraints",
+    );
+  });
+
   it("does not drop a placement that only the file has", () => {
     expect(() => planPlacement(model, KEEP, undefined, true)).to.throw("may be a copy from another host");
   });

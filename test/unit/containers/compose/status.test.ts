@@ -18,6 +18,22 @@ describe("compose status", () => {
     expect(format({ here: ["store"] }, {})).to.not.include("Not placed");
   });
 
+  it("shows health and exit status, and names only the placed services that have failed", () => {
+    const containers = [
+      { service: "cache", name: "c", state: "stopped", exitCode: 143 },
+      { service: "old", name: "o", state: "exited", exitCode: 2 },
+      { service: "store", name: "s", state: "exited", exitCode: 1 },
+      { service: "web", name: "w1", state: "running", health: "healthy" },
+      { service: "web", name: "w2", state: "running", health: "unhealthy" },
+    ] as const;
+    expect(format({ here: ["cache", "store", "web"], containers }, { here: ["web"] }))
+      .to.match(/^store +n0 +yes +0 +exited \(1\)$/m)
+      .and.match(/^web +n0 .* healthy, unhealthy$/m)
+      .and.match(/^web +n1 .* unknown$/m)
+      .and.match(/^Failed: store(,| and) web\./m)
+      .and.include("The older release on n1 reports no health");
+  });
+
   it("distinguishes a renamed service from a misplaced one", () => {
     const text = format({ here: ["store"], services: ["db", "web"].map((name) => ({ name, running: 1 })) });
     expect(text)

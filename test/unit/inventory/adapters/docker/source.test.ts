@@ -19,6 +19,8 @@ const container = (id: string, StartedAt: string): ContainerInspection => ({
 /** A scripted engine for event orderings that are hard to reproduce with Docker. */
 class ScriptedEngine implements DockerEngine {
   readonly running = new Set<string>();
+  /** Compose containers that have exited. */
+  readonly exited = new Set<string>();
   readonly requested: string[] = [];
   listener: EngineListener | undefined;
   /** Inspections of these containers wait for the promise, as they do while Docker starts a container. */
@@ -37,9 +39,17 @@ class ScriptedEngine implements DockerEngine {
     return ids;
   }
 
+  async listStopped(): Promise<readonly string[]> {
+    return [...this.exited];
+  }
+
   async inspect(id: string): Promise<ContainerInspection | undefined> {
     this.requested.push(`inspect ${id}`);
     this.#check("inspect");
+    if (this.exited.has(id)) {
+      const State = { Status: "exited", StartedAt: this.startedAt, ExitCode: 1 };
+      return { ...container(id, ""), State, Config: { Labels: { "com.docker.compose.service": id } } };
+    }
     const found = this.running.has(id) ? container(id, this.startedAt) : undefined;
     await this.blocked.get(id);
     return found;
@@ -93,6 +103,27 @@ describe("Docker source race conditions", () => {
     isInstalled = false;
     await clock.advance(6000);
     expect([sink.names(), sink.rest]).to.deep.equal([[], undefined]);
+  });
+
+  it("keeps a Compose container until it is removed, and remembers a stop until its next run", async () => {
+    engine.exited.add("job");
+    const agent = { id: "node-a", addresses: ["10.0.0.1"] };
+    const source = new DockerSource({ engine, agent, overlays, clock, random: () => 0.5 });
+    source.start(sink);
+    const readAfter = async (ms: number) => {
+      await clock.advance(ms);
+      return source.containers().map(({ State, wasStopped = false }) => [State.ExitCode, wasStopped]);
+    };
+    expect(await readAfter(20)).to.deep.equal([[1, false]]);
+    engine.listener?.event({ id: "job", action: "stop" });
+    expect(await readAfter(61_000)).to.deep.equal([[1, true]]);
+    engine.startedAt = "2026-01-02T00:00:00Z";
+    expect(await readAfter(61_000)).to.deep.equal([[1, false]]);
+    expect(sink.names()).to.deep.equal([]);
+    engine.exited.clear();
+    engine.listener?.event({ id: "job", action: "destroy" });
+    expect(await readAfter(20)).to.deep.equal([]);
+    await source.stop();
   });
 
   it("clears the label problem of a container that was removed without an event", async () => {
