@@ -51,7 +51,8 @@ void start(void) {
     if (*next && !same(last, next, 0)) {
       long size = 1;
       while (next[size] && next[size++] != '\n') {}
-      if (!is_answered || silent_polls >= MAX_SILENT_POLLS || !same(last, next, '\n')) sys(WRITE, 1, next + 1, size - 1);
+      int is_new = !is_answered || silent_polls >= MAX_SILENT_POLLS || !same(last, next, '\n');
+      if (is_new) sys(WRITE, 1, next + 1, size - 1);
       if (*next != '?') sys(EXIT, *next != '+', 0, 0);
       char *spare = last;
       last = next, next = spare, is_answered = 1, silent_polls = 0;

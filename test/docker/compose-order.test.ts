@@ -43,6 +43,8 @@ function testOrder(program: string, engine: DockerEngine): void {
     let b: BareHost;
     const inProject = (command: string): string => `cd ${DIRECTORY} && ${command}`;
     const compose = (host: BareHost, words: string) => host.must(inProject(`${program} ${words} </dev/null 2>&1`));
+    /** Compose 1 also fails on the host of a failed dependency. */
+    const upFailing = (host: BareHost) => host.type(inProject(`${program} up --detach </dev/null`));
     const prepare = (host: BareHost) => host.must(inProject(`dcos-net compose prepare --compose ${program} 2>&1`));
     const edit = (host: BareHost, services: object) =>
       host.machine.write(`${DIRECTORY}/compose.yaml`, JSON.stringify({ services }));
@@ -86,7 +88,7 @@ function testOrder(program: string, engine: DockerEngine): void {
       await deploy({ migrate: job(3), web: { ...SERVER, ...ON_B, ...MIGRATED } });
       await startUp(b, "--detach");
       await awaitMessage(b, "web-awaits-migrate", "migrate on node-a has not been started");
-      await compose(a, "up --detach");
+      await upFailing(a);
       expect(await awaitUp(b)).to.equal("1");
       await awaitMessage(b, "web-awaits-migrate", "failed: migrate on node-a: exited (3)");
       expect(await listRunning(b)).to.equal("");
@@ -99,13 +101,14 @@ function testOrder(program: string, engine: DockerEngine): void {
         [0, "0", "web"],
         [4, "1", ""],
       ] as const) {
-        const services = { migrate: job(status), web: { ...SERVER, ...ON_B, ...MIGRATED, labels: [`v=${status}`] } };
+        const services = { migrate: job(status), web: { ...SERVER, ...ON_B, ...MIGRATED } };
+        await compose(b, "stop");
         await edit(b, services);
         await startUp(b, "--detach");
         await awaitMessage(b, "web-awaits-migrate", "files there differ");
         await edit(a, services);
         await awaitMessage(b, "web-awaits-migrate", "has changed since");
-        await compose(a, "up --detach");
+        await upFailing(a);
         expect([await awaitUp(b), await listRunning(b)]).to.deep.equal([result, running]);
       }
     });
@@ -152,7 +155,7 @@ function testOrder(program: string, engine: DockerEngine): void {
         healthcheck: { test: ["CMD", "sh", "-c", "exit 1"], interval: "1s", retries: 1 },
       };
       await deploy({ db, web: { ...SERVER, ...ON_B, ...needs("db", "service_healthy") } });
-      await compose(a, "up --detach");
+      await upFailing(a);
       await startUp(b, "--detach");
       expect([await awaitUp(b), await listRunning(b)]).to.deep.equal(["1", ""]);
       await awaitStatus(b, ["db"]);
@@ -194,6 +197,22 @@ function testOrder(program: string, engine: DockerEngine): void {
       await Remedies.on(b).apply("compose-unplaced", "dcos-net compose prepare");
       await compose(b, "up --detach --remove-orphans");
       expect(await listRunning(b)).to.equal("probe web");
+    });
+
+    it("keeps `up` working while either agent is down", async () => {
+      await deploy({ db: { ...SERVER, ...ON_A }, web: { ...SERVER, ...ON_B, depends_on: ["db"] } });
+      for (const host of [a, b]) await compose(host, "up --detach");
+      await retry(() => b.must(`docker exec ${idOf("web")} wget -qO- http://db`));
+      await compose(b, "stop");
+      for (const [host, message] of [
+        [a, "starting: db was running"],
+        [b, "not waiting"],
+      ] as const) {
+        await host.must("kill -KILL $(cat /run/dcos-net/agent.pid)");
+        await startUp(b, "--detach");
+        expect([await awaitUp(b), await listRunning(b)]).to.deep.equal(["0", "web"]);
+        await awaitMessage(b, "web-awaits-db", message);
+      }
     });
   });
 }
