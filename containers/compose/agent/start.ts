@@ -165,7 +165,8 @@ export class ComposeProjects {
   /** Uses the inode's change time, because a copy can keep the modification time of its original. */
   async #findLastChange({ directory, files, selection }: ProjectRecord): Promise<number> {
     const envFile = selection.find((_, index) => selection[index - 1] === "--env-file");
-    const paths = [...files, envFile ?? join(files[0] === undefined ? directory : dirname(files[0]), ".env")];
+    const defaults = [directory, ...files.slice(0, 1).map(dirname)].map((parent) => join(parent, ".env"));
+    const paths = [...files, ...(envFile === undefined ? defaults : [envFile])];
     const none = async (): Promise<number> => 0;
     const read = (path: string) => stat(path).then((file) => (file.isFile() ? file.ctimeMs : 0), none);
     const { clock } = this.#dependencies;

@@ -38,7 +38,8 @@ describe("the placement in a Compose file", () => {
             {mode: replicated-job, labels: {a: b}, update_config: {}, endpoint_mode: vip,
              placement: {max_replicas_per_node: 1, constraints: [node.hostname == a, node.role == manager]}}`);
     expect(listIgnoredKeys(model).map((text) => text.replace(/:.*:/, ":"))).to.deep.equal([
-      'service web: labels, update_config, mode replicated-job, endpoint_mode, placement.max_replicas_per_node, the constraint "node.role == manager"',
+      "service web: labels, update_config, mode replicated-job, endpoint_mode, " +
+        'placement.max_replicas_per_node, the constraint "node.role == manager"',
     ]);
   });
 });
