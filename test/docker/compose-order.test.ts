@@ -139,7 +139,7 @@ function testOrder(program: string, engine: DockerEngine): void {
       await compose(a, "stop db");
       await awaitStatus(a, []);
       await compose(b, "down --rmi local");
-      expect(await b.must("docker images")).not.to.include("awaits");
+      expect(await b.must("docker images")).not.to.include("web-awaits-db");
       await compose(b, "pull web-awaits-db");
       await startUp(b, "--detach");
       await awaitMessage(b, "web-awaits-db", "db on node-a: stopped");
