@@ -200,7 +200,7 @@ function testPlacement(program: string, engine: DockerEngine): void {
       await compose(a, "up --detach");
       expect(await prepare(b, "--here db")).to.include("services that now run elsewhere");
       await prepare(a, "--here web");
-      for (const host of [a, b]) await compose(host, "up --detach");
+      await Promise.all([a, b].map((host) => compose(host, "up --detach")));
       expect([await listRunning(a), await listRunning(b)]).to.deep.equal(["web", "db"]);
       await expectData(a, "empty");
     });
