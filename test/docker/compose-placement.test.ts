@@ -102,7 +102,8 @@ function testPlacement(program: string, engine: DockerEngine): void {
       for (const words of ["up --detach", "restart", "down", "up --detach --force-recreate"]) {
         for (const host of [a, b]) await compose(host, words);
         const expected = words === "down" ? ["", ""] : ["db", "web"];
-        expect([await listRunning(a), await listRunning(b)], words).to.deep.equal(expected);
+        // `restart` also runs the gate again, and does not wait for it.
+        await retry(async () => expect([await listRunning(a), await listRunning(b)], words).to.deep.equal(expected));
       }
       await expectData(b, "orders");
       expect(await compose(b, "run --rm -T web wget -qO- http://db </dev/null 2>/dev/null")).to.equal("orders\n");
