@@ -7,16 +7,31 @@ const KEEP = { here: undefined, anywhere: false };
 
 describe("planPlacement", () => {
   it("keeps the recorded placement unless the user changes it", () => {
-    expect(planPlacement(model, KEEP, ["web"], true)).to.deep.equal({
+    expect(planPlacement(model, KEEP, { here: ["web"] }, true)).to.deep.equal({
       here: ["web"],
       warnings: ["this host keeps its placement, and does not run job, vpn"],
     });
-    expect(planPlacement(model, { ...KEEP, here: ["vpn", "job", "vpn"] }, ["web"], true).here).to.deep.equal([
+    expect(planPlacement(model, { ...KEEP, here: ["vpn", "job", "vpn"] }, { here: ["web"] }, true).here).to.deep.equal([
       "job",
       "vpn",
     ]);
-    expect(planPlacement(model, { ...KEEP, anywhere: true }, ["web"], true).here).to.equal(undefined);
+    expect(planPlacement(model, { ...KEEP, anywhere: true }, { here: ["web"] }, true).here).to.equal(undefined);
     expect(planPlacement(model, KEEP, undefined, false).here).to.equal(undefined);
+  });
+
+  it("follows the Compose file, unless --here has overridden it", () => {
+    const declared = { here: ["web"], unpinned: [], warnings: [] };
+    const earlier = { here: ["job", "vpn"], unpinned: [] };
+    for (const previous of [undefined, earlier])
+      expect(planPlacement(model, KEEP, previous, true, declared)).to.equal(declared);
+    const kept = planPlacement(model, KEEP, { here: ["vpn"] }, true, declared);
+    expect([kept.here, kept.unpinned]).to.deep.equal([["vpn"], undefined]);
+    expect(kept.warnings.join()).to.include("--here overrides the placement in the file");
+    expect(planPlacement(model, { ...KEEP, anywhere: true }, earlier, true, declared).here).to.equal(undefined);
+    expect(planPlacement(model, KEEP, earlier, true).warnings.join()).to.include("no longer places");
+    expect(() => planPlacement(model, KEEP, undefined, false, { ...declared, here: ["job"] })).to.throw(
+      "the same placement constraints",
+    );
   });
 
   it("does not drop a placement that only the file has", () => {
@@ -27,7 +42,7 @@ describe("planPlacement", () => {
     expect(() => planPlacement(model, { ...KEEP, here: ["wb"] }, undefined, false)).to.throw(
       "the project has no service wb; after --here, list some of: job, vpn, web",
     );
-    expect(() => planPlacement(model, KEEP, ["db"], true)).to.throw("no service db, which was placed here");
+    expect(() => planPlacement(model, KEEP, { here: ["db"] }, true)).to.throw("no service db, which was placed here");
   });
 
   it("does not separate a service from its network namespace", () => {
