@@ -53,7 +53,7 @@ npm:
 .PHONY: build
 build: npm dist/dcos-net ## build dist/dcos-net and the CNI plugin links in dist/cni
 
-dist/dcos-net: $(SOURCES) cni/relay/relay.c containers/compose/gate.c $(BUILD_SCRIPTS) package.json package-lock.json tsconfig.json $(BUILD_STAMP) | npm
+dist/dcos-net: $(SOURCES) cni/relay/relay.c $(BUILD_SCRIPTS) package.json package-lock.json tsconfig.json $(BUILD_STAMP) | npm
 	@$(BUN) scripts/build.ts
 
 $(BUILD_STAMP):

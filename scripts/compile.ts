@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { OPTIONS } from "./build-options.ts";
-import { compileRelay, compileStatic } from "./relay.ts";
+import { compileRelay } from "./relay.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const ENTRIES = ["bin/dcos-net.ts", "dns/fast/worker.ts", "kernel/conntrack/worker.ts"];
@@ -26,9 +26,6 @@ export function compile(path: string, arch: string = process.arch, options: read
       `no C compiler for ${arch}: omitting the CNI relay, so calls are slower and Nomad needs the reference plugins`,
     );
   else defines.push(`--define=DCOS_NET_RELAY="${relay.toBase64()}"`);
-  const gate = compileStatic("containers/compose/gate.c", arch);
-  if (gate === undefined) console.log(`no C compiler for ${arch}: Compose's depends_on will not work across hosts`);
-  else defines.push(`--define=DCOS_NET_GATE="${gate.toBase64()}"`);
   mkdirSync(work, { recursive: true });
   try {
     // This build is always native, because it has to run. One profile fits every architecture.

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "./run.ts";
 
+const SOURCE = join(import.meta.dir, "../cni/relay/relay.c");
 const CROSS_COMPILERS: Readonly<Record<string, string>> = {
   x64: "x86_64-linux-gnu-gcc",
   arm64: "aarch64-linux-gnu-gcc",
@@ -11,17 +12,12 @@ const OPTIONS = ["-Os", "-Wall", "-Wextra", "-static", "-nostdlib", "-ffreestand
 
 /** Compiles the CNI relay. Returns undefined if no C compiler is available for `arch`. */
 export function compileRelay(arch: string): Buffer | undefined {
-  return compileStatic("cni/relay/relay.c", arch);
-}
-
-/** Compiles a C program that uses no library. Returns undefined if no C compiler is available for `arch`. */
-export function compileStatic(source: string, arch: string): Buffer | undefined {
   const names = [CROSS_COMPILERS[arch] ?? "", ...(arch === process.arch ? ["cc"] : [])];
   const compiler = names.find((name) => Bun.which(name) !== null);
   if (compiler === undefined) return undefined;
   const work = mkdtempSync(join(tmpdir(), "dcos-net-relay-"));
   try {
-    run([compiler, ...OPTIONS, "-Wl,-z,norelro", "-o", "relay", join(import.meta.dir, "..", source)], work);
+    run([compiler, ...OPTIONS, "-Wl,-z,norelro", "-o", "relay", SOURCE], work);
     return readFileSync(join(work, "relay"));
   } finally {
     rmSync(work, { recursive: true });

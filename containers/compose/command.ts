@@ -12,7 +12,7 @@ import { quoteWord } from "../../lib/text/shell.ts";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
 import { PROJECTS_PATH, type ProjectState, type ProjectsReport } from "./api.ts";
 import { answerDirectory } from "./gate-request.ts";
-import { builtInGate } from "./gates.ts";
+import { findShellDirectories } from "./gate-script.ts";
 import type { LocalEngine } from "./port-limits.ts";
 import {
   type ClusterNetworks,
@@ -70,7 +70,10 @@ export function addCommands(program: Command, app: App): void {
     .action(async (directory: string | undefined, options: ComposeOptions) => {
       const { here, anywhere = false, local = [], autoSubnet = false } = options;
       const project = { ...toProjectOptions(app, directory, options), here, anywhere, local, autoSubnet };
-      const gateHost = { program: builtInGate(), answers: answerDirectory(app.inspectSettings().config.run_dir) };
+      const gateHost = {
+        shell: findShellDirectories(),
+        answers: answerDirectory(app.inspectSettings().config.run_dir),
+      };
       const engine = await inspectEngine(app);
       const result = await prepareProject({ ...project, engine, gateHost }, connect(app, options));
       print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });

@@ -24,8 +24,6 @@ export interface FileEdit {
   readonly path: string;
   readonly before: string | undefined;
   readonly after: string | undefined;
-  /** The mode of a new file. By default, the umask decides. */
-  readonly mode?: number;
   /** Set if the file's directory exists only for such files, and is created and removed with them. */
   readonly ownsDirectory?: boolean;
 }
@@ -50,12 +48,12 @@ export async function applyEdits(edits: readonly FileEdit[], finish: () => Promi
   }
 }
 
-function setContent({ path, mode, ownsDirectory }: FileEdit, content: string | undefined): void {
+function setContent({ path, ownsDirectory }: FileEdit, content: string | undefined): void {
   const directory = dirname(path);
   try {
     if (ownsDirectory) mkdirSync(directory, { recursive: true });
     if (content === undefined) rmSync(path, { force: true });
-    else replace(existsSync(path) ? realpathSync(path) : path, Buffer.from(content, "latin1"), mode);
+    else replace(existsSync(path) ? realpathSync(path) : path, Buffer.from(content, "latin1"));
     if (ownsDirectory && readdirSync(directory).length === 0) rmdirSync(directory);
   } catch (cause) {
     const isDenied = cause instanceof Error && "code" in cause && ["EACCES", "EPERM"].includes(String(cause.code));
@@ -64,7 +62,7 @@ function setContent({ path, mode, ownsDirectory }: FileEdit, content: string | u
 }
 
 /** Replaces a file atomically. Keeps the owner and mode, because `.env` files contain secrets. */
-function replace(path: string, content: Uint8Array, mode: number | undefined): void {
+function replace(path: string, content: Uint8Array): void {
   const previous = statSync(path, { throwIfNoEntry: false });
   const temporary = `${path}.dcos-net.part`;
   rmSync(temporary, { force: true });
@@ -75,7 +73,7 @@ function replace(path: string, content: Uint8Array, mode: number | undefined): v
       const { uid, gid } = fstatSync(descriptor);
       if (uid !== previous.uid || gid !== previous.gid) fchownSync(descriptor, previous.uid, previous.gid);
       fchmodSync(descriptor, previous.mode & 0o777);
-    } else if (mode !== undefined) fchmodSync(descriptor, mode);
+    }
     fsyncSync(descriptor);
     renameSync(temporary, path);
   } finally {

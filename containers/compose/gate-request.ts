@@ -22,7 +22,7 @@ export function parseGateLabel(label: string): GateRequest | undefined {
   return result.success ? result.output : undefined;
 }
 
-/** Returns the directory in which the agent answers gates. They mount it read-only, and nothing else. */
+/** Returns the directory in which the agent answers gates. They mount it read-only. */
 export function answerDirectory(runDir: string): string {
   return `${runDir}/compose-gates`;
 }

@@ -3,6 +3,7 @@ import { formatList } from "../../lib/log.ts";
 import type { ProjectsReport } from "./api.ts";
 import { type FileEdit, readLatin1 } from "./edits.ts";
 import { CONDITIONS, GATE_LABEL, type GateRequest } from "./gate-request.ts";
+import { GATE_SCRIPT } from "./gate-script.ts";
 import type { ComposeModel, ComposeService } from "./model.ts";
 import { listOlderNodes } from "./verdict.ts";
 
@@ -17,13 +18,13 @@ export interface Gate extends GateRequest {
 }
 
 export interface GateHost {
-  /** The compiled gate.c. Undefined if the build had no C compiler. */
-  readonly program: Uint8Array | undefined;
+  /** The host's directories that provide a shell. Undefined if there are none. */
+  readonly shell: readonly string[] | undefined;
   /** The directory in which the agent answers. */
   readonly answers: string;
 }
 
-export interface Gates extends Pick<GateHost, "answers"> {
+export interface Gates extends GateHost {
   readonly list: readonly Gate[];
   /** The build context, relative to the first Compose file. */
   readonly context: string;
@@ -31,12 +32,6 @@ export interface Gates extends Pick<GateHost, "answers"> {
 
 interface ProjectFiles {
   readonly files: readonly [string, ...string[]];
-}
-
-declare const DCOS_NET_GATE: string | undefined;
-
-export function builtInGate(): Uint8Array | undefined {
-  return typeof DCOS_NET_GATE === "string" ? Uint8Array.fromBase64(DCOS_NET_GATE) : undefined;
 }
 
 /** Returns a gate for each dependency of this host's services that runs elsewhere. */
@@ -74,17 +69,17 @@ function listDependencies({ depends_on: entries = {} }: ComposeService): Omit<Ga
 }
 
 /** Returns the gate's entry in the override file. */
-export function formatGate({ name: _, profiles, ...request }: Gate, { context, answers }: Gates): object {
+export function formatGate({ name: _, profiles, ...request }: Gate, { context, answers, shell = [] }: Gates): object {
   return {
     // Without an image name, Compose never contacts a registry, and builds the image again if it has been pruned.
     build: { context: context.replaceAll("$", "$$$$") },
     labels: { [GATE_LABEL]: JSON.stringify(request) },
     ...(profiles.length > 0 && { profiles }),
     network_mode: "none",
-    volumes: [`${answers.replaceAll("$", "$$$$")}:/answers:ro`],
+    volumes: [`${answers.replaceAll("$", "$$$$")}:/answers:ro`, ...shell.map((path) => `${path}:${path}:ro`)],
     read_only: true,
     cap_drop: ["ALL"],
-    // SELinux would deny access to the agent's directory.
+    // SELinux would deny access to the host's directories.
     security_opt: ["label=disable"],
     stop_signal: "SIGKILL",
   };
@@ -96,32 +91,32 @@ export function locateContext({ files: [first] }: ProjectFiles): string {
 }
 
 /**
- * Returns the edits that write the gates' build context, or that remove it if `program` is undefined. It is part of
+ * Returns the edits that write the gates' build context, or that remove it unless it `isNeeded`. It is part of
  * the project, because Compose 1 rejects every command if a context is missing, as it could be after an uninstallation.
  */
-export function planContextEdits(project: ProjectFiles, program: Uint8Array | undefined): FileEdit[] {
+export function planContextEdits(project: ProjectFiles, isNeeded: boolean): FileEdit[] {
   const contents = {
     ".gitignore": "*\n",
-    Dockerfile: 'FROM scratch\nCOPY gate /gate\nENTRYPOINT ["/gate"]\n',
-    gate: Buffer.from(program ?? []).toString("latin1"),
+    Dockerfile: 'FROM scratch\nCOPY gate /gate\nENTRYPOINT ["/bin/sh", "/gate"]\n',
+    gate: GATE_SCRIPT,
   };
   return Object.entries(contents).flatMap(([name, content]) => {
     const path = join(dirname(project.files[0]), locateContext(project), name);
-    const [before, after] = [readLatin1(path), program && content];
-    return before === after ? [] : { path, before, after, mode: name === "gate" ? 0o755 : 0o644, ownsDirectory: true };
+    const [before, after] = [readLatin1(path), isNeeded ? content : undefined];
+    return before === after ? [] : { path, before, after, ownsDirectory: true };
   });
 }
 
 /** Warns about the dependencies that a service will not wait for. */
 export function findGateLimits(
   gates: readonly Gate[],
-  { program }: GateHost,
+  { shell }: GateHost,
   project: string,
   report: ProjectsReport | undefined,
 ): string[] {
   return gates.flatMap(({ dependent, dependency }) => {
     const start = `service ${dependent} does not wait for ${dependency}`;
-    if (program === undefined) return `${start}, because dcos-net was built without a C compiler`;
+    if (shell === undefined) return `${start}, because this host has no sh and sleep in /usr or /bin`;
     const older = report === undefined ? [] : listOlderNodes(report, project, dependency);
     return older.length === 0 ? [] : `${start} on ${formatList(older)}, whose older release does not report its state`;
   });

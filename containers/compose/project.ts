@@ -64,16 +64,13 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
   const existing = await cluster.list();
   const { report, recorded, placement } = await findPlacement(model, project, layout, options, cluster);
   const { here, unpinned } = placement;
-  const { program, answers } = options.gateHost;
+  const { shell, answers } = options.gateHost;
   const wanted = listGates(model, here);
-  const gates = { list: program === undefined ? [] : wanted, answers, context: locateContext(layout) };
+  const gates = { list: shell === undefined ? [] : wanted, shell, answers, context: locateContext(layout) };
   const { networks, localNetworks, warnings } = planNetworks({ model, project, existing, local, autoSubnet, here });
   const isNeeded = networks.length > 0 || here !== undefined;
   const override = isNeeded ? formatOverride(project, model, networks, compose, here, gates) : undefined;
-  const edits = [
-    ...planContextEdits(layout, gates.list.length > 0 ? program : undefined),
-    ...planEdits(layout, override),
-  ];
+  const edits = [...planContextEdits(layout, gates.list.length > 0), ...planEdits(layout, override)];
   const listed = layout.activation === "manual" ? [...layout.files, ...(override ? [layout.overrideFile] : [])] : [];
   const args = [...commonArguments(options), ...listed.flatMap((path) => ["--file", path])];
 
@@ -174,7 +171,7 @@ export async function removeProject(
   );
   // The files may belong to another project that runs from the same directory.
   const isOwner = recorded === undefined || recorded === project;
-  const edits = isOwner ? [...planEdits(layout, undefined), ...planContextEdits(layout, undefined)] : [];
+  const edits = isOwner ? [...planEdits(layout, undefined), ...planContextEdits(layout, false)] : [];
   const owned = keepNetworks ? [] : await listOwnedNetworks(cluster, project);
   const deleteAll = async (isTrial: boolean): Promise<void> => {
     // Another host may be removing the project at the same time.

@@ -14,9 +14,8 @@ import { judgeDependency, type Verdict } from "../verdict.ts";
 const POLL_MS = 500;
 /** A gate can wait for days, and each check calls every node. This keeps the calls below 50 per second. */
 const GAP_PER_NODE_MS = 20;
-/** The first byte of an answer, and the start of its message. See gate.c. */
+/** The first byte of an answer, and the start of its message. See gate-script.ts. */
 const PREFIXES = { pass: "+starting", fail: "-failed", wait: "?waiting" } as const;
-/** An answer must fit the gate's buffer, even if each character takes three bytes. */
 const MAX_REASON_LENGTH = 600;
 
 export interface GateDependencies extends Pick<FeatureContext, "files" | "log" | "clock"> {

@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
@@ -50,35 +50,38 @@ describe("the gates of a Compose project", () => {
   });
 
   it("need no registry and no network, and hold up only their dependent", () => {
-    const gates = { list: listGates(model, HERE), context: "./.compose.dcos-net", answers: "/run/gates" };
+    const gates = {
+      list: listGates(model, HERE),
+      context: "./.compose.dcos-net",
+      answers: "/run/gates",
+      shell: ["/usr"],
+    };
     const { services } = parse(formatOverride("shop", model, [], { isLegacy: false }, HERE, gates));
     const condition = "service_completed_successfully";
     expect(services.web).to.deep.equal({
       depends_on: { "web-awaits-db": { condition }, "web-awaits-seed-1": { condition, required: false } },
     });
     const gate = services["web-awaits-db"];
-    expect(gate).to.deep.include({ network_mode: "none", volumes: ["/run/gates:/answers:ro"] });
+    expect(gate).to.deep.include({ network_mode: "none", volumes: ["/run/gates:/answers:ro", "/usr:/usr:ro"] });
     expect(gate).not.to.have.property("image");
     expect(parseGateLabel(gate.labels[GATE_LABEL])).to.deep.equal(REQUEST);
   });
 
-  it("warn if the build lacks their program, or the dependency's node is older", () => {
+  it("warn if the host has no shell, or the dependency's node is older", () => {
     const gates = listGates(model, ["web", "cache", "Seed_1"]);
     const projects = [{ project: "shop", here: ["db"], services: [], files: [] }];
     const report = { nodes: [{ id: "1", name: "old", self: false, projects }], unknown: [] };
-    const warn = (program?: Uint8Array) => findGateLimits(gates, { program, answers: "" }, "shop", report).join();
-    expect(warn()).to.match(/web does not wait for db, .* C compiler/);
-    expect(warn(new Uint8Array(1))).to.include("web does not wait for db on old");
+    const warn = (shell?: string[]) => findGateLimits(gates, { shell, answers: "" }, "shop", report).join();
+    expect(warn()).to.match(/web does not wait for db, .* no sh/);
+    expect(warn(["/usr"])).to.include("web does not wait for db on old");
   });
 
   it("have a build context that disappears with them", async () => {
     const project = { files: [join(directory, "compose.yaml")] } as const;
-    const program = Uint8Array.of(0x7f, 0xff, 0);
-    await applyEdits(planContextEdits(project, program), async () => {});
-    const path = join(directory, ".compose.dcos-net/gate");
-    expect([[...readFileSync(path)], statSync(path).mode & 0o777]).to.deep.equal([[...program], 0o755]);
-    expect(planContextEdits(project, program)).to.deep.equal([]);
-    await applyEdits(planContextEdits(project, undefined), async () => {});
+    await applyEdits(planContextEdits(project, true), async () => {});
+    expect(readdirSync(join(directory, ".compose.dcos-net"))).to.have.members([".gitignore", "Dockerfile", "gate"]);
+    expect(planContextEdits(project, true)).to.deep.equal([]);
+    await applyEdits(planContextEdits(project, false), async () => {});
     expect(readdirSync(directory)).to.deep.equal([]);
   });
 
