@@ -11,12 +11,11 @@ import { waitForDnsProcess } from "../support/dns/lab-dns-process.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { eventually, mountsWith } from "../support/lab/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
+import { describeDockers } from "../support/machine/docker-engines.ts";
 import { imageScript, nameServer } from "../support/machine/image.ts";
-import { describePeer } from "../support/machine/needs.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
-const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ping", "bridge"] };
 const ADDRESSES = '{{with index .NetworkSettings.Networks "dcos"}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}';
 const CGROUPS = "/sys/fs/cgroup";
 
@@ -27,15 +26,18 @@ interface Member {
   readonly addresses: readonly string[];
 }
 
-describePeer("two hosts with a Docker engine each", NEEDS, function () {
+describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], function (engine) {
   this.timeout(TEST_LIMIT_MS);
   const lab = useClusterLab();
   const { labs } = lab;
   const directory = mkdtempSync(join(tmpdir(), "docker-lab-"));
   const machineBefore = machinesOwn();
+  const path = process.env["PATH"];
   let members: readonly Member[] = [];
 
   before(async () => {
+    // The lab finds Docker on PATH.
+    process.env["PATH"] = [...engine.directories, path].join(":");
     await labs.ok("lab", "up", "--nodes", "2", "--docker");
     const tar = join(directory, "rootfs.tar");
     await Bun.$`sh -ec ${imageScript(join(directory, "rootfs"), tar)}`.quiet();
@@ -45,6 +47,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   });
 
   after(() => {
+    process.env["PATH"] = path;
     rmSync(directory, { recursive: true });
     expect(mountsWith(labs.root), "mounts").to.deep.equal([]);
     expect(controlGroups(cgroupName(labLayout(labs.root, "lab"), "")), "control groups").to.deep.equal([]);

@@ -4,7 +4,7 @@
 set -eu
 
 name=$1 address=$2 gateway=$3 dns=$4
-mkdir -p "/disks/$name"/{upper,work,root,docker,containers}
+mkdir -p "/disks/$name"/{upper,work,root,docker,containerd,containers}
 cd "/disks/$name"
 mount -t overlay -o lowerdir=/image,upperdir=upper,workdir=work "$name" root
 cd root

@@ -145,6 +145,7 @@ export class SystemdHost extends Host {
       "--system-call-filter=bpf @keyring",
       // The runtimes' overlay mounts cannot keep their upper layers on the root, which is an overlay itself.
       `--bind=${disk}/docker:/var/lib/docker`,
+      `--bind=${disk}/containerd:/var/lib/containerd`,
       `--bind=${disk}/containers:/var/lib/containers`,
     ];
   }

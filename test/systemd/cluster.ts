@@ -5,10 +5,12 @@ import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
+import { replaceDocker } from "../hosts/docker-engine.ts";
 import type { ImageName } from "../hosts/image.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD, SystemdLan } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import type { DockerEngine } from "../support/machine/docker-engines.ts";
 import { imageScript } from "../support/machine/image.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
@@ -29,8 +31,11 @@ export interface Pair {
   addHost(): Promise<SystemdHost>;
 }
 
-/** Boots two hosts for the current suite, prints their journals if a test fails, and removes them afterwards. */
-export function usePair(images: readonly ImageName[] = []): () => Pair {
+/**
+ * Boots two hosts for the current suite, prints their journals if a test fails, and removes them afterwards. `engine`
+ * replaces the Docker of their image.
+ */
+export function usePair(images: readonly ImageName[] = [], engine?: DockerEngine): () => Pair {
   let lan: SystemdLan | undefined;
   let pair: Pair;
   let directory: string | undefined;
@@ -38,7 +43,7 @@ export function usePair(images: readonly ImageName[] = []): () => Pair {
 
   before("boot two hosts", async () => {
     lan = await SystemdLan.start(images);
-    const bootHost = lan.addHost.bind(lan);
+    const bootHost = lan.addHost.bind(lan, engine && replaceDocker(lan, engine));
     const [master, worker] = await Promise.all([bootHost(), bootHost()]);
     for (const { name, bootMs } of lan.hosts) console.log(`      ${name} booted in ${(bootMs / 1000).toFixed(1)} s`);
     directory = mkdtempSync(join(tmpdir(), "deb-"));

@@ -7,7 +7,12 @@ import { describePeer } from "./needs.ts";
 /** The directory where scripts/install-beside stores a newer Docker, or the reason the installation failed. */
 const NEWER = fileURLToPath(new URL("../../../.cache/docker", import.meta.url));
 const NEWER_MISSING = `${NEWER}-missing`;
-/** Programs that both engines need to run containers. */
+/** Each subdirectory contains a `dockerd` that adds options. */
+const WRAPPERS = fileURLToPath(new URL("dockerd-wrappers", import.meta.url));
+const FIRST_TIME_NAMESPACE_RELEASE = 29;
+const FIRST_NFTABLES_RELEASE = 29;
+const { DOCKER_DIR } = process.env;
+/** Programs that all engines need to run containers. */
 const BESIDE = ["containerd", "runc", "busybox"];
 
 /** A Docker installation under test. */
@@ -18,6 +23,9 @@ export interface DockerEngine {
   readonly release: number;
   /** The directories of the engine's executables, which are prepended to the machine's PATH. */
   readonly directories: readonly string[];
+  readonly firewall: "iptables" | "nftables";
+  /** True if the engine uses time namespaces by default, but comes without a runc that supports them. */
+  readonly hasOldRunc: boolean;
 }
 
 /** The Docker on PATH. */
@@ -38,6 +46,31 @@ export function newerDockerMissing(): string | undefined {
   return `no newer Docker: ${reason}`;
 }
 
+/** The Docker in `DOCKER_DIR`, for releases that Debian does not package. */
+const NAMED_DOCKER = engineIn(DOCKER_DIR ? [DOCKER_DIR] : []);
+if (DOCKER_DIR && NAMED_DOCKER.release === 0) throw new Error(`DOCKER_DIR has no working dockerd: ${DOCKER_DIR}`);
+
+const NEWEST = DOCKER_DIR ? NAMED_DOCKER : NEWER_DOCKER;
+
+/** The engines that the full level adds. `unavailable` is the reason to skip one. */
+const VARIANTS: readonly { label: string; engine: DockerEngine; unavailable: string | undefined }[] = [
+  { label: "newer", engine: NEWER_DOCKER, unavailable: newerDockerMissing() },
+  { label: "named", engine: NAMED_DOCKER, unavailable: DOCKER_DIR ? undefined : "DOCKER_DIR is not set" },
+  {
+    label: "nftables",
+    engine: { ...NEWEST, directories: [`${WRAPPERS}/nftables`, ...NEWEST.directories], firewall: "nftables" },
+    unavailable:
+      NEWEST.release >= FIRST_NFTABLES_RELEASE
+        ? undefined
+        : `DOCKER_DIR has no Docker ${FIRST_NFTABLES_RELEASE} or later`,
+  },
+];
+
+/** Returns the path of one of the engine's own executables, or null if the engine lacks it. */
+export function findEngineProgram({ directories }: DockerEngine, program: string): string | null {
+  return Bun.which(program, { PATH: directories.filter((each) => !each.startsWith(WRAPPERS)).join(":") });
+}
+
 /** Declares a suite that requires the Docker on PATH and the given programs. */
 export function describeDocker(
   title: string,
@@ -49,24 +82,37 @@ export function describeDocker(
   });
 }
 
-/** Runs a suite with the Docker on PATH and, at full level, again with {@link NEWER_DOCKER}. */
+/** Runs a suite with the Docker on PATH and, at full level, again with each of {@link VARIANTS}. */
 export function describeDockers(
   title: string,
   programs: readonly string[],
   body: (this: Mocha.Suite, engine: DockerEngine) => void,
 ): void {
   describeDocker(title, programs, body);
-  const needs = { programs: [...BESIDE, ...programs], unavailable: newerDockerMissing() };
   atFullLevel(() => {
-    describePeer(`${title} (newer: ${NEWER_DOCKER.name})`, needs, function () {
-      body.call(this, NEWER_DOCKER);
-    });
+    for (const { label, engine, unavailable } of VARIANTS) {
+      describePeer(
+        `${title} (${label}: ${engine.name})`,
+        { programs: [...BESIDE, ...programs], unavailable },
+        function () {
+          body.call(this, engine);
+        },
+      );
+    }
   });
 }
 
 function engineIn(directories: readonly string[]): DockerEngine {
-  const dockerd = Bun.which("dockerd", { PATH: directories.join(":") });
-  const output = dockerd === null ? "" : Bun.spawnSync([dockerd, "--version"]).stdout.toString();
+  const dockerd = directories.map((directory) => join(directory, "dockerd")).find(existsSync);
+  const output = dockerd === undefined ? "" : Bun.spawnSync([dockerd, "--version"]).stdout.toString();
   const release = Number(/^Docker version (\d+)\./.exec(output)?.[1] ?? 0);
-  return { name: release === 0 ? "Docker" : `Docker ${release}`, release, directories };
+  const hasOldRunc =
+    release >= FIRST_TIME_NAMESPACE_RELEASE && !directories.some((each) => existsSync(join(each, "runc")));
+  return {
+    name: release === 0 ? "Docker" : `Docker ${release}`,
+    release,
+    directories: hasOldRunc ? [`${WRAPPERS}/old-runc`, ...directories] : directories,
+    firewall: "iptables",
+    hasOldRunc,
+  };
 }
