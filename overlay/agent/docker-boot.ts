@@ -6,15 +6,19 @@ import { isSystemdHost } from "../../agent/host/systemd.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { readField } from "../../lib/formats/shape.ts";
 import type { Log } from "../../lib/log.ts";
 import { sleep } from "../../lib/scheduling/poll.ts";
+import { readText } from "../../lib/storage/text-file.ts";
 import { IPV4_FORWARDING } from "../table.ts";
 
 // Docker sets the FORWARD policy to DROP only if Docker itself enables forwarding. The agent starts first at boot, so
 // enabling forwarding at once would turn the host into a router for its LAN. Waiting leaves the decision to Docker and
-// its options, and adds no rule to the packet path.
+// its options, and adds no rule to the packet path. Docker's nftables backend is the exception: it never enables
+// forwarding, and fails to start without it.
 
 export const MAX_DOCKER_WAIT_MS = 60_000;
+const DEFAULT_DOCKER_CONFIG = "/etc/docker/daemon.json";
 const POLL_MS = 500;
 /** After IPv4 forwarding, Docker still has to set the policy, and to repeat both steps if it has IPv6 networks. */
 const SETTLE_MS = 1000;
@@ -29,12 +33,14 @@ export interface DockerBootOptions {
 export interface BootHost {
   readonly hasSystemd: () => boolean;
   readonly hasIptablesNft: () => boolean;
+  readonly readText: (path: string) => string | undefined;
   readonly run: SystemProgramRunner;
 }
 
 const THIS_HOST: BootHost = {
   hasSystemd: isSystemdHost,
   hasIptablesNft: () => basename(realpathSync(findSystemProgram("iptables").program)) === "xtables-nft-multi",
+  readText,
   run: runSystemProgram,
 };
 
@@ -45,7 +51,7 @@ export async function shouldAwaitDocker(options: DockerBootOptions, host = THIS_
   if (config.host_firewall !== "on") return false;
   try {
     if (kernel.sysctl(IPV4_FORWARDING) !== "0" || !host.hasSystemd()) return false;
-    return (await isDockerStarting(options, host)) && host.hasIptablesNft();
+    return (await isDockerStarting(options, host)) && host.hasIptablesNft() && !(await usesNftablesBackend(host));
   } catch (error) {
     log.debug("cannot check whether Docker is starting", { problem: messageOf(error) });
     return false;
@@ -77,4 +83,17 @@ async function isDockerStarting({ config }: DockerBootOptions, { run }: BootHost
   // If only the socket is enabled, the agent's first request starts Docker.
   if (config.docker !== "on" || !/^ActiveState=inactive$/m.test(service)) return false;
   return /^ActiveState=active$/m.test(await show("docker.socket"));
+}
+
+/** Docker is not running yet, so this reads its command line and its configuration file. */
+async function usesNftablesBackend({ run, readText }: BootHost): Promise<boolean> {
+  const { stdout } = await run("systemctl", ["show", "--property=ExecStart", "docker.service"]);
+  if (/ --firewall-backend[= ]nftables\b/.test(stdout)) return true;
+  try {
+    const text = readText(/ --config-file[= ](\S+)/.exec(stdout)?.[1] ?? DEFAULT_DOCKER_CONFIG);
+    return readField(JSON.parse(text ?? "{}"), "firewall-backend") === "nftables";
+  } catch {
+    // Docker accepts an empty file. If it rejects the file, it fails, which ends the wait.
+    return false;
+  }
 }

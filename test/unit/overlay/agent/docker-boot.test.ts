@@ -10,12 +10,16 @@ import { fakeClock } from "../../../support/fake-clock.ts";
 import { testCluster } from "../../../support/overlay/suite.ts";
 
 const [ACTIVE, INACTIVE] = ["ActiveState=active\nJob=\n", "ActiveState=inactive\nJob=\n"];
+const DAEMON_JSON = "/etc/docker/daemon.json";
+const NFTABLES = '{"firewall-backend": "nftables"}';
 const BOOTING = {
   forwarding: "0",
   service: "ActiveState=inactive\nJob=97\n",
   socket: INACTIVE,
   hasSystemd: true,
   hasIptablesNft: true,
+  flags: "-H fd://",
+  files: {} as Record<string, string>,
   docker: "on" as "on" | "off",
   host_firewall: "on" as "on" | "off",
 };
@@ -26,7 +30,10 @@ function setUp(changes: Partial<typeof BOOTING> = {}) {
   const host = {
     hasSystemd: () => state.hasSystemd,
     hasIptablesNft: () => state.hasIptablesNft,
+    readText: (path: string) => state.files[path],
     run: async (_: string, args: readonly string[]) => {
+      const command = `ExecStart={ path=/usr/bin/dockerd ; argv[]=/usr/bin/dockerd ${state.flags} ; ignore_errors=no }\n`;
+      if (args.includes("--property=ExecStart")) return { status: 0, stdout: command, stderr: "" };
       return { status: 0, stdout: args.includes("docker.socket") ? state.socket : state.service, stderr: "" };
     },
   };
@@ -43,6 +50,15 @@ describe("leaving IP forwarding to Docker", () => {
     ["the host is a router", { forwarding: "1" }, false],
     ["the host has no systemd", { hasSystemd: false }, false],
     ["the host uses iptables-legacy", { hasIptablesNft: false }, false],
+    ["daemon.json selects nftables", { files: { [DAEMON_JSON]: NFTABLES } }, false],
+    [
+      "another file selects nftables",
+      { flags: "--config-file /etc/d.json", files: { "/etc/d.json": NFTABLES } },
+      false,
+    ],
+    ["a flag selects nftables", { flags: "--firewall-backend=nftables" }, false],
+    ["daemon.json selects iptables", { files: { [DAEMON_JSON]: '{"firewall-backend": "iptables"}' } }, true],
+    ["daemon.json is empty", { files: { [DAEMON_JSON]: "" } }, true],
     ["host_firewall is off", { host_firewall: "off" }, false],
   ];
   for (const [name, changes, expected] of cases) {
