@@ -13,6 +13,16 @@ const OUTSIDE = "198.51.100.77";
 const ECHO = fileURLToPath(new URL("../support/machine/peer-echo.ts", import.meta.url));
 const RESOLVER = fileURLToPath(new URL("../support/cnm-driver/docker-dns.ts", import.meta.url));
 
+/** The operator's rule against pings to n2. The nftables backend has no DOCKER-USER chain, and sets no policy. */
+const OPERATOR_RULE = {
+  iptables: { add: "iptables -I DOCKER-USER -i d-dcos -d 9.0.1.1 -j DROP", remove: "iptables -D DOCKER-USER 1" },
+  nftables: {
+    add: `nft 'table ip operator { chain forward {
+      type filter hook forward priority 0; iifname "d-dcos" ip daddr 9.0.1.1 drop; }; }'`,
+    remove: "nft delete table ip operator",
+  },
+};
+
 describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"], (engine) => {
   let node: DockerNode;
 
@@ -206,8 +216,12 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
       "overlay=dcos",
       "two",
     );
+    await node.run("web", "--network", "dcos");
+    // Docker 29 sends the container's name to the IPAM driver, which keeps an address for each name.
+    const expected = engine.release < 29 ? "9.0.0.254" : await node.address("web");
+    await node.clear();
     await node.run("web", "--network", "two");
-    expect(await node.address("web", "two")).to.equal("9.0.0.254");
+    expect(await node.address("web", "two")).to.equal(expected);
     await node.stopEngine();
     await node.startEngine();
     await node.docker("start", "web");
@@ -245,11 +259,13 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     expect(await node.fetch("inner", await node.address("web")), "out of Docker's network").to.equal("web");
     const inner = await node.address("inner", "plain");
     expect(await node.pings("web", inner, PROBE_SECONDS), "into Docker's network").to.equal(false);
-    await node.machine.must(["iptables", "-I", "DOCKER-USER", "-i", "d-dcos", "-d", "9.0.1.1", "-j", "DROP"]);
+    await node.machine.script(OPERATOR_RULE[engine.firewall].add);
     expect(await node.pings("web", "9.0.1.1", PROBE_SECONDS), "what the operator forbids").to.equal(false);
-    await node.machine.must(["iptables", "-D", "DOCKER-USER", "1"]);
+    await node.machine.script(OPERATOR_RULE[engine.firewall].remove);
     expect(await node.pings("web", "9.0.1.1")).to.equal(true);
-    expect(lines(await node.machine.must(["iptables", "-S", "FORWARD"])).at(-1)).to.equal("-A FORWARD -j DCOS-NET");
+    expect(lines(await node.machine.must(["iptables", "-S", "FORWARD"])).at(-1)).to.equal(
+      engine.firewall === "iptables" ? "-A FORWARD -j DCOS-NET" : "-P FORWARD ACCEPT",
+    );
     await node.clear();
     await node.docker("network", "rm", "plain");
   });
@@ -270,7 +286,9 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
       `http://${NODE.v4}:8080`,
     ];
     await node.until("the host port works", async () => (await node.machine.run(curl)).stdout.trim() === "web");
-    expect(await node.machine.must(["iptables", "-S", "FORWARD"])).to.include("-P FORWARD DROP");
+    expect(await node.machine.must(["iptables", "-S", "FORWARD"])).to.include(
+      `-P FORWARD ${engine.firewall === "iptables" ? "DROP" : "ACCEPT"}`,
+    );
     expect(await node.pings("web", "9.0.1.1")).to.equal(true);
   });
 
