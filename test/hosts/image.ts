@@ -6,7 +6,7 @@ const TREE = join(import.meta.dir, "../..");
 const IMAGES = join(TREE, ".cache/images");
 
 /** The name of a package list in `images/`. */
-export type ImageName = "systemd" | "qemu" | "debian11" | "services" | "ntp";
+export type ImageName = "systemd" | "qemu" | "debian11" | "services" | "applications" | "ntp";
 
 /** Returns the root directory of an image. If the image is not cached, builds it, which needs the Debian mirror. */
 export async function ensureImage(name: ImageName): Promise<string> {

@@ -12,7 +12,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   cluster: "sim/ backup join leave masters nat promotion secrets leader",
   cni: "bridge cleanup concurrency containerd crash cri-o dhcp differential flannel plugins podman podman5 mtu",
   "cnm-driver": "docker-calls docker-driver docker-networks static-addresses full-disk",
-  containers: "docker/ cni-server compose podman podman5 quadlet runtime-names",
+  containers: "docker/ applications cni-server compose podman podman5 quadlet runtime-names",
   dcos: "migrate legacy-rules admin-router",
   diagnosis: "alerts canary evidence remedies trace traffic trial service-map firewall-evaluator reception",
   dns: "resolver port-53 runtime-names short-name",

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
+import type { ImageName } from "../hosts/image.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import type { SystemdLan } from "../hosts/systemd-lan.ts";
 import { namedProgram } from "../support/machine/needs.ts";
@@ -10,7 +11,7 @@ const NEWER_COMPOSE = namedProgram("NEWER_COMPOSE");
 const HAS_NEWER_COMPOSE = NEWER_COMPOSE.unavailable === undefined;
 
 const PROJECT = "/root/shop";
-const IMAGE_TAR = "/root/services.tar";
+const IMAGE_TAR = "/root/image.tar";
 const ETCD_MEMBERS = ["etcd1", "etcd2", "etcd3"];
 
 /** The index of each service's host, in startup order. Each client runs on another host than its server. */
@@ -157,18 +158,25 @@ export class ComposeServices {
   }
 }
 
-/** Imports the image `services`, which `lan` must have. */
-export async function importImage(lan: SystemdLan, host: SystemdHost): Promise<void> {
+/** Imports an image, which `lan` must have, into the host's Docker. */
+export async function importImage(lan: SystemdLan, host: SystemdHost, image: ImageName = "services"): Promise<void> {
   const tar = `/disks/${host.name}/root${IMAGE_TAR}`;
-  await lan.gateway.must(["tar", "-C", "/images/services", "-cf", tar, "."], { timeoutMs: HANG_MS });
-  await host.must(`docker import ${IMAGE_TAR} services; rm ${IMAGE_TAR}`);
+  await lan.gateway.must(["tar", "-C", `/images/${image}`, "-cf", tar, "."], { timeoutMs: HANG_MS });
+  await host.must(`docker import ${IMAGE_TAR} ${image}; rm ${IMAGE_TAR}`);
 }
 
 /** Returns the path of Compose on the host. */
 async function installProject(lan: SystemdLan, host: SystemdHost): Promise<string> {
   await importImage(lan, host);
   await host.write(`${PROJECT}/compose.yaml`, readFileSync(join(import.meta.dir, "compose-services.yaml"), "utf8"));
+  const compose = await installCompose(host);
+  await host.must(`dcos-net compose prepare --compose ${compose} ${PROJECT}`);
+  return compose;
+}
+
+/** Returns the path of Compose on the host: `NEWER_COMPOSE` if it is set, or else the image's Compose 1. */
+export async function installCompose(host: SystemdHost): Promise<string> {
   const compose = HAS_NEWER_COMPOSE ? await host.upload(NEWER_COMPOSE.path) : "/usr/bin/docker-compose";
-  await host.must(`chmod +x ${compose}; dcos-net compose prepare --compose ${compose} ${PROJECT}`);
+  await host.must(`chmod +x ${compose}`);
   return compose;
 }
