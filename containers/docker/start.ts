@@ -92,7 +92,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
-    awaitGatewayNetwork: () => parts.gatewayNetwork.wait(() => parts.requestPass?.()),
+    awaitGatewayNetwork: (network) => parts.gatewayNetwork.wait(network, () => parts.requestPass?.()),
     notifyStateChanged: dependencies.notifyStateChanged,
     inquiry: new DockerInquiry(engine, clock),
   });
@@ -173,7 +173,11 @@ export class DockerService implements RunningFeature, ContainerEngine {
       current: () => assessUserNetworks(reconciler.listed, driver.store),
       refresh: () => this.#awaitListing(clock),
     };
-    parts.onNetworkCreated = () => void userNetworks.refresh().then(notifyStateChanged);
+    parts.onNetworkCreated = () => {
+      // The other nodes must learn that a network is local before they learn of its first container.
+      notifyStateChanged();
+      void userNetworks.refresh().then(notifyStateChanged);
+    };
     this.state = {
       ...CONTAINER_ENGINE.provide(() => this),
       ...ENGINE_CONTAINERS.provide(() => this),
