@@ -236,7 +236,7 @@ export class NetworkDriver {
     const endpoint = store.endpoint(readEndpointRequest(body).endpoint);
     if (endpoint === undefined) return { Value: {} };
     hostnames.correct(endpoint.id);
-    gateways.advance(endpoint.sandbox);
+    gateways.advance(endpoint.sandbox, true);
     const ports = endpoint.ports.map(
       ({ hostIp, hostPort, containerPort, protocol }) =>
         `${hostIp === undefined ? "" : `${hostIp} `}${hostPort}->${containerPort}/${protocol}`,

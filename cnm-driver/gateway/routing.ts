@@ -18,6 +18,8 @@ export interface RoutingPlan {
   readonly gateways: readonly Ip[];
   /** False if a missing default route is the container's own decision, as in a VPN client. */
   readonly needsRoutes: boolean;
+  /** True if Docker has finished, so that no default route will follow. */
+  readonly isConfigured: boolean;
   /** Ends the connections that have started on the gateway link. */
   readonly aborts: boolean;
   /** Whether the driver's networks precede another network that has the default route. Undefined if unknown. */
@@ -35,13 +37,15 @@ export interface Routing {
 
 /** Gives a container's default route to the driver. Returns undefined while Docker is configuring the container. */
 export function takeDefaultRoute(host: Kernel, container: Kernel, plan: RoutingPlan): Routing | undefined {
-  const { macs, gateways, needsRoutes, aborts, outranks } = plan;
+  const { macs, gateways, needsRoutes, isConfigured, aborts, outranks } = plan;
   // Docker adds a link before its route, so reading them in the opposite order never misses the route's link.
   const routes = listOtherDefaultRoutes(container);
   const links = container.links();
   if (!macs.every((mac) => links.some((each) => each.up && each.mac === mac))) return undefined;
   const link = findGatewayLink(host, container, links);
-  if (routes.length === 0 && (link === undefined || (link.isConnected && !isDraining(container)))) return undefined;
+  // Beside a macvlan or ipvlan network without a gateway, Docker 29 attaches the link but adds no default route.
+  const awaitsRoute = () => link === undefined || (link.isConnected && !isConfigured && !isDraining(container));
+  if (routes.length === 0 && awaitsRoute()) return undefined;
 
   const route = routes.find(({ dev }) => dev === link?.name);
   const other = routes.find((each) => each !== route && isRival(each));

@@ -15,7 +15,7 @@ import type { EndpointRecord, GatewayRecord, NetworkRecord } from "../record.ts"
 import type { DockerStore } from "../store.ts";
 import type { DockerInquiry } from "./inquiry.ts";
 import { GATEWAY_NETWORK } from "./network.ts";
-import { type Routing, takeDefaultRoute } from "./routing.ts";
+import { type Routing, type RoutingPlan, takeDefaultRoute } from "./routing.ts";
 
 /** Docker 20.10 configures the container after its last call, and starts the process within tens of milliseconds. */
 const POLL_MS = 2;
@@ -83,9 +83,9 @@ export class GatewayTakeover {
     void this.#watch(sandbox, netns === undefined ? pollMs : FALLBACK_POLL_MS);
   }
 
-  /** Takes over if Docker has configured the container. Never throws. */
-  advance(sandbox: string | undefined): void {
-    if (sandbox !== undefined) tryOr(() => this.#takeOver(sandbox), undefined);
+  /** Takes over if Docker has configured the container. `isConfigured` means that this is certain. Never throws. */
+  advance(sandbox: string | undefined, isConfigured = false): void {
+    if (sandbox !== undefined) tryOr(() => this.#takeOver(sandbox, undefined, isConfigured), undefined);
   }
 
   /** Follows the changes that Docker has made without a call to the driver. Throws the first error. */
@@ -154,9 +154,9 @@ export class GatewayTakeover {
     return true;
   }
 
-  #takeOver(sandbox: string, outranks?: boolean): Routing | undefined {
+  #takeOver(sandbox: string, outranks?: boolean, isConfigured = false): Routing | undefined {
     const watch = this.#watches.get(sandbox);
-    const routing = this.#route(sandbox, watch?.isRouted === false, outranks);
+    const routing = this.#route(sandbox, watch?.isRouted === false, { outranks, isConfigured });
     if (routing === undefined) return undefined;
     if (watch !== undefined) watch.isRouted = true;
     if (routing.link !== undefined) this.#assign(sandbox, routing.link);
@@ -164,7 +164,11 @@ export class GatewayTakeover {
     return routing;
   }
 
-  #route(sandbox: string, hasNewMembers: boolean, outranks: boolean | undefined): Routing | undefined {
+  #route(
+    sandbox: string,
+    hasNewMembers: boolean,
+    { outranks, isConfigured }: Pick<RoutingPlan, "outranks" | "isConfigured">,
+  ): Routing | undefined {
     const { kernel, findEngineRoot } = this.#dependencies;
     const members = this.#listMembers(sandbox);
     using netns = members.length === 0 ? undefined : openRuntimeNetns(kernel, sandbox, findEngineRoot);
@@ -174,6 +178,7 @@ export class GatewayTakeover {
       macs: members.map(({ endpoint }) => endpoint.mac),
       gateways: members.flatMap(({ network, endpoint }) => listGateways(network, endpoint)),
       needsRoutes: hasNewMembers || members[0]?.gateway.link === undefined,
+      isConfigured,
       aborts: members.some((member) => this.#isGuarded(member)),
       outranks: this.#hasOwnGateway(sandbox) ? false : outranks,
     });
