@@ -192,10 +192,11 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
         const answers = Object.fromEntries(
           await Promise.all(probes.map(async ([title, answer]) => [title, nameClient(await answer)])),
         );
-        const ports = Object.entries(Ports).map(([port, bindings]) => [
-          port,
-          bindings?.map((each) => JSON.stringify(each)).sort(),
-        ]);
+        // Docker 29 lists exposed ports on its own internal bridges. A plugin's internal network cannot report them.
+        const isUnreported = engine.release >= 29 && networksOf(name).join() === "shop_back";
+        const ports = Object.entries(Ports)
+          .filter(([, bindings]) => !(isUnreported && bindings === null))
+          .map(([port, bindings]) => [port, bindings?.map((each) => JSON.stringify(each)).sort()]);
         const subnets = [...(routes.get(name) ?? "").matchAll(/^(\S+) dev .* src /gm)].map(([, subnet]) => subnet);
         const listNeighbors = (subnet: string | undefined) =>
           names.filter((other) => routes.get(other)?.includes(`${subnet} dev`)).join();

@@ -99,7 +99,9 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
   it("keep their addresses after a parallel restart and after an engine restart", async () => {
     const names = ["one", "two", "three"];
     for (const [index, name] of names.entries()) {
-      await node.run(name, "--network", "front", "--restart=always", "--stop-timeout=0", `--expose=${9000 + index}`);
+      // Docker 29 tells the driver only the published ports before it selects the address.
+      const port = `--${engine.release < 29 ? "expose" : "publish"}=${9000 + index}`;
+      await node.run(name, "--network", "front", "--restart=always", "--stop-timeout=0", port);
     }
     const listAddresses = () => Promise.all(names.map((name) => node.address(name, "front")));
     const before = await listAddresses();
