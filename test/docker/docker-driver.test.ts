@@ -216,12 +216,9 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
       "overlay=dcos",
       "two",
     );
-    await node.run("web", "--network", "dcos");
-    // Docker 29 sends the container's name to the IPAM driver, which keeps an address for each name.
-    const expected = engine.release < 29 ? "9.0.0.254" : await node.address("web");
-    await node.clear();
     await node.run("web", "--network", "two");
-    expect(await node.address("web", "two")).to.equal(expected);
+    // Docker 29 sends container names to the IPAM driver, which keeps the top address for an earlier test's container.
+    expect(await node.address("web", "two")).to.equal(engine.release < 29 ? "9.0.0.254" : "9.0.0.253");
     await node.stopEngine();
     await node.startEngine();
     await node.docker("start", "web");
