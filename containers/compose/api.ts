@@ -66,6 +66,8 @@ export const PROJECT_STATE = v.object({
   services: listOf(v.object({ name: text, running: v.number() })),
   /** Absent in older releases. */
   containers: v.optional(listOf(CONTAINER_STATE)),
+  /** The dependencies on other hosts for which a service is waiting. Absent if there are none. */
+  waits: v.optional(listOf(v.object({ service: text, dependency: text }))),
   /** `digest` is absent if the file cannot be read. */
   files: listOf(v.object({ path: text, digest: v.optional(text) })),
 });

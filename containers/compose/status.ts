@@ -69,11 +69,15 @@ export function formatComposeStatus({ projects, unknown }: ComposeStatus): strin
   const gaps = [...Map.groupBy(unknown, ({ cause }) => cause)].map(
     ([cause, group]) => `no report from ${formatList(group.map(({ name }) => name))}: ${cause}`,
   );
-  const sections = projects.flatMap((project, index) => [...(index === 0 ? [] : [""]), ...formatProject(project)]);
+  const sections = projects.flatMap((project, index) => [
+    ...(index === 0 ? [] : [""]),
+    ...formatProject(project, unknown.length === 0),
+  ]);
   return [...(projects.length === 0 ? ["no Compose project uses the cluster's networks"] : sections), ...gaps];
 }
 
-function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus): string[] {
+/** Unless the report `isComplete`, a service can be placed on a node that is missing from it. */
+function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, isComplete: boolean): string[] {
   const older = nodes.flatMap(({ name, containers }) => (containers === undefined ? name : []));
   const rows = nodes.flatMap(({ name: node, here, services, containers }) => {
     const running = new Map(services.map(({ name, running }) => [name, running]));
@@ -94,8 +98,11 @@ function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus): 
       ? []
       : [`Failed: ${formatList(failed)}. Run \`docker compose logs\` on the service's node.`]),
     ...(older.length === 0 ? [] : [`The older release on ${formatList(older)} reports no health or exit status.`]),
+    ...nodes.flatMap(({ name, waits = [] }) =>
+      waits.map(({ service, dependency }) => `${service} on ${name} is waiting for ${dependency}.`),
+    ),
     ...nodes.flatMap(describeMisplaced),
-    ...describeUnplaced(nodes),
+    ...(isComplete ? describeUnplaced(nodes) : []),
     ...formatFiles(nodes, filesDiffer),
   ];
 }

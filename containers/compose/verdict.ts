@@ -63,7 +63,8 @@ function judgeHost(host: Host, { dependency, condition }: GateRequest, own: Proj
   if (host.containers === undefined)
     return [{ outcome: "pass", reason: `the state of ${subject} is unknown, because ${OLDER_RELEASE}` }];
   const containers = host.containers.filter(({ service }) => service === dependency);
-  if (containers.length === 0) return [{ outcome: "wait", reason: `${subject} has not been started` }];
+  if (containers.length === 0)
+    return [{ outcome: "wait", reason: `${subject} has not been started; run Compose's up command there` }];
   const [ours, theirs] = [own, host].map((state) => state?.files.map(({ digest }) => digest) ?? []);
   const isComparable = [ours, theirs].every((digests) => digests?.length && !digests.includes(undefined));
   const filesDiffer = isComparable && String(ours) !== String(theirs);

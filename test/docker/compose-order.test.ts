@@ -88,6 +88,7 @@ function testOrder(program: string, engine: DockerEngine): void {
       await deploy({ migrate: job(3), web: { ...SERVER, ...ON_B, ...MIGRATED } });
       await startUp(b, "--detach");
       await awaitMessage(b, "web-awaits-migrate", "migrate on node-a has not been started");
+      expect((await a.type("dcos-net compose status")).stdout).to.include("web on node-b is waiting for migrate.");
       await upFailing(a);
       expect(await awaitUp(b)).to.equal("1");
       await awaitMessage(b, "web-awaits-migrate", "failed: migrate on node-a: exited (3)");

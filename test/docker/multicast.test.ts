@@ -238,6 +238,19 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     await lab.agree();
   });
 
+  it("does not report a subnet broadcast as lost", async () => {
+    const drop = `ip daddr ${b.address} udp dport 5701 drop`;
+    await lab.shell(1, `nft 'table inet site { chain c { type filter hook forward priority 0; ${drop}; }; }'`);
+    const findings = await retry(async () => {
+      for (const destination of [BROADCAST, b.address]) await send(a, destination, 64, 5);
+      await lab.tryRun(1, "status");
+      const text = JSON.stringify(lab.findings(1));
+      expect(text, "the finding about the dropped unicast").to.include(b.address);
+      return text;
+    });
+    expect(findings).not.to.include(BROADCAST);
+  });
+
   it("removes the ports and tables with the last container", async () => {
     await Promise.all([docker(1, "rm", "--force", "alpha"), docker(2, "rm", "--force", "beta", "other")]);
     for (const node of lab.hosts) {

@@ -7,7 +7,7 @@ import { memoLast } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
-import type { ProjectsReport } from "../api.ts";
+import { MAX_ITEMS, type ProjectState, type ProjectsReport } from "../api.ts";
 import { answerDirectory, GATE_LABEL, type GateRequest, parseGateLabel } from "../gate-request.ts";
 import { judgeDependency, type Verdict } from "../verdict.ts";
 
@@ -79,6 +79,17 @@ export function answerGates({ config, files, log, clock, source, gather }: GateD
     isUnsettled: () => answered.size > 0,
     onFailure: (error) => log.warn("cannot answer the gates of Compose projects", { problem: messageOf(error) }),
   });
+}
+
+export function listWaits(
+  containers: readonly ContainerInspection[],
+  project: string,
+): NonNullable<ProjectState["waits"]> {
+  return listRunningGates(containers)
+    .flatMap(({ request, ...gate }) =>
+      request && gate.project === project ? { service: request.dependent, dependency: request.dependency } : [],
+    )
+    .slice(0, MAX_ITEMS);
 }
 
 function listRunningGates(containers: readonly ContainerInspection[]): RunningGate[] {

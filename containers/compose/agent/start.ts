@@ -13,7 +13,7 @@ import { withTimeLimit } from "../../../lib/scheduling/time-limit.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import { MAX_ITEMS, PROJECT_STATE, type ProjectRecord, type ProjectState, type ProjectsReport } from "../api.ts";
 import { toClusterName } from "../names.ts";
-import { answerGates } from "./gates.ts";
+import { answerGates, listWaits } from "./gates.ts";
 import { describeProject, findCopies, findLocalBridges, findUnplaced } from "./problems.ts";
 import { ProjectRecords } from "./records.ts";
 import type { ComposeObservations, DividedService } from "./rules.ts";
@@ -143,6 +143,7 @@ export class ComposeProjects {
           const { directory, here, unpinned, defined, files = [] } = record ?? {};
           const changedAt = withFiles && record !== undefined ? await this.#findLastChange(record) : 0;
           const containers = (members.get(project) ?? []).map((member) => toContainerState(member, changedAt));
+          const waits = listWaits(source.containers(), project);
           return {
             project,
             directory,
@@ -154,6 +155,7 @@ export class ComposeProjects {
               running: containers.length,
             })),
             containers: containers.sort((a, b) => compareText(a.name, b.name)).slice(0, MAX_ITEMS),
+            ...(waits.length > 0 && { waits }),
             files: withFiles
               ? await Promise.all(files.map(async (path) => ({ path, digest: await this.#digest(path) })))
               : [],

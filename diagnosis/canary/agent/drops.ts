@@ -1,9 +1,10 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { findProjectBroadcast } from "../../../cluster/networks/ranges.ts";
 import { findOverlayContaining } from "../../../cluster/networks/subnet.ts";
 import { isAgentPort } from "../../../firewall/agent-ports.ts";
 import type { DroppedPath, DropWatch } from "../../../kernel/trace/drop-watch.ts";
-import { contains, equalIp, parseIp } from "../../../lib/address.ts";
+import { contains, equalIp, parseIp, sameIp } from "../../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";
@@ -86,6 +87,9 @@ export class ContainerDrops {
   #concernsContainer(overlay: AppliedOverlay, { protocol, client, destination }: DroppedPath): boolean {
     const { probeAddresses } = TRAFFIC_SINK.get(this.#context.state);
     if ([client, destination].some((each) => NOT_ROUTED.test(each) || probeAddresses.has(each))) return false;
+    // Each host and container without a listener drops its copy of a broadcast.
+    const network = findOverlayContaining(overlay.cluster.overlays, parseIp(destination));
+    if (sameIp(network && findProjectBroadcast(network), parseIp(destination))) return false;
     if (this.#isLocal(overlay, client)) return true;
     const isInCluster = findOverlayContaining(overlay.cluster.overlays, parseIp(client)) !== undefined;
     return protocol === "udp" && isInCluster && this.#isLocal(overlay, destination);

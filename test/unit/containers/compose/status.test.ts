@@ -18,6 +18,14 @@ describe("compose status", () => {
     expect(format({ here: ["store"] }, {})).to.not.include("Not placed");
   });
 
+  it("does not call a service unplaced while a node is silent", () => {
+    const projects = [{ project: "shop", defined: ["db", "web"], here: ["web"], services: [], files: [] }];
+    const nodes = [{ id: "1", name: "n1", self: true, projects }];
+    const unknown = [{ id: "2", name: "n2", cause: "no agent is reachable" }];
+    const text = formatComposeStatus(summarizeProjects({ nodes, unknown })).join("\n");
+    expect(text).to.include("no report from n2").and.not.include("Not placed");
+  });
+
   it("shows health and exit status, and names only the placed services that have failed", () => {
     const containers = [
       { service: "cache", name: "c", state: "stopped", exitCode: 143 },
