@@ -31,13 +31,18 @@ export function addSet(name: string, type: string, interval: boolean, elements: 
   return `add set inet ${ISOLATION_TABLE} ${name} { type ${type} ; ${flags}${content}}`;
 }
 
-/** Returns the commands that add a chain with its rules. `hook` makes it a base chain. */
-export function addChain(name: string, rules: readonly string[], hook?: string): string[] {
-  const chain = `inet ${ISOLATION_TABLE} ${name}`;
+/** Returns the commands that add a chain with its rules to `FAMILY TABLE`. `hook` makes it a base chain. */
+export function buildChain(table: string, name: string, rules: readonly string[], hook?: string): string[] {
+  const chain = `${table} ${name}`;
   return [
     `add chain ${chain}${hook === undefined ? "" : ` { ${hook} ; policy accept ; }`}`,
     ...rules.map((rule) => `add rule ${chain} ${rule}`),
   ];
+}
+
+/** Like {@link buildChain}, for the overlay's table. */
+export function addChain(name: string, rules: readonly string[], hook?: string): string[] {
+  return buildChain(`inet ${ISOLATION_TABLE}`, name, rules, hook);
 }
 
 /**

@@ -491,7 +491,7 @@ function subnetsOf(node: ClusterNode, overlay: Overlay): NodeSubnets {
   };
 }
 
-function listSubnets({ v4, v6 }: NodeSubnets): Prefix[] {
+export function listSubnets({ v4, v6 }: NodeSubnets): Prefix[] {
   return [v4, v6].flatMap((subnet) => subnet ?? []);
 }
 

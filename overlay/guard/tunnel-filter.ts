@@ -1,7 +1,7 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { buildRawChain, buildRawObjects, type RawRules } from "../../kernel/nft/raw-rules.ts";
 import { FAMILIES, formatIp, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
-import { ADDRESS_TYPE } from "../filter-commands.ts";
+import { ADDRESS_TYPE, buildChain } from "../filter-commands.ts";
 
 export const TUNNEL_TABLE = "dcos_tunnel";
 export const DROPPED_SETS = { 4: "dropped4", 6: "dropped6" } as const;
@@ -57,17 +57,10 @@ export function chooseTunnelSources(input: TunnelSourceInput): Prefix[] | undefi
 /** Returns the contents of the table that drops the tunnel's packets from other sources. Needs no conntrack. */
 export function buildTunnelFilter({ port, vni, sources, isStrict, untracked, guest }: TunnelFilter): string[] {
   const table = `inet ${TUNNEL_TABLE}`;
-  const chain = (name: string, rules: readonly string[], body = "") => [
-    `add chain ${table} ${name}${body}`,
-    ...rules.map((rule) => `add rule ${table} ${name} ${rule}`),
-  ];
+  const chain = (name: string, rules: readonly string[], hook?: string) => buildChain(table, name, rules, hook);
   // Every packet passes a base chain, so the filter has a single rule in each.
   const hook = (name: string, target: string) =>
-    chain(
-      name,
-      [`udp dport ${port} goto ${target}`],
-      ` { type filter hook ${name} priority filter - 10 ; policy accept ; }`,
-    );
+    chain(name, [`udp dport ${port} goto ${target}`], `type filter hook ${name} priority filter - 10`);
   const rawHook = (name: "prerouting" | "output", target: string) =>
     buildRawChain(TUNNEL_TABLE, name, [...(guest?.hooked ?? []), `udp dport ${port} goto ${target}`]);
   const exempt = (ownEnd: "saddr" | "daddr", peerEnd: "saddr" | "daddr") =>

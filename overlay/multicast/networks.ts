@@ -3,6 +3,7 @@ import { findProjectBroadcast } from "../../cluster/networks/ranges.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import { MULTICAST_PORT_PREFIX } from "../../firewall/agent-ports.ts";
 import type { Ip, Prefix } from "../../lib/address.ts";
+import { listSubnets } from "../table.ts";
 
 /** Other programs, and the cluster's own tunnel, normally use the lower half of the identifiers. */
 const FIRST_VNI = 0x80_0000;
@@ -101,7 +102,7 @@ function describeNetwork(
     bridge: bridgeName("d", name),
     port: `${MULTICAST_PORT_PREFIX}${vni.toString(16)}`,
     vni,
-    subnets: [own?.v4 ?? [], own?.v6 ?? []].flat(),
+    subnets: own === undefined ? [] : listSubnets(own),
     broadcast: findProjectBroadcast(overlay),
     peers: peers.map(({ vtep }) => vtep.ip.ip),
   };

@@ -1,5 +1,6 @@
 import { MULTICAST_PORT_PREFIX } from "../../firewall/agent-ports.ts";
 import { formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
+import { buildChain } from "../filter-commands.ts";
 import { VXLAN_VNI } from "../guard/tunnel-filter.ts";
 import { MULTICAST_TABLE } from "./model.ts";
 import type { CarriedNetwork } from "./networks.ts";
@@ -51,7 +52,11 @@ export function buildSenderTable(
       `oifname vmap { ${networks.map(({ port, vni }) => `"${port}" : goto network_${vni}`).join(", ")} }`,
       "drop",
     ]),
-    ...chain("postrouting", [`oifname "${MULTICAST_PORT_PREFIX}*" goto copy`], "postrouting priority 0"),
+    ...chain(
+      "postrouting",
+      [`oifname "${MULTICAST_PORT_PREFIX}*" goto copy`],
+      "type filter hook postrouting priority 0",
+    ),
   ];
 }
 
@@ -73,13 +78,6 @@ export function buildReceiverTable(
   const isCopy = `udp dport ${udpPort} ${VXLAN_VNI} { ${networks.map(({ vni }) => vni).join(", ")} }`;
   return [
     ...buildChain(table, "copy", [...tunnels.map((name) => `iifname "${name}" ip ttl ${COPY_TTL} accept`), "drop"]),
-    ...buildChain(table, "input", [`${isCopy} goto copy`], "input priority filter - 10"),
-  ];
-}
-
-function buildChain(table: string, name: string, rules: readonly string[], hook?: string): string[] {
-  return [
-    `add chain ${table} ${name}${hook === undefined ? "" : ` { type filter hook ${hook} ; }`}`,
-    ...rules.map((rule) => `add rule ${table} ${name} ${rule}`),
+    ...buildChain(table, "input", [`${isCopy} goto copy`], "type filter hook input priority filter - 10"),
   ];
 }

@@ -3,13 +3,12 @@ import type { ComposeStatus } from "../../containers/compose/status.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { atFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
-import { type DockerEngine, describeDocker, describeDockers } from "../support/machine/docker-engines.ts";
+import { describeComposePrograms } from "../support/machine/compose-host.ts";
+import type { DockerEngine } from "../support/machine/docker-engines.ts";
 import { nameServer } from "../support/machine/image.ts";
-import { describePeer, namedProgram } from "../support/machine/needs.ts";
 import { prepareHost, WORK_DIR } from "../support/manual/hosts.ts";
 import { retry } from "../support/wait.ts";
 
-const NEWER_COMPOSE = namedProgram("NEWER_COMPOSE");
 const DIRECTORY = `${WORK_DIR}/shop`;
 const UP_RESULT = `${WORK_DIR}/up.status`;
 
@@ -24,15 +23,7 @@ const needs = (service: string, condition: string, more = {}) => ({
 const job = (status: number) => ({ ...BASE, ...ON_A, command: ["sh", "-c", `exit ${status}`] });
 const MIGRATED = needs("migrate", "service_completed_successfully");
 
-atFullLevel(() => {
-  // Compose 1 cannot recreate a container on Docker 25 or later.
-  describeDocker("start order with Compose 1", ["docker-compose", "podman"], (engine) =>
-    testOrder("docker-compose", engine),
-  );
-  describeDockers("start order", ["podman"], (engine) => {
-    describePeer("with a newer Compose", NEWER_COMPOSE, () => testOrder(NEWER_COMPOSE.path, engine));
-  });
-});
+atFullLevel(() => describeComposePrograms("start order", testOrder));
 
 function testOrder(program: string, engine: DockerEngine): void {
   describe("on two hosts that the file selects", function () {

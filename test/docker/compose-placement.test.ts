@@ -3,15 +3,14 @@ import type { ComposeStatus } from "../../containers/compose/status.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { atFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
-import { type DockerEngine, describeDocker, describeDockers } from "../support/machine/docker-engines.ts";
+import { describeComposePrograms } from "../support/machine/compose-host.ts";
+import type { DockerEngine } from "../support/machine/docker-engines.ts";
 import { nameServer } from "../support/machine/image.ts";
-import { describePeer, namedProgram } from "../support/machine/needs.ts";
 import { prepareHost, WORK_DIR } from "../support/manual/hosts.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 // At the default level, docs/start/getting-started.md covers `--here` and `compose status`.
 
-const NEWER_COMPOSE = namedProgram("NEWER_COMPOSE");
 const DIRECTORY = `${WORK_DIR}/shop`;
 
 const BASE = { image: "busybox", stop_signal: "SIGKILL" };
@@ -31,15 +30,7 @@ const NETWORKS = {
   back: { driver_opts: { "com.docker.network.bridge.name": "br-shop", "com.docker.network.enable_ipv6": "false" } },
 };
 
-atFullLevel(() => {
-  // Compose 1 cannot recreate a container on Docker 25 or later.
-  describeDocker("the placement of services with Compose 1", ["docker-compose", "podman"], (engine) =>
-    testPlacement("docker-compose", engine),
-  );
-  describeDockers("the placement of services", ["podman"], (engine) => {
-    describePeer("with a newer Compose", NEWER_COMPOSE, () => testPlacement(NEWER_COMPOSE.path, engine));
-  });
-});
+atFullLevel(() => describeComposePrograms("the placement of services", testPlacement));
 
 function testPlacement(program: string, engine: DockerEngine): void {
   describe("on two hosts", function () {

@@ -1,6 +1,7 @@
 import { findPeerNamespaces, listAllNetns } from "../../../agent/host/peer-namespaces.ts";
+import { nodeName } from "../../../cluster/change-support.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
-import type { Snapshot } from "../../../facts/view.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Kernel, Link } from "../../../kernel/kernel.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import type { DividedNetwork } from "../networks.ts";
@@ -10,7 +11,8 @@ import type { Listeners } from "./rules.ts";
 /** Returns a function that selects the divided networks on which local containers have joined a group. */
 export function createListenerFinder(
   kernel: Kernel,
-): (divided: readonly DividedNetwork[], snapshot: Snapshot) => Listeners[] {
+  source: ClusterSource,
+): (divided: readonly DividedNetwork[]) => Listeners[] {
   // The search reads all processes, so it runs only after the links have changed.
   const locate = memoUntilChange(kernel, (...networks: string[]) => {
     const links = kernel.links();
@@ -18,8 +20,9 @@ export function createListenerFinder(
     const namespaces = findPeerNamespaces(kernel, ports.flat(), listAllNetns());
     return { ports, namespaces };
   });
-  return (divided, { inventory, nodes }) => {
+  return (divided) => {
     if (divided.length === 0) return [];
+    const { inventory } = source.facts.view.snapshot();
     const { ports, namespaces } = locate(...divided.map(({ name }) => name));
     return divided.flatMap((network, index) => {
       const joined = (ports[index] ?? []).flatMap((port) => {
@@ -29,7 +32,7 @@ export function createListenerFinder(
         return container === undefined || groups.length === 0 ? [] : { container, groups };
       });
       if (joined.length === 0) return [];
-      const nameOf = (id: string): string => nodes.get(id)?.fact.body.name ?? id;
+      const nameOf = (id: string): string => nodeName(source, id);
       return {
         ...(network.reason === "unsupported" ? { ...network, nodes: network.nodes.map(nameOf) } : network),
         containers: joined.map(({ container }) => container).sort(),

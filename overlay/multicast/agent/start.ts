@@ -42,7 +42,7 @@ export class RunningMulticast implements RunningFeature {
   #report: MulticastReport | undefined;
 
   constructor(dependencies: Dependencies) {
-    const { kernel, config, log } = dependencies;
+    const { kernel, config, log, source } = dependencies;
     this.#dependencies = dependencies;
     const protects = () => config.protect_tables === "on";
     this.#tables = {
@@ -50,7 +50,7 @@ export class RunningMulticast implements RunningFeature {
       receiver: new ManagedTable(kernel.nftables, MULTICAST_TABLE, { protects }),
     };
     this.#tables.receiver.reclaim(log);
-    this.#findListeners = createListenerFinder(kernel);
+    this.#findListeners = createListenerFinder(kernel, source);
     this.#readHost = memoUntilChange(kernel, () => ({ links: kernel.links(), addresses: kernel.addresses() }));
   }
 
@@ -91,8 +91,7 @@ export class RunningMulticast implements RunningFeature {
     const { cluster, node } = this.#overlay ?? {};
     const self = cluster?.nodes.find(({ name }) => name === node);
     if (cluster === undefined || self === undefined) return;
-    const snapshot = source.facts.view.snapshot();
-    const { inventory, nodes } = snapshot;
+    const { inventory, nodes } = source.facts.view.snapshot();
     this.#members.update(this.#hasProjects() ? inventory : undefined);
     const { carried, divided } = selectNetworks({
       cluster,
@@ -104,7 +103,7 @@ export class RunningMulticast implements RunningFeature {
     const ports = listWantedPorts(carried, this.#readHost().links, cluster.port);
     this.#apply(ports, cluster.port, listTunnelDevices(cluster.vni));
     const report = {
-      divided: this.#findListeners(divided, snapshot),
+      divided: this.#findListeners(divided),
       limited: this.#listLimited(ports.map(({ network }) => network)),
       limit: config.multicast_limit,
     };
