@@ -93,6 +93,8 @@ function testPlacement(program: string, engine: DockerEngine): void {
       for (const words of ["up --detach", "restart", "down", "up --detach --force-recreate"]) {
         for (const host of [a, b]) await compose(host, words);
         const expected = words === "down" ? ["", ""] : ["db", "web"];
+        const services = [await listRunning(a), await listRunning(b)].map((text) => text.replace(" web-awaits-db", ""));
+        expect(services, words).to.deep.equal(expected);
         // `restart` also runs the gate again, and does not wait for it.
         await retry(async () => expect([await listRunning(a), await listRunning(b)], words).to.deep.equal(expected));
       }
