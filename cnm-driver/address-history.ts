@@ -42,6 +42,10 @@ export class AddressHistory {
     return [...this.#load(overlay)].flatMap(([address, holder]) => (holder === key ? address : [])).reverse();
   }
 
+  keyOf(overlay: string, ip: Ip): string | undefined {
+    return this.#load(overlay).get(formatIp(ip));
+  }
+
   /**
    * Yields all addresses of `range` in order of preference: the key's own addresses, unused addresses from the top
    * down, and then other containers' addresses, least recently used first. Docker's built-in IPAM allocates from the
@@ -80,7 +84,7 @@ export class AddressHistory {
 
   /** Marks the address as the most recently used one. Ignores addresses that this driver did not select. */
   recordRelease(overlay: string, ip: Ip): void {
-    const key = this.#load(overlay).get(formatIp(ip));
+    const key = this.keyOf(overlay, ip);
     if (key !== undefined) this.recordAllocation(overlay, ip, key);
   }
 

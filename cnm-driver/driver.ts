@@ -3,6 +3,7 @@ import type { Services } from "../lib/services.ts";
 import { AddressHistory } from "./address-history.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
 import type { ClusterNetworkRequest } from "./binding.ts";
+import { ContainerKeys } from "./container-keys.ts";
 import { GatewayTakeover, type TakeoverDependencies } from "./gateway/takeover.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
@@ -90,6 +91,7 @@ export class DockerDriver {
       overlays,
       leases: this.ipam,
       history,
+      keys: new ContainerKeys(history, this.store, this.sandboxes),
       sandboxes: this.sandboxes,
       gateways: this.gateways,
       hostnames: this.hostnames,

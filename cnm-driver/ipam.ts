@@ -103,12 +103,12 @@ export class IpamDriver {
   }
 
   /** Allocates an address in each of the overlay's pools to an endpoint of a bound network, or none on failure. */
-  assign(overlay: DockerOverlay, endpoint: string, identity: string): Prefix[] {
+  assign(overlay: DockerOverlay, endpoint: string, key: string): Prefix[] {
     const owner = { id: endpointOwnerId(endpoint), ifname: "docker" };
     const assigned: Prefix[] = [];
     try {
       for (const pool of overlay.pools) {
-        const ip = this.#selectAddress(overlay, pool, undefined, owner, identity);
+        const ip = this.#selectAddress(overlay, pool, undefined, owner, key);
         assigned.push({ ip, length: pool.pool.length });
       }
     } catch (error) {
@@ -186,7 +186,7 @@ export class IpamDriver {
     if (address === undefined) {
       if (this.#dependencies.isRoundRobin && pool.flat === undefined && overlay.closed !== true)
         return this.#selectNextAddress(overlay.name, pool, sub, owner);
-      return this.#selectAddress(overlay, pool, sub, owner, `name ${container ?? ""}`);
+      return this.#selectAddress(overlay, pool, sub, owner, buildHistoryKey(`name ${container ?? ""}`));
     }
     if (pool.flat !== undefined) {
       requireStaticAddress(overlay, pool.flat, address);
@@ -215,7 +215,7 @@ export class IpamDriver {
     pool: DockerPool,
     sub: Prefix | undefined,
     owner: Owner,
-    identity: string,
+    key: string,
   ): Ip {
     const { leaseLocation, history, isInUse, removeDeadEndpoints } = this.#dependencies;
     const { flat } = pool;
@@ -224,7 +224,6 @@ export class IpamDriver {
     if (set === undefined) throw new Error("expected one range set");
     const span = { ...set[0], end: (set.at(-1) ?? set[0]).end };
     const store = openLeaseStore(leaseLocation, name, set[0].start.family);
-    const key = buildHistoryKey(identity);
     // After a crash of the host or the engine, the container's previous endpoint may still be recorded.
     removeDeadEndpoints(name, history.addressesOf(name, key));
     let ip = store.locked((leases) => {

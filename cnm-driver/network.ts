@@ -13,6 +13,7 @@ import {
   toFlatField,
 } from "./binding.ts";
 import { ensureBridge, removeBridge, removeGateways } from "./bridge.ts";
+import type { ContainerKeys } from "./container-keys.ts";
 import {
   addEndpointFirewall,
   buildFirewallSpec,
@@ -61,6 +62,7 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
   readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;
   readonly history: AddressHistory;
+  readonly keys: ContainerKeys;
   readonly sandboxes: Sandboxes;
   readonly gateways: GatewayTakeover;
   readonly hostnames: OwnHostnames;
@@ -253,9 +255,10 @@ export class NetworkDriver {
       resolveOverlay(this.#dependencies.overlays(), this.#requireNetwork(request));
     if (readOverlay().guard !== undefined) await awaitGuard(kernel, clock, readOverlay);
     const sandbox = readSandbox(body);
-    const wantsGatewayLink = sandbox && this.#requireNetwork(request).reportsPorts && hasExposedPorts(body);
     const gateway =
-      wantsGatewayLink &&
+      sandbox !== undefined &&
+      hasExposedPorts(body) &&
+      gateways.admits(this.#requireNetwork(request), { ...this.#requireEndpoint(request), sandbox }) &&
       (await awaitGatewayNetwork(this.#requireNetwork(request))) &&
       describeDockerPorts(this.#dependencies, readPortRequests(body));
     const network = this.#requireNetwork(request);
@@ -278,6 +281,7 @@ export class NetworkDriver {
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, buildFirewallSpec(network, joined, overlay));
     gateways.update(sandbox, "joined");
+    this.#dependencies.keys.joined(network, joined);
     if (overlay.guard !== undefined) ensureBridgeOptions(kernel, overlay.guard, network.bridge);
     await sandboxes.joined(network, joined);
     hostnames.joined(network, joined);
@@ -384,7 +388,7 @@ export class NetworkDriver {
     network: NetworkRecord,
     overlay: DockerOverlay,
   ): EndpointRecord {
-    const { clock, leases } = this.#dependencies;
+    const { clock, leases, keys } = this.#dependencies;
     // The overlay may have been closed since the Docker network was created.
     checkClosedBridge(overlay, network.bridge);
     if (network.isBound !== true) return buildEndpointRecord(request, network, clock.now());
@@ -396,7 +400,7 @@ export class NetworkDriver {
         remedy: "stop all of the network's containers on this host, and start them again",
       });
     }
-    const addresses = leases.assign(overlay, request.endpoint, readContainerIdentity(body));
+    const addresses = leases.assign(overlay, request.endpoint, keys.choose(network, readContainerIdentity(body)));
     return buildEndpointRecord({ ...request, addresses }, network, clock.now());
   }
 

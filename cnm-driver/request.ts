@@ -126,6 +126,9 @@ export function readCreateEndpoint(body: ConfigObject): CreateEndpointRequest {
   };
 }
 
+/** The description of a container without ports. */
+export const NO_IDENTITY = "ports ";
+
 /**
  * Returns the best available description of the container in CreateEndpoint that stays the same after a restart. Docker
  * sends neither the container's ID nor its name, and on an internal network it also omits the ports.
@@ -137,7 +140,7 @@ export function readContainerIdentity(body: ConfigObject): string {
   const mac = optional(child(body, "Interface"), "MacAddress", asMac);
   if (mac !== undefined) return `mac ${mac}`;
   const ports = [EXPOSED_PORTS, PORT_MAP].flatMap((key) => readList(options, key, (port) => JSON.stringify(port)));
-  return `ports ${ports.sort().join()}`;
+  return `${NO_IDENTITY}${ports.sort().join()}`;
 }
 
 /** Returns the path of the container's network namespace from Join. */

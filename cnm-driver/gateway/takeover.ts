@@ -68,6 +68,17 @@ export class GatewayTakeover {
   }
 
   /**
+   * Returns true if a joining endpoint with ports leaves the gateway to Docker. Docker 28 removes the link if any
+   * endpoint has an IPv6 gateway, and would then publish no IPv4 port. An IPv6-only endpoint and the container's other
+   * endpoints therefore all follow the one that has joined first.
+   */
+  admits(network: NetworkRecord, { id, sandbox, addresses }: EndpointRecord & { sandbox: string }): boolean {
+    if (network.internal) return false;
+    if (this.#listOwnGateways(sandbox).some((other) => other.id !== id && !hasIpv4(other.addresses))) return false;
+    return network.reportsPorts === true || (!hasIpv4(addresses) && this.#listMembers(sandbox).length > 0);
+  }
+
+  /**
    * Handles an endpoint that has joined or left a sandbox. Throws `conflict` if another container holds one of the host
    * ports.
    */
@@ -251,10 +262,14 @@ export class GatewayTakeover {
 
   /** Returns true if one of the driver's other networks is the container's gateway. */
   #hasOwnGateway(sandbox: string): boolean {
+    return this.#listOwnGateways(sandbox).length > 0;
+  }
+
+  #listOwnGateways(sandbox: string): EndpointRecord[] {
     const { store } = this.#dependencies;
     return store
       .endpoints()
-      .some((each) => each.sandbox === sandbox && !each.gateway && store.network(each.network)?.internal === false);
+      .filter((each) => each.sandbox === sandbox && !each.gateway && store.network(each.network)?.internal === false);
   }
 
   #listMembers(sandbox: string): Member[] {
@@ -276,10 +291,18 @@ export class GatewayTakeover {
   }
 }
 
-/** Until Docker has reported its order, assumes its default: dual-stack networks first, and then by name. */
+function hasIpv4(addresses: readonly string[]): boolean {
+  return addresses.some((address) => !address.includes(":"));
+}
+
+/**
+ * The link has only IPv4, so the carrier needs it too. Until Docker has reported its order, assumes its default:
+ * dual-stack networks first, and then by name.
+ */
 function compareMembers(a: Member, b: Member): number {
   const rank = ({ gateway }: Member): number => gateway.rank ?? Number.MAX_SAFE_INTEGER;
   return (
+    Number(hasIpv4(b.endpoint.addresses)) - Number(hasIpv4(a.endpoint.addresses)) ||
     rank(a) - rank(b) ||
     b.endpoint.addresses.length - a.endpoint.addresses.length ||
     compareText(a.network.overlay, b.network.overlay)

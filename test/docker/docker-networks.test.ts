@@ -10,6 +10,7 @@ const OVERLAYS = [
   { name: "front", subnet: "10.70.0.0/20", prefix: 24, subnet6: "fd07:b::/64", prefix6: 80, closed: true },
   { name: "back", subnet: "10.71.0.0/20", prefix: 24, closed: true, internal: true },
   { name: "shop_db", subnet: "10.72.0.0/20", prefix: 24, closed: true, internal: true, project: "shop" },
+  { name: "shut4", subnet: "10.74.0.0/20", prefix: 24, closed: true },
   { name: "only4", subnet: "10.73.0.0/20", prefix: 24 },
   { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 },
 ];
@@ -74,7 +75,7 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
   restAtFullLevel();
 
   it("share an IPv6-only overlay with networks that have a gateway", async () => {
-    for (const other of ["dcos", "only4"]) {
+    for (const other of ["dcos", "only4", "front", "shut4"]) {
       await node.run("six", "--network", "only6", "-p", "8080:80");
       await node.docker("network", "connect", other, "six");
       // Docker attaches the networks in random order.
@@ -86,6 +87,33 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
       await node.docker("network", "disconnect", other, "six");
       await node.until("another overlay is reached", () => node.pings("six", "fd01:b::1:0:0:1", PROBE_SECONDS));
       await node.clear();
+    }
+  });
+
+  it("keep their host ports when they join an IPv6-only overlay, and then leave their closed network", async () => {
+    for (const closed of ["front", "shut4"]) {
+      await node.run("six", "--network", closed, "-p", "8080:80");
+      await node.docker("network", "connect", "only6", "six");
+      expect([await fetchHostPort(), await fetchHostPort6()]).to.deep.equal(["six\n", "six\n"]);
+      await node.docker("network", "disconnect", closed, "six");
+      await node.until("the host port answers over IPv6", async () => (await fetchHostPort6()) === "six\n");
+      await node.until("another overlay is reached", () => node.pings("six", "fd01:b::1:0:0:1", PROBE_SECONDS));
+      await node.clear();
+    }
+  });
+
+  it("keep their addresses on several networks that report ports", async () => {
+    const listAddresses = (name: string) => Promise.all(["front", "shut4"].map((each) => node.address(name, each)));
+    await node.run("app", "--network", "front", "-p", "8080:80");
+    await node.docker("network", "connect", "shut4", "app");
+    await node.run("plain", "--network", "front");
+    await node.docker("network", "connect", "shut4", "plain");
+    const before = [await listAddresses("app"), await listAddresses("plain")];
+    // Docker attaches the networks in random order.
+    for (let start = 0; start < 12; start++) {
+      await node.docker("stop", "--time", "0", "app", "plain");
+      for (const name of start % 2 === 0 ? ["app", "plain"] : ["plain", "app"]) await node.docker("start", name);
+      expect([await listAddresses("app"), await listAddresses("plain")]).to.deep.equal(before);
     }
   });
 
