@@ -13,8 +13,6 @@ const FIRST_EPHEMERAL_PORT = 32_768;
 /** One reading in three reveals the role of a socket that sends at full speed. */
 const ROLE_READINGS = 10;
 
-type Protocols = readonly EstablishedSocket["protocol"][];
-
 export interface SocketConnection extends OpenConnection {
   /** False if the client is on another host, or has connected to another address, such as a virtual IP. */
   readonly isClientSeen: boolean;
@@ -26,10 +24,7 @@ export interface SocketConnection extends OpenConnection {
  * Lists the connections that have a socket in a container in one of `subnets`. A UDP socket connects without its peer's
  * consent, so a flow counts only if its client has one. A refused sender could otherwise pass as a server that replies.
  */
-export function* listConnections(
-  subnets: readonly Prefix[],
-  protocols?: Protocols,
-): Generator<void, SocketConnection[]> {
+export function* listConnections(subnets: readonly Prefix[]): Generator<void, SocketConnection[]> {
   if (subnets.length === 0) return [];
   const isLocal = (ip: Ip): boolean => subnets.some((subnet) => isContainer(subnet, ip));
   const sockets = new Map<string, EstablishedSocket>();
@@ -37,7 +32,7 @@ export function* listConnections(
   const namespaces = openAllNetns();
   try {
     for (const netns of namespaces) {
-      for (const socket of yield* readSockets(netns, isLocal, protocols)) {
+      for (const socket of yield* readSockets(netns, isLocal)) {
         const { protocol, local, peer } = socket;
         const key = [socketKey(socket), socketKey({ protocol, local: peer, peer: local })].sort().join();
         sockets.set(socketKey(socket), socket);
@@ -59,15 +54,9 @@ export function* listConnections(
 }
 
 /** A socket on a listening port has the role of a server. A TCP server can also have closed its listener. */
-function* readSockets(
-  netns: OpenNetns,
-  isLocal: (ip: Ip) => boolean,
-  protocols?: Protocols,
-): Generator<void, EstablishedSocket[]> {
+function* readSockets(netns: OpenNetns, isLocal: (ip: Ip) => boolean): Generator<void, EstablishedSocket[]> {
   using diag = inNetns(netns, () => SocketDiag.open());
-  const open = diag
-    .established(protocols)
-    .filter(({ local, peer }) => isLocal(local.ip) && local.ip.value !== peer.ip.value);
+  const open = diag.established().filter(({ local, peer }) => isLocal(local.ip) && local.ip.value !== peer.ip.value);
   if (open.length === 0) return [];
   const listening = new Set(diag.listening().map(({ protocol, port }) => `${protocol} ${port}`));
   const decided: EstablishedSocket[] = [];
@@ -92,11 +81,7 @@ function isServer({ protocol, local, peer, role }: EstablishedSocket, isPeerLoca
 }
 
 function socketKey({ protocol, local, peer }: Pick<EstablishedSocket, "protocol" | "local" | "peer">): string {
-  return connectionKey({ protocol, client: local, server: peer });
-}
-
-export function connectionKey(connection: OpenConnection): string {
-  return tupleKey(tuplesOf(connection).original);
+  return tupleKey(tuplesOf({ protocol, client: local, server: peer }).original);
 }
 
 export function areTypicalPorts(clientPort: number, serverPort: number): boolean {

@@ -82,15 +82,15 @@ function* listCandidates(
  * A UDP entry does not show whether conntrack has seen the flow's start, and a server can connect its socket too. The
  * sockets therefore overrule an entry only if the ports agree with them. Flows that may need NAT are left unchanged.
  */
-export function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly Prefix[]): boolean {
+function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly Prefix[]): boolean {
   return areTypicalPorts(client.port, server.port) && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
 }
 
-export function isOnOverlay({ ip }: Pick<Destination, "ip">, overlays: readonly Prefix[]): boolean {
+function isOnOverlay({ ip }: Pick<Destination, "ip">, overlays: readonly Prefix[]): boolean {
   return overlays.some((range) => contains(range, ip));
 }
 
-export function* correctEntries(
+function* correctEntries(
   kernel: Kernel,
   connections: readonly Candidate[],
   overlays: readonly Prefix[],
@@ -141,7 +141,7 @@ function isPickedUp({ tcp }: ConntrackEntry): boolean {
 }
 
 /** Returns the bridges' own addresses with the lengths of their subnets. */
-export function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
+function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
   const names = new Set(bridges);
   return kernel.addresses().flatMap(({ dev, address }) => (names.has(dev) ? address : []));
 }

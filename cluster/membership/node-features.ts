@@ -9,8 +9,8 @@ export const CANARY_FEATURE = "canary";
 /** A node lists this feature in its node fact if it has these rules. Older releases check only overlay bridges. */
 export const ISOLATION_FEATURE = "isolation";
 
-/** Announced by nodes that list their UDP flows for a node whose conntrack was flushed. */
-export const UDP_FLOWS_FEATURE = "udp-flows";
+/** Announced by nodes that list their UDP flows for a node of release 0.4.0 whose conntrack was flushed. */
+const UDP_FLOWS_FEATURE = "udp-flows";
 
 /** Announced by nodes whose release can receive the multicast of project networks. */
 export const MULTICAST_FEATURE = "multicast";

@@ -1,7 +1,8 @@
 import type { FeatureContext } from "../../agent/feature.ts";
+import { FlushMarker } from "../../kernel/conntrack/marker.ts";
 import { formatIp, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, tryOr } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import type { Policy, Subject } from "../model.ts";
@@ -12,7 +13,6 @@ import type { SubjectDelta } from "../subject-index.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { PICKED_UP } from "../table/sets.ts";
 import type { Site } from "../table/site.ts";
-import type { FlushWatch } from "./flush/watch.ts";
 
 /** Each deletion reads all tracked connections, and in a large cluster tasks end constantly. */
 const DELETION_GAP_MS = 5000;
@@ -28,28 +28,23 @@ export class ConnectionTracker {
   readonly #self: string;
   readonly #listWorkloads: () => Iterable<Subject>;
   readonly #staleFlows: StaleFlows;
-  readonly #flushes: FlushWatch | undefined;
+  readonly #marker: FlushMarker;
   readonly #deletions: Controller;
   readonly #restorations: Controller;
   #pickups = 0;
   #last: { readonly site: Site; readonly policies: readonly Policy[]; readonly bridges: Set<string> } | undefined;
   /** The bridges whose second adoption has not succeeded yet. */
   #pending: { readonly bridges: ReadonlySet<string>; isDue: boolean } | undefined;
-  #flushCount = 0;
+  #hasRepairedFlush = false;
   #cancelAdoption: Cancel | undefined;
 
-  constructor(
-    context: FeatureContext,
-    self: string,
-    listWorkloads: () => Iterable<Subject>,
-    flushes: FlushWatch | undefined,
-  ) {
+  constructor(context: FeatureContext, self: string, listWorkloads: () => Iterable<Subject>) {
     const { kernel, clock, random, retries } = context;
     this.#context = context;
     this.#self = self;
     this.#listWorkloads = listWorkloads;
     this.#staleFlows = new StaleFlows(kernel.conntrack);
-    this.#flushes = flushes;
+    this.#marker = new FlushMarker(kernel);
     this.#deletions = startController(clock, {
       name: "stale-flows",
       run: () => this.#staleFlows.delete(),
@@ -79,10 +74,15 @@ export class ConnectionTracker {
     if (this.#last === undefined) return false;
     const [element] = this.#context.kernel.nftables.rawElements("inet", POLICY_TABLE, PICKED_UP.name) ?? [];
     const pickups = element?.packets ?? 0;
-    const isFlushed = (this.#flushes?.count ?? 0) !== this.#flushCount;
+    const isFlushed = this.#isMarkerMissing();
     if (pickups !== this.#pickups && pickups > 0 && !isFlushed) this.#restorations.request();
     this.#pickups = pickups;
     return isFlushed;
+  }
+
+  /** Returns true if conntrack may have reversed entries because of a flush. */
+  wasFlushed(): boolean {
+    return this.#hasRepairedFlush || (this.#last !== undefined && this.#isMarkerMissing());
   }
 
   /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
@@ -97,7 +97,10 @@ export class ConnectionTracker {
    * `areTracked` is true after a restart.
    */
   async adopt(site: Site, policies: readonly Policy[], areTracked: boolean): Promise<void> {
-    const [last, isFlushed] = [this.#last, await this.#takeFlush()];
+    const [last, isFlushed] = [this.#last, this.#restoreMarker()];
+    // The marker is also missing before the first policy.
+    this.#hasRepairedFlush ||= isFlushed && (last !== undefined || areTracked);
+    if (isFlushed && last !== undefined) this.#context.log.info("conntrack flush detected");
     if (!isFlushed && last?.site === site && last.policies === policies) return;
     const networks = site.networks.filter(({ name }) => policies.some(({ tasks }) => couldSelectOn(tasks, name)));
     const bridges = new Set(networks.flatMap((network) => network.bridges));
@@ -122,15 +125,27 @@ export class ConnectionTracker {
   async stop(): Promise<void> {
     this.#cancelAdoption?.();
     await Promise.all([this.#deletions.stop(), this.#restorations.stop()]);
+    this.#marker.close();
   }
 
-  /** Returns true once for each flush. A failure, such as a full conntrack table, must not delay enforcement. */
-  async #takeFlush(): Promise<boolean> {
-    const [{ retries }, seen] = [this.#context, this.#flushCount];
-    const problem = await this.#flushes?.settle().then(() => undefined, messageOf);
-    retries.note("check for a conntrack flush", problem, "a policy change may not end open UDP flows");
-    this.#flushCount = this.#flushes?.count ?? 0;
-    return this.#flushCount !== seen;
+  /** The next pass reports a failure. */
+  #isMarkerMissing(): boolean {
+    return tryOr(() => !this.#marker.renew(), false);
+  }
+
+  /** Returns true if the marker was missing. A failure, such as a full conntrack table, must not delay enforcement. */
+  #restoreMarker(): boolean {
+    let [isRestored, problem]: [boolean, string?] = [false];
+    try {
+      if (!this.#marker.renew()) {
+        this.#marker.create();
+        isRestored = true;
+      }
+    } catch (error) {
+      problem = messageOf(error);
+    }
+    this.#context.retries.note("check for a conntrack flush", problem, "a policy change may not end open UDP flows");
+    return isRestored;
   }
 
   async #restore(): Promise<void> {

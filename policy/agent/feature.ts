@@ -3,7 +3,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { MesosContainerObservations } from "../../agent/contracts/containers.ts";
 import { RESTRICTS_INGRESS } from "../../agent/contracts/packet-path.ts";
-import type { Feature, FeatureFindings, RunningFeature } from "../../agent/feature.ts";
+import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { NetError } from "../../lib/error.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
@@ -12,7 +12,6 @@ import type { Policy } from "../model.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { AUDIT_METRICS } from "./audit/metrics.ts";
 import { auditRoutes } from "./audit/routes.ts";
-import type { FlushWatch } from "./flush/watch.ts";
 import { POLICY_METRICS } from "./metrics.ts";
 import { policyRoutes } from "./routes.ts";
 import { POLICY_RULES, type PolicyObservations } from "./rules/policy.ts";
@@ -28,18 +27,19 @@ const findings: FeatureFindings<PolicyObservations & PolicyLabelObservations & M
   },
 };
 
-/** The commands, routes and reports of network policy, and the watch for conntrack flushes. */
-export const policyFeature: Feature<RunningFeature & { readonly flushes: FlushWatch | undefined }> = {
+/** The commands, routes and reports of network policy. */
+export const policyFeature: Feature = {
   name: "policy",
   since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
-    const { get, find, demand, isStatic, config } = context;
+    const { get, find, demand, isStatic, config, kernel } = context;
     const { source } = get(clusterFeature);
-    const canEnforce = !isStatic && !isDcosMode(config);
     const policies = (): readonly Policy[] => find(policyEngineFeature)?.current().policies ?? [];
-    const watch = canEnforce ? await import("./flush/watch.ts") : undefined;
-    const flushes = watch && new watch.FlushWatch(context, source, () => policies().length > 0);
+    if (!isStatic && !isDcosMode(config)) {
+      const { serveLegacyFlows } = await import("./legacy-flows.ts");
+      context.own(serveLegacyFlows(kernel, source, () => find(policyEngineFeature)?.wasFlushed() === true));
+    }
     const policy: PolicyState = {
       observe: () => find(policyEngineFeature)?.observe(),
       observeAudit: () => find(policyEngineFeature)?.audit.observe(),
@@ -51,7 +51,7 @@ export const policyFeature: Feature<RunningFeature & { readonly flushes: FlushWa
     const restrictsIngress = (address: string): boolean =>
       find(policyEngineFeature)?.restrictsIngress(address) === true;
     const state = { ...POLICY_STATE.provide(() => policy), ...RESTRICTS_INGRESS.provide(() => restrictsIngress) };
-    return { state, flushes, stop: () => flushes?.stop() };
+    return { state };
   },
   routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
   metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
@@ -74,7 +74,7 @@ export const policyEngineFeature: Feature<RunningPolicies> = {
   },
   async start(context) {
     const { RunningPolicies } = await import("./start.ts");
-    return new RunningPolicies(context, context.get(clusterFeature).source, context.get(policyFeature).flushes);
+    return new RunningPolicies(context, context.get(clusterFeature).source);
   },
   tables: [POLICY_TABLE],
   resources: async (host) => listTable(host, POLICY_TABLE, { since: "0.3.0", isProtection: true }),

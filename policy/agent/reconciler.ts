@@ -24,7 +24,6 @@ import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
 import { FirstTableGate } from "./first-table.ts";
-import type { FlushWatch } from "./flush/watch.ts";
 import { listGuardRequests, policyPidPath } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
 import type { SharedSubjects, SubjectLease } from "./subjects.ts";
@@ -46,7 +45,6 @@ export interface ReconcilerOptions {
   readonly context: FeatureContext;
   readonly policies: PolicySource;
   readonly workloads: SharedSubjects;
-  readonly flushes: FlushWatch | undefined;
   readonly report: (enforcement: Enforcement) => void;
   /** Called while the first table waits for other nodes, after this node has announced its host ports. */
   readonly onAnnounced: () => void;
@@ -102,7 +100,7 @@ export class PolicyReconciler {
     });
     this.#table.reclaim(context.log);
     const listWorkloads = () => this.#lease.index.all();
-    this.#connections = new ConnectionTracker(context, this.#source.self.id, listWorkloads, options.flushes);
+    this.#connections = new ConnectionTracker(context, this.#source.self.id, listWorkloads);
     this.#firstTable = new FirstTableGate(this.#source.self.id, clock);
     this.#lease = workloads.acquire();
     this.#controller = startController(clock, {
@@ -129,6 +127,10 @@ export class PolicyReconciler {
 
   request(): void {
     this.#controller.request();
+  }
+
+  wasFlushed(): boolean {
+    return this.#connections.wasFlushed();
   }
 
   overlayApplied(): void {

@@ -26,7 +26,6 @@ import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { checkConnection } from "./check.ts";
 import { listEnforcement } from "./enforcement.ts";
-import type { FlushWatch } from "./flush/watch.ts";
 import { PolicyStore } from "./policy-store.ts";
 import { PolicyReconciler } from "./reconciler.ts";
 import type { PolicyObservation } from "./rules/policy.ts";
@@ -43,7 +42,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   readonly audit: PolicyAudit;
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
-  readonly #flushes: FlushWatch | undefined;
   readonly #store: PolicyStore;
   readonly #changeContext: ChangeContext;
   readonly #listeners = new Subscribers();
@@ -57,11 +55,10 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   /** The monotonic time at which each node fell behind. */
   #behindSince = new Map<string, number>();
 
-  constructor(context: FeatureContext, source: ClusterSource, flushes: FlushWatch | undefined) {
+  constructor(context: FeatureContext, source: ClusterSource) {
     const { config, clock, log } = context;
     this.#context = context;
     this.#source = source;
-    this.#flushes = flushes;
     this.#store = new PolicyStore(source.definition, () => clock.now());
     this.workloads = new SharedSubjects(context, source);
     this.audit = new PolicyAudit(context, source, this);
@@ -162,6 +159,11 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     return selecting.some(({ ingress }) => ingress !== undefined);
   }
 
+  /** Returns true if conntrack was flushed while policies were in effect. */
+  wasFlushed(): boolean {
+    return this.#reconciler?.wasFlushed() === true;
+  }
+
   usesTable(): boolean {
     // The rules of the previous run must stay if the policies cannot be loaded.
     return this.#reconciler !== undefined || !this.#hasCheckedTable;
@@ -204,7 +206,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
       context: this.#context,
       policies: this,
       workloads: this.workloads,
-      flushes: this.#flushes,
       report,
       onAnnounced,
       onRemoved,

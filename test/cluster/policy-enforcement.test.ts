@@ -1,5 +1,4 @@
-import { rmSync, writeFileSync } from "node:fs";
-import { uptime } from "node:os";
+import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import { contains, parseIp } from "../../lib/address.ts";
 import { TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
@@ -28,7 +27,7 @@ import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const NODES = [1, 2];
 const FROM_A = { name: "from-a", tasks: { framework: "x", name: "a" }, ingress: [{ from: [{ name: "b" }] }] };
-/** Exceeds the two deletions that follow a flush. */
+/** Exceeds the two adoptions that follow a flush. */
 const QUIET_MS = 8000;
 const CLOSED = { ...FROM_A, ingress: [] };
 
@@ -214,18 +213,12 @@ describeLab("network policy with real agents", function () {
     await enforcePolicies(lab, [CLOSED]);
     expect(await receive()).to.deep.equal([true, true]);
 
-    // The other node cannot confirm a flow within one node.
     open.push(...(await subscribe("x/a", "x/b")));
-    const record = `${lab.path(client.node, "run")}/conntrack-marker`;
-    const causes = { upgrade: () => rmSync(record), expiry: () => writeFileSync(record, `${uptime() - 3601}\n`) };
-    for (const [name, cause] of Object.entries(causes)) {
-      await lab.signal(client.node, "SIGTERM");
-      await lab.onHost(client.node, "conntrack", "-D", "-p", "udp", "-s", "127.0.0.1", "-d", "127.0.0.2");
-      cause();
-      await lab.start(client.node);
-      await enforcePolicies(lab, [{ ...CLOSED, name }]);
-      expect(await receive(), name).to.deep.equal([true, true, true, true]);
-    }
+    await lab.signal(client.node, "SIGTERM");
+    await lab.onHost(client.node, "conntrack", "-D", "-p", "udp", "-s", "127.0.0.1", "-d", "127.0.0.2");
+    await lab.start(client.node);
+    await enforcePolicies(lab, [{ ...CLOSED, name: "restarted" }]);
+    expect(await receive()).to.deep.equal([true, true, true, true]);
     await enforcePolicies(lab, [FROM_A]);
   });
 
@@ -282,9 +275,9 @@ describeLab("network policy with real agents", function () {
     ["while the agent is down", [FROM_A], "SIGKILL"],
     ["before a restart and the first policy", [], "SIGTERM"],
   ] as const) {
-    it(`revokes UDP flows whose server was the first to send after a flush of conntrack ${when}`, async () => {
+    it(`revokes local UDP flows whose server was the first to send after a flush of conntrack ${when}`, async () => {
       await enforcePolicies(lab, [...policies]);
-      const open = await converse("udp", "x/b", "z/b");
+      const open = await converse("udp", "x/b");
       const { node } = container("x/a");
       // The replies must precede the agent's reaction to the flush.
       await lab.signal(node, signal);
@@ -296,138 +289,41 @@ describeLab("network policy with real agents", function () {
       }
       await enforcePolicies(lab, [CLOSED]);
       const results = await Promise.all(open.map((each) => each.carries("client", false)));
-      expect(results).to.deep.equal([false, false, false, false]);
+      expect(results).to.deep.equal([false, false]);
       await enforcePolicies(lab, [FROM_A]);
     });
   }
 
-  for (const isClientFlushed of [false, true]) {
-    it(`revokes UDP streams to another node after a flush on ${isClientFlushed ? "both nodes" : "the server's node"}`, async () => {
-      const clients = { name: "clients", tasks: { name: "b" }, ingress: [] };
-      await enforcePolicies(lab, [FROM_A, clients]);
-      const open = await converse("udp", "z/b");
-      if (!isClientFlushed) open.push(...(await subscribe("z/b", "x/a")));
-      const send = (isExpected: boolean) => Promise.all(open.map((each) => each.carries("server", isExpected)));
-      const stream = setInterval(() => void send(false), 20);
-      try {
-        for (const node of isClientFlushed ? NODES : [container("x/a").node]) await lab.onHost(node, "conntrack", "-F");
-        await retry(async () => expect(await send(false)).not.to.include(false));
-        await enforcePolicies(lab, [CLOSED, clients]);
-        await retry(async () => expect(await send(false)).not.to.include(true));
-      } finally {
-        clearInterval(stream);
-        await enforcePolicies(lab, [FROM_A]);
-      }
-    });
-  }
-
-  for (const id of ["x/b", "z/b"]) {
-    it(`reports a reversed UDP flow that neither end can correct, ${id === "x/b" ? "within a node" : "after a flush on both nodes"}`, async () => {
-      await enforcePolicies(lab, [FROM_A]);
-      const [{ kernel, addresses, node }, client] = [container("x/a"), container(id)];
-      const server = { kernel, address: addresses[0] ?? "", port: port++ };
-      const clientPort = 40_000 + port;
-      const flow = await getTraffic(lab).converse("udp", client, server, server, clientPort);
-      const listDoubts = () => lab.findings(node).filter(({ cause }) => cause.includes("direction of UDP flows"));
-      const stream = setInterval(() => void flow.carries("server", false), 20);
-      try {
-        await Promise.all(NODES.map((each) => lab.onHost(each, "conntrack", "-F")));
-        const named = `${server.address} port ${server.port} to ${client.addresses[0]} port ${clientPort}`;
-        await retry(async () => expect(listDoubts()[0]?.cause).to.include(named));
-        // The other node must not confirm the entry that it doubts itself.
-        await Bun.sleep(QUIET_MS);
-        await lab.onHost(node, "conntrack", "-F");
-        await Bun.sleep(QUIET_MS);
-        await retry(async () => expect(listDoubts()[0]?.cause, "after the second flush").to.include(named));
-      } finally {
-        clearInterval(stream);
-      }
-      // The deletion stands for the entry's expiry.
-      for (const each of new Set([node, client.node]))
-        await lab.onHost(each, "conntrack", "-D", "-p", "udp", "--sport", `${server.port}`);
-      await retry(async () => expect(listDoubts()).to.deep.equal([]));
-    });
-  }
-
-  describe("after a flush on one node of a UDP flow", () => {
-    const clients = { name: "clients", tasks: { name: "b" }, ingress: [] };
-    let [server, client, open] = [0, 0, [] as Conversation[]];
-    const send = (isExpected: boolean) => Promise.all(open.map((each) => each.carries("server", isExpected)));
-    const listPending = () => lab.findings(server).filter(({ cause }) => cause.includes("direction of UDP flows"));
-
-    async function flush(node: number): Promise<void> {
+  describe("after a flush on the server's node", () => {
+    async function flush(): Promise<void> {
+      const { node } = container("x/a");
       const countFlushes = () => lab.log(node).split("conntrack flush detected").length;
       const before = countFlushes();
       await lab.onHost(node, "conntrack", "-F");
       await until(() => countFlushes() > before, "the agent to notice the flush");
     }
 
-    beforeEach(async () => {
-      [server, client] = [container("x/a").node, container("z/b").node];
-      await enforcePolicies(lab, [FROM_A, clients]);
-      open = await converse("udp", "z/b");
-    });
-
     after(() => enforcePolicies(lab, [FROM_A]));
 
-    for (const isRestarted of [false, true]) {
-      it(`reports a client's agent that is down, and revokes the stream when it returns${isRestarted ? ", across a restart" : ""}`, async () => {
-        const stream = setInterval(() => void send(false), 20);
-        try {
-          await lab.signal(client, "SIGKILL");
-          try {
-            await flush(server);
-            await retry(async () => expect(listPending().map(({ severity }) => severity)).to.deep.equal(["failing"]));
-            if (isRestarted) await lab.restart(server);
-          } finally {
-            await lab.start(client);
-          }
-          await retry(async () => expect(listPending()).to.deep.equal([]));
-          expect(await send(true)).to.deep.equal([true, true]);
-          await enforcePolicies(lab, [CLOSED, clients]);
-          await retry(async () => expect(await send(false)).to.deep.equal([false, false]));
-        } finally {
-          clearInterval(stream);
-        }
-      });
-    }
-
-    it("revokes a flow whose server has been quiet since the flush", async () => {
-      await flush(server);
-      await enforcePolicies(lab, [CLOSED, clients]);
-      await Bun.sleep(QUIET_MS);
-      expect(await send(false)).to.deep.equal([false, false]);
+    it("restores and revokes another node's UDP flow if its client sends next", async () => {
+      await enforcePolicies(lab, [{ ...FROM_A, egress: [] }]);
+      const open = [...(await converse("udp", "z/b")), ...(await subscribe("z/b", "x/a"))];
+      await flush();
+      expect(await Promise.all(open.map((each) => each.carries("client", true)))).not.to.include(false);
+      await expectCarried(open, true);
+      await enforcePolicies(lab, [CLOSED]);
+      await expectCarried(open, false);
     });
 
-    it("keeps the streams of a server that may not open connections", async () => {
-      await enforcePolicies(lab, [{ ...FROM_A, egress: [] }, clients]);
-      open.push(...(await subscribe("z/b", "x/a")));
-      await flush(server);
-      await retry(async () => expect(await send(false)).to.deep.equal([true, true, true, true]));
-    });
-
-    it("keeps the streams to an unconnected client that accepts no connections, if its own node is flushed", async () => {
-      open.push(...(await subscribe("z/b", "x/a")));
-      // The server's node decides only if its own flush is clearly the earlier one.
+    it("keeps UDP flows from low ports to high ports, and stays healthy", async () => {
+      await enforcePolicies(lab, [FROM_A]);
+      await flush();
+      const open = [...(await subscribe("x/b", "x/a")), ...(await subscribe("z/b", "x/a"))];
+      // The server may not open these flows, so each needs its entry.
+      await enforcePolicies(lab, [{ ...FROM_A, egress: [] }]);
       await Bun.sleep(QUIET_MS);
-      await flush(client);
-      await retry(async () => expect(await send(false)).to.deep.equal([true, true, true, true]));
-      await Bun.sleep(QUIET_MS);
-      expect(await send(true), "after the deletions").to.deep.equal([true, true, true, true]);
-    });
-
-    it("does not report a client's agent that is down if there are no policies", async () => {
-      await enforcePolicies(lab, []);
-      await lab.signal(client, "SIGKILL");
-      try {
-        await flush(server);
-        for (const end = performance.now() + QUIET_MS; performance.now() < end; await Bun.sleep(100)) {
-          expect(await send(true)).to.deep.equal([true, true]);
-          expect(listPending()).to.deep.equal([]);
-        }
-      } finally {
-        await lab.start(client);
-      }
+      await expectCarried(open, true);
+      await retry(() => expect(lab.findings(container("x/a").node)).to.deep.equal([]));
     });
   });
 

@@ -5,14 +5,16 @@ import { getNomadClient, startAllocation } from "../support/connectivity/nomad.t
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
+import { attachContainer, enforcePolicies } from "../support/policy/lab.ts";
 import {
   applyPolicyFile,
   expectConnection,
   startWebTask,
   waitForOutput,
 } from "../support/policy/policy-command-lab.ts";
+import { getTraffic } from "../support/policy/traffic.ts";
 import { RELEASES, RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
-import { TEST_LIMIT_MS } from "../support/wait.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const POLICY = `name: servers
 tasks: { name: [db, old] }
@@ -112,3 +114,46 @@ for (const release of RELEASES.filter((each) => !RELEASES_BEFORE_0_3.includes(ea
     });
   });
 }
+
+describeLab("a conntrack flush on a node with a8c58f30, whose UDP clients are on an upgraded node", function () {
+  this.timeout(TEST_LIMIT_MS);
+  /** Exceeds the two deletions with which that release reacts to a flush. */
+  const repairMs = 8000;
+  const lab = useClusterLab();
+
+  before(async function () {
+    requireRelease(this, "a8c58f30");
+    const released = dirname(await releasedExecutable("a8c58f30"));
+    await lab.up("--nodes", "2");
+    await lab.signal(2, "SIGTERM");
+    await lab.start(2, `PATH=${released}`);
+    await lab.agree();
+  });
+
+  it("leaves the older node healthy, and able to revoke the flows", async () => {
+    const [client, server] = [await attachContainer(lab, 1), await attachContainer(lab, 2)];
+    lab.setTask(1, "client", { addresses: client.addresses });
+    lab.setTask(2, "server", { addresses: server.addresses });
+    const policy = { name: "server", tasks: { name: "server" }, ingress: [{ from: [{ name: "client" }] }] };
+    await enforcePolicies(lab, [policy]);
+    for (const node of [1, 2]) await waitForOutput(lab, node, "policy check client server 80", /^allowed/);
+    const converse = (port: number, clientPort: number) => {
+      const to = { kernel: server.kernel, address: server.addresses[0] ?? "", port };
+      return getTraffic(lab).converse("udp", client, to, to, clientPort);
+    };
+    const open = [await converse(5000, 40_000), await converse(51_820, 5060)];
+    const send = (isExpected: boolean) => Promise.all(open.map((each) => each.carries("server", isExpected)));
+    const stream = setInterval(() => void send(false), 20);
+    try {
+      await lab.onHost(2, "conntrack", "-F");
+      await until(() => lab.log(2).includes("conntrack flush detected"), "the agent to notice the flush");
+      await Bun.sleep(repairMs);
+      await retry(() => expect(lab.findings(2)).to.deep.equal([]));
+      expect(await send(true)).to.deep.equal([true, true]);
+      await enforcePolicies(lab, [{ ...policy, ingress: [] }]);
+      await retry(async () => expect(await send(false)).to.deep.equal([false, false]));
+    } finally {
+      clearInterval(stream);
+    }
+  });
+});
