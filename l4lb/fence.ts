@@ -1,5 +1,16 @@
 import type { Kernel, Operation, Route, Rule } from "../kernel/kernel.ts";
-import { contains, type Family, formatPrefix, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
+import {
+  compareIp,
+  contains,
+  type Family,
+  formatIp,
+  formatPrefix,
+  hostPrefix,
+  type Ip,
+  lastAddress,
+  type Prefix,
+  prefixesBetween,
+} from "../lib/address.ts";
 import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../lib/dcos/names.ts";
 import { FENCE_TABLE, prepareVipDevice } from "./dataplanes/vip-device.ts";
 import type { VipRow } from "./row.ts";
@@ -7,16 +18,14 @@ import type { VipRow } from "./row.ts";
 // A packet that no data plane has translated would follow the default route in plaintext. The fence routes it to the
 // virtual IP device instead, which discards it. Unlike nftables rules, routes survive a ruleset flush. An unreachable
 // route would also refuse the host's own clients, because the kernel routes their packets before it translates them.
+// The fence covers whole pools, because a client keeps sending to a name's address for as long as the service is down.
 
 /** Follows the rules of the `ipvs` data plane. */
 const PRIORITY = 173;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
 const RULE_PROTOCOL = 2;
-/**
- * Marks the routes of literal addresses for the next run. It exceeds the default metrics, because a deletion without a
- * metric removes the first route to the address.
- */
-const LITERAL_METRIC = 2048;
+/** After a rollback, release 0.4.0 removes the routes with this metric. It would keep others as the routes of names. */
+const METRIC = 2048;
 
 export interface Fence {
   readonly routes: readonly Route[];
@@ -25,10 +34,8 @@ export interface Fence {
 
 export interface FenceScope {
   readonly pools: readonly Prefix[];
-  /** False if the data plane keeps its own route to a name's address. */
-  readonly coversNames: boolean;
-  /** Addresses in the pools to cover although they have no service. */
-  readonly unused: readonly Ip[];
+  /** The ranges of real hosts. Within a pool, the fence covers only those of their addresses that have a service. */
+  readonly exempt: readonly Prefix[];
   /** False if the kernel's rules cannot match a port. */
   readonly coversPorts: boolean;
 }
@@ -39,51 +46,60 @@ type ObjectFilter = (id: string, route?: Route) => boolean;
 export const NO_FENCE: Fence = { routes: [], rules: [] };
 
 /** Outside the pools, an address can belong to a real host, so the fence covers only the ports of its services. */
-export function planFence(rows: Iterable<VipRow>, scope: FenceScope): Fence {
-  const { pools, unused, coversNames, coversPorts } = scope;
+export function planFence(rows: Iterable<VipRow>, { pools, exempt, coversPorts }: FenceScope): Fence {
   const routes = new Map<string, Route>();
   const rules = new Map<string, Rule>();
-  const findPool = (ip: Ip): Prefix | undefined => pools.find((range) => contains(range, ip));
-  const cover = (ip: Ip, selector: Pick<Rule, "to" | "toPort">, isLiteral = false): void => {
-    const route = buildRoute(ip, isLiteral);
-    const rule: Rule = {
-      ...selector,
-      family: ip.family,
-      table: FENCE_TABLE,
-      priority: PRIORITY,
-      protocol: RULE_PROTOCOL,
-    };
+  const addRoute = (dst: Prefix): void => {
+    const route = { dst, dev: VIP_DEVICE, table: FENCE_TABLE, protocol: VIP_ROUTE_PROTOCOL, priority: METRIC };
     routes.set(identifyRoute(route), route);
+  };
+  const addRule = (to: Prefix, selector: Pick<Rule, "toPort"> = {}): void => {
+    const { family } = to.ip;
+    const rule: Rule = { ...selector, to, family, table: FENCE_TABLE, priority: PRIORITY, protocol: RULE_PROTOCOL };
     rules.set(identifyRule(rule), rule);
   };
-  for (const { vip, service } of rows) {
-    const { ip, protocol, port } = service;
-    const isLiteral = vip.host.kind !== "name";
-    const pool = findPool(ip);
-    if (pool !== undefined && (coversNames || isLiteral)) cover(ip, { to: pool }, isLiteral);
-    if (pool === undefined && coversPorts) cover(ip, { to: hostPrefix(ip), toPort: { protocol, port } }, isLiteral);
+  for (const pool of pools) {
+    addRule(pool);
+    for (const part of excludeRanges(pool, selectWithin([pool], exempt))) addRoute(part);
   }
-  for (const ip of unused) cover(ip, { to: findPool(ip) ?? hostPrefix(ip) });
+  const isExempt = createRangeCheck(selectWithin(pools, exempt));
+  for (const { service } of rows) {
+    const { ip, protocol, port } = service;
+    const isInPool = pools.some((pool) => contains(pool, ip));
+    if (isInPool ? isExempt(ip) : coversPorts) addRoute(hostPrefix(ip));
+    if (!isInPool && coversPorts) addRule(hostPrefix(ip), { toPort: { protocol, port } });
+  }
   return { routes: [...routes.values()], rules: [...rules.values()] };
 }
 
-/** Without a rule, these routes affect no packet. They only record the addresses. */
-export function planRecords(addresses: readonly Ip[]): Fence {
-  return { routes: addresses.map((ip) => buildRoute(ip, false)), rules: [] };
+/** Returns the ranges that lie within a pool. A wider range, such as the default route, shows no host in the pool. */
+export function selectWithin(pools: readonly Prefix[], ranges: readonly Prefix[]): Prefix[] {
+  return ranges.filter(({ ip, length }) => pools.some((pool) => length >= pool.length && contains(pool, ip)));
 }
 
-function buildRoute(ip: Ip, isLiteral: boolean): Route {
-  return {
-    dst: hostPrefix(ip),
-    dev: VIP_DEVICE,
-    table: FENCE_TABLE,
-    protocol: VIP_ROUTE_PROTOCOL,
-    ...(isLiteral && { priority: LITERAL_METRIC }),
-  };
+/** Returns the destinations of the main table's routes, other than those of virtual IPs. */
+export function listRoutedRanges(kernel: Kernel): Prefix[] {
+  return kernel.routes().flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst));
 }
 
-export function isLiteralRoute({ priority }: Route): boolean {
-  return priority === LITERAL_METRIC;
+/** Returns the prefixes that cover the rest of the pool. Each range must lie within the pool. */
+function excludeRanges(pool: Prefix, ranges: readonly Prefix[]): Prefix[] {
+  const { family } = pool.ip;
+  const parts: Prefix[] = [];
+  let next = pool.ip.value;
+  for (const range of ranges.toSorted((a, b) => compareIp(a.ip, b.ip))) {
+    parts.push(...prefixesBetween({ family, value: next }, { family, value: range.ip.value - 1n }));
+    const end = lastAddress(range).value + 1n;
+    if (end > next) next = end;
+  }
+  return [...parts, ...prefixesBetween({ family, value: next }, lastAddress(pool))];
+}
+
+/** Looks up single addresses in a set, because every node of the cluster can be one. */
+function createRangeCheck(ranges: readonly Prefix[]): (ip: Ip) => boolean {
+  const networks = ranges.filter(({ ip, length }) => length < hostPrefix(ip).length);
+  const addresses = new Set(ranges.map(({ ip }) => formatIp(ip)));
+  return (ip) => ranges.length > 0 && (addresses.has(formatIp(ip)) || networks.some((range) => contains(range, ip)));
 }
 
 export function readFence(kernel: Kernel): Fence {
@@ -103,21 +119,16 @@ export function applyFence(kernel: Kernel, wanted: Fence, mayRemove: ObjectFilte
   return changeFence(kernel, subtract(wanted, present), select(subtract(present, wanted), mayRemove));
 }
 
-/** Adds objects without reading the routes, whose number grows with the cluster. */
-export function extendFence(kernel: Kernel, added: Fence): void {
-  prepareVipDevice(kernel);
-  changeFence(kernel, subtract(added, { routes: [], rules: readRules(kernel) }), NO_FENCE);
-}
-
+/** Adds objects first, so that an address stays covered while a route is split. */
 function changeFence(kernel: Kernel, missing: Fence, obsolete: Fence): boolean {
   const families = listFamilies(kernel);
   const operations: Operation[] = [
-    ...obsolete.rules.map((rule): Operation => ({ do: "rule.delete", rule })),
-    ...obsolete.routes.map((route): Operation => ({ do: "route.delete", route })),
     ...missing.routes.flatMap((route): Operation[] =>
       families.includes(route.dst.ip.family) ? [{ do: "route.replace", route }] : [],
     ),
     ...missing.rules.flatMap((rule): Operation[] => (families.includes(rule.family) ? [{ do: "rule.add", rule }] : [])),
+    ...obsolete.rules.map((rule): Operation => ({ do: "rule.delete", rule })),
+    ...obsolete.routes.map((route): Operation => ({ do: "route.delete", route })),
   ];
   if (operations.length === 0) return false;
   for (const error of kernel.attempt(operations)) if (error !== undefined) throw error;
@@ -137,7 +148,7 @@ function select(fence: Fence, accepts: ObjectFilter): Fence {
 }
 
 function identifyRoute(route: Route): string {
-  return `${formatPrefix(route.dst)} ${route.dev} ${isLiteralRoute(route)}`;
+  return `${formatPrefix(route.dst)} ${route.dev} ${route.priority}`;
 }
 
 function identifyRule({ family, to, toPort }: Rule): string {

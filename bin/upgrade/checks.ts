@@ -6,11 +6,12 @@ import { RESOLVED_CHECKS } from "./resolved.ts";
 import { savedRulesetCheck } from "./saved-rulesets.ts";
 import { taskFileCheck } from "./task-files.ts";
 import { vipLabelCheck } from "./vip-labels.ts";
-import { vipPoolCheck } from "./vip-pools.ts";
+import { fencedPoolCheck, vipPoolCheck } from "./vip-pools.ts";
 
 /** The checks that `preflight` runs on a host with an earlier release. */
 export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [
   vipPoolCheck,
+  fencedPoolCheck,
   savedRulesetCheck,
   l7PortCheck,
   l7TemplateCheck,

@@ -9,10 +9,12 @@ import { parseVipSettings, type VipSettings } from "../../cluster/networks/vip-p
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFacts } from "../../cluster/view/node-facts.ts";
 import type { ViewReadiness } from "../../cluster/view/readiness.ts";
+import type { Snapshot } from "../../facts/view.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
-import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { formatIp, hostPrefix, type Ip, type Prefix, parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { memoLast } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import type { BindingSource } from "../../lib/net/bindings.ts";
@@ -29,9 +31,8 @@ import { backendName, type Service } from "../service.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import { Vips } from "../vips.ts";
 import { AddressMonitor, type AddressMonitorOptions } from "./address-monitor.ts";
-import { FenceReconciler, removeFence } from "./fence.ts";
+import { FenceReconciler, removeFence, removeSavedAddresses } from "./fence.ts";
 import type { DataplaneFollower } from "./inputs.ts";
-import { NamedAddressesFile } from "./named-addresses-file.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withSelfTest } from "./trial.ts";
@@ -60,7 +61,7 @@ type RemovalDependencies = Omit<
 export function removeVips(dependencies: RemovalDependencies): void {
   removeOtherDataplanes(dependencies, new UsedDataplanes(dependencies.files, dependencies.config.state_dir), undefined);
   removeFence(dependencies);
-  new NamedAddressesFile(dependencies).remove();
+  removeSavedAddresses(dependencies);
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
@@ -108,7 +109,11 @@ export class RunningVips implements VipState {
       listClaimed: () => this.#vips?.labels.listClaimedAddresses() ?? [],
       publish: dependencies.publishProbed,
     });
-    this.fence = new FenceReconciler({ ...dependencies, vips: () => this.#vips });
+    this.fence = new FenceReconciler({
+      ...dependencies,
+      vips: () => this.#vips,
+      listClusterRanges: followClusterRanges(source),
+    });
     this.#applyLabelRanges(dependencies.config);
     this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
     this.#tryStart();
@@ -242,7 +247,6 @@ export class RunningVips implements VipState {
       allowsCreation: () => this.#readiness.allowsCreation(),
       publish: (updates) => publishClaims(source.facts, updates, log),
       name: (names) => {
-        this.fence.noteNames(names.flatMap(({ addresses }) => addresses.map((address) => parseIp(address))));
         if (names.length > 0) dns?.publish(names);
       },
       flushNames: dns && (() => dns.flush()),
@@ -265,6 +269,16 @@ export class RunningVips implements VipState {
       random: Math.random,
     });
   }
+}
+
+function followClusterRanges(source: ClusterSource): () => readonly Prefix[] | undefined {
+  const list = memoLast((nodes: Snapshot["nodes"], overlays: ReturnType<typeof listOverlayRanges>) => [
+    ...overlays.map(({ prefix }) => prefix),
+    ...[...nodes.values()]
+      .flatMap(({ fact: { body } }) => [...body.addresses, ...(body.tunnelSources ?? [])])
+      .map((address) => hostPrefix(parseIp(address))),
+  ]);
+  return () => source.current() && list(source.facts.view.snapshot().nodes, listOverlayRanges(source));
 }
 
 /** Reads the data plane on the first call, which only a label in a node's network or on another host causes. */

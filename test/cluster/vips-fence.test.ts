@@ -1,59 +1,108 @@
-import { rmSync } from "node:fs";
+import { dirname } from "node:path";
 import { expect } from "chai";
+import type { UpgradeResult } from "../../bin/upgrade/report.ts";
+import { runIn } from "../support/kernel/namespace-shell.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
-import { expectProblems, SmallDisk } from "../support/lab/small-disk.ts";
+import { expectProblems } from "../support/lab/small-disk.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
+
+/** The last release that covered only the addresses that names had used. */
+const RELEASE = "a8c58f30";
+const GATEWAY = "10.77.0.250";
+const REAL_HOST = "11.200.0.1";
+const PORT = 5353;
+const UNUSED = Array.from({ length: 2000 }, (_, n) => `11.${n & 127}.${n >> 7}.1`);
 
 restAtFullLevel();
 
-describeLab("a name that ended before encryption was required", function () {
+describeLab("the virtual IP pool under required encryption, behind a default route", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = useClusterLab();
+  /** The destinations of the datagrams that have reached the underlay. */
+  const captured = new Set<string>();
+  let ended: string;
 
-  before(() => lab.upAndAgree(1));
+  const startOld = async () =>
+    lab.start(1, `PATH=${dirname(await releasedExecutable(RELEASE))}:${process.env["PATH"]}`);
+  const listFence = () => lab.shell(1, "ip route show table 62173");
 
-  /** Kills the agent as soon as the name resolves, removes the name, and returns its address. */
-  async function serveUntilCrash(name: string): Promise<string> {
-    const ports = [{ container: 53, protocol: "udp", vips: [`/${name}:53`] }];
-    lab.setTask(1, name, { addresses: ["10.9.9.9"], ports });
-    const address = await retry(async () => {
-      const answer = await lab.onHost(1, "dig", "+short", "@198.51.100.1", `${name}.lab.l4lb.thisdcos.directory`);
+  async function openSocket(kernel: typeof lab.underlay, hostname: string, port: number, data: DataHandler) {
+    return lab.keep(await kernel.enter(() => Bun.udpSocket({ hostname, port, socket: { data, error() {} } })));
+  }
+  type DataHandler = (socket: Bun.udp.Socket<"buffer">, data: Buffer, port: number, address: string) => void;
+
+  /** Sends one datagram to each address, and returns those that left the node before a last one to the gateway. */
+  async function findLeaks(addresses: readonly string[]): Promise<string[]> {
+    captured.clear();
+    const send = (address: string) => `echo -n ${address} 2>/dev/null >/dev/udp/${address}/${PORT} || true`;
+    await lab.shell(1, [...addresses, GATEWAY].map(send).join("\n"));
+    await until(() => captured.delete(GATEWAY), "the last datagram");
+    return [...captured];
+  }
+
+  async function findHiddenHosts(): Promise<readonly string[] | undefined> {
+    const results: UpgradeResult[] = JSON.parse((await lab.tryRun(1, "preflight --json")).stdout);
+    return results.find(({ name }) => name === "hosts inside the virtual IP pools")?.objects;
+  }
+
+  before(async function () {
+    requireRelease(this, RELEASE);
+    await lab.upAndAgree(1);
+    await runIn(lab.underlay, `ip address add ${GATEWAY}/24 dev underlay; ip route add local 11.0.0.0/8 dev lo`);
+    await lab.shell(1, `ip route replace default via ${GATEWAY}`);
+    await lab.signal(1, "SIGTERM");
+    await startOld();
+    await lab.agree();
+  });
+
+  beforeEach(async () => {
+    await openSocket(lab.underlay, "0.0.0.0", PORT, (_, data) => void captured.add(data.toString()));
+    await openSocket(
+      lab.underlay,
+      REAL_HOST,
+      PORT + 1,
+      (socket, data, port, from) => void socket.send(data, port, from),
+    );
+  });
+
+  it("lets preflight name a real host in the pool until it has a route", async () => {
+    const ports = [{ container: PORT, protocol: "udp", vips: [`/brief:${PORT}`] }];
+    lab.setTask(1, "brief", { addresses: ["10.9.9.9"], ports });
+    ended = await retry(async () => {
+      const answer = await lab.onHost(1, "dig", "+short", "@198.51.100.1", "brief.lab.l4lb.thisdcos.directory");
       expect(answer).to.match(/^11\./);
       return answer.trim();
     });
-    await lab.signal(1, "SIGKILL");
-    lab.setTask(1, name);
-    rmSync(lab.path(1, "state/facts.snapshot"), { force: true });
-    // The data plane's own route would cover the address for another minute.
-    await lab.shell(1, `ip route delete ${address} dev minuteman`);
-    return address;
-  }
-
-  async function expectCoveredAfterRestart(address: string): Promise<void> {
-    await lab.start(1);
-    await lab.agree();
-    await retry(async () => expect(await lab.shell(1, "ip route show table all; ip rule")).not.to.include("62173"));
+    lab.setTask(1, "brief");
+    const replies: Buffer[] = [];
+    const client = await openSocket(lab.host(1), "0.0.0.0", 0, (_, data) => void replies.push(data));
+    client.send("request", PORT + 1, REAL_HOST);
+    await until(() => replies.length > 0, "the real host's reply");
+    expect(await findHiddenHosts(), "without encryption").to.deep.equal([]);
     await lab.run(1, "encryption set required");
-    lab.defer(() => lab.run(1, "encryption set off"));
-    await retry(async () => expect(await lab.shell(1, `ip route get ${address}`)).to.include("minuteman table 62173"));
-    await expectProblems(lab, 1);
-  }
-
-  it("is covered after a crash on a full run directory", async () => {
-    // This signal also ends the DNS process, whose socket cannot be copied.
-    await lab.signal(1, "SIGUSR1");
-    const disk = await SmallDisk.mount(lab, lab.path(1, "run"));
-    await lab.start(1);
-    await lab.agree();
-    await disk.break("full");
-    const address = await serveUntilCrash("unsaved");
-    await disk.repair("full");
-    await expectCoveredAfterRestart(address);
+    await retry(async () => expect(await listFence()).to.include(ended));
+    expect(await findLeaks([ended, REAL_HOST])).to.deep.equal([REAL_HOST]);
+    expect(await findHiddenHosts()).to.deep.equal([REAL_HOST]);
+    await lab.shell(1, `ip route add 11.200.0.0/16 via ${GATEWAY}`);
+    expect(await findHiddenHosts()).to.deep.equal([]);
   });
 
-  it("is covered after a crash", async () => {
-    await expectCoveredAfterRestart(await serveUntilCrash("brief"));
+  it("lets only the real host's packets reach the underlay after the upgrade, also without any nftables rule", async () => {
+    await lab.restart(1);
+    await retry(async () => expect(await listFence()).to.include("11.0.0.0/9"));
+    expect(await findLeaks([ended, ...UNUSED, REAL_HOST])).to.deep.equal([REAL_HOST]);
+    await expectProblems(lab, 1);
+    await lab.signal(1, "SIGTERM");
+    await lab.shell(1, "nft flush ruleset");
+    expect(await findLeaks([ended, ...UNUSED, REAL_HOST])).to.deep.equal([REAL_HOST]);
+  });
+
+  it("returns to the earlier fence after a rollback", async () => {
+    await startOld();
+    await retry(async () => expect((await listFence()).match(/^\S+/gm)).to.deep.equal([ended]));
+    expect(await findLeaks([ended, "11.0.0.1", REAL_HOST])).to.have.members(["11.0.0.1", REAL_HOST]);
   });
 });
