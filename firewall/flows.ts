@@ -1,16 +1,12 @@
 import type { Flow } from "../kernel/conntrack/conntrack.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { endFlows, endUnansweredFlows } from "../kernel/packet-path/conntrack/end-flows.ts";
 import { contains, equalIp, formatIp, type Ip, parseIp, parsePrefix } from "../lib/address.ts";
-import { hasErrno } from "../lib/error.ts";
 import type { FirewallElement, FirewallTable } from "./commands.ts";
 import { listExemptions, MASQUERADE } from "./masquerade.ts";
 import type { RestorePlan } from "./restore-plan.ts";
 
 const UDP = 17;
-/** A kernel without nf_conntrack_netlink rejects every request with one of these errors. */
-const UNSUPPORTED = ["EINVAL", "EOPNOTSUPP", "EPROTONOSUPPORT"];
-/** From this size on, decoding the whole conntrack table costs more than a second scan in the kernel. */
-const MIN_FILTERED_FLOWS = 1000;
 const LOOPBACK = parsePrefix("127.0.0.0/8");
 
 // Correct entries must stay. If the server sent next, it would recreate its entry in reverse, which misleads policies.
@@ -26,7 +22,8 @@ export function flushFlowsAfterRestore(kernel: Kernel, table: FirewallTable, pla
   if (table !== MASQUERADE[family] || restored.length === 0) return;
   const exemptions = new Map(chains.map((chain) => [`goto ${chain.name}`, listExemptions(chain)]));
   const containers = new Map(restored.map(({ key, data }) => [key[0], exemptions.get(data[0] ?? "") ?? []]));
-  kernel.conntrack.deleteUnanswered(
+  endUnansweredFlows(
+    kernel.conntrack,
     family,
     ({ source, destination }) =>
       containers.get(formatIp(source))?.every((exempt) => !contains(exempt, destination)) === true,
@@ -54,31 +51,7 @@ export function flushUdpFlows(
       !added.some((mapping) => isSentTo(mapping, flow, isLocal) && isTranslatedBy(mapping, flow)) &&
       (mappings.some((mapping) => isSentTo(mapping, flow, isLocal)) ||
         removed.some((mapping) => isTranslatedBy(mapping, flow)));
-    kernel.conntrack.delete(family, (flow) => flow.protocol === UDP && isWrong(flow));
-  }
-}
-
-/**
- * Deletes the conntrack entries from and to addresses that are being released. An entry would otherwise keep
- * translating and admitting its packets for the next container with the address.
- */
-export function flushAddressFlows(kernel: Kernel, addresses: readonly Ip[]): void {
-  if (addresses.length === 0) return;
-  const count = Number(kernel.sysctl("net/netfilter/nf_conntrack_count"));
-  if (count === 0) return;
-  for (const [family, ips] of Map.groupBy(addresses, (ip) => ip.family)) {
-    const values = new Set(ips.map(({ value }) => value));
-    const isStale = ({ source, replySource }: Flow): boolean =>
-      values.has(source.value) || values.has(replySource.value);
-    const source = family === 4 && values.size === 1 && count >= MIN_FILTERED_FLOWS ? ips[0] : undefined;
-    try {
-      if (source === undefined) kernel.conntrack.delete(family, isStale);
-      else
-        for (const direction of ["original", "reply"] as const)
-          kernel.conntrack.delete(family, isStale, { direction, source });
-    } catch (error) {
-      if (!UNSUPPORTED.some((errno) => hasErrno(error, errno))) throw error;
-    }
+    endFlows(kernel.conntrack, { family }, (flow) => flow.protocol === UDP && isWrong(flow));
   }
 }
 

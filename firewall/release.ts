@@ -1,12 +1,12 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import type { NftElement } from "../kernel/nft/nftables.ts";
+import { endReleasedFlows } from "../kernel/packet-path/conntrack/end-flows.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
 import { runAllSteps } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import type { FirewallTable, OwnedElement, OwnerFilter } from "./commands.ts";
 import { DOCKER_PORTS } from "./docker-gateway.ts";
 import { removeFirewallWhere } from "./firewall.ts";
-import { flushAddressFlows } from "./flows.ts";
 import { elementAddresses, Holders } from "./holder.ts";
 import { MASQUERADE } from "./masquerade.ts";
 import { isCanaryOwner, isOwnerComment, networkComment } from "./owner.ts";
@@ -41,7 +41,7 @@ export function release(kernel: Kernel, files: Files, resources: Release): void 
   const { detach = [], isOwner, usesFirewall, listAddresses, releaseLeases } = resources;
   const removeRulesAndFlows = (): void => {
     const translated = removeFirewallWhere(kernel, files, TABLES, isOwner).filter(isTranslation);
-    flushAddressFlows(kernel, [...translated.flatMap(elementAddresses), ...(listAddresses?.() ?? [])]);
+    endReleasedFlows(kernel, [...translated.flatMap(elementAddresses), ...(listAddresses?.() ?? [])]);
   };
   runAllSteps(usesFirewall ? [...detach, removeRulesAndFlows] : detach);
   releaseLeases?.();

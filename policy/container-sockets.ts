@@ -1,8 +1,8 @@
-import { type OpenConnection, tuplesOf } from "../kernel/conntrack/adopt.ts";
 import { tupleKey } from "../kernel/conntrack/linux.ts";
 import type { OpenNetns } from "../kernel/links/link.ts";
 import { openAllNetns } from "../kernel/netns/list.ts";
 import { inNetns } from "../kernel/netns/netns.ts";
+import { type OpenConnection, tuplesOf } from "../kernel/packet-path/conntrack/adopt.ts";
 import { type EstablishedSocket, SocketDiag } from "../kernel/sockets/diag.ts";
 import { contains, type Ip, type Prefix } from "../lib/address.ts";
 

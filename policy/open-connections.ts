@@ -1,7 +1,6 @@
-import { adoptConnections, type OpenConnection, tuplesOf } from "../kernel/conntrack/adopt.ts";
-import { type ConntrackEntry, openConntrackEntries, TCP_FLAG } from "../kernel/conntrack/entry.ts";
-import { tupleKey } from "../kernel/conntrack/linux.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { adoptConnections, type OpenConnection } from "../kernel/packet-path/conntrack/adopt.ts";
+import { correctDirections } from "../kernel/packet-path/conntrack/directions.ts";
 import type { Destination } from "../kernel/sockets/diag.ts";
 import { contains, type Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -10,9 +9,6 @@ import { areTypicalPorts, isContainer, listConnections, type SocketConnection } 
 
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
-
-/** A server's packet can create a reversed entry at any moment before the correct one exists. */
-const CORRECTION_ATTEMPTS = 20;
 
 /** Returns true if a host port leads to a container's TCP port. */
 export type PublishedPorts = (server: Destination) => boolean;
@@ -86,58 +82,21 @@ function hasEvidentClient({ client, server }: OpenConnection, overlays: readonly
   return areTypicalPorts(client.port, server.port) && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
 }
 
-function isOnOverlay({ ip }: Pick<Destination, "ip">, overlays: readonly Prefix[]): boolean {
-  return overlays.some((range) => contains(range, ip));
-}
-
-function* correctEntries(
+/** A missing entry is added only if the connection cannot need NAT. */
+function correctEntries(
   kernel: Kernel,
   connections: readonly Candidate[],
   overlays: readonly Prefix[],
 ): Generator<void, number> {
-  let [pending, count] = [connections, 0];
-  for (let attempt = 0; ; attempt++) {
-    const { wrong, reversed } = yield* findWrongEntries(kernel, pending, overlays);
-    if (wrong.length === 0) return count;
-    if (attempt === CORRECTION_ATTEMPTS)
-      throw new Error(`cannot correct the direction of ${wrong.length} of the tracked connections`);
-    count += kernel.enter(() => adoptConnections(wrong, reversed));
-    pending = wrong;
-  }
+  return correctDirections(
+    kernel,
+    connections,
+    ({ client, server, mayNeedNat }) => !mayNeedNat && isOnOverlay(client, overlays) && isOnOverlay(server, overlays),
+  );
 }
 
-/** Returns the connections whose entries are missing or reversed. */
-function* findWrongEntries(
-  kernel: Kernel,
-  connections: readonly Candidate[],
-  overlays: readonly Prefix[],
-): Generator<void, { wrong: OpenConnection[]; reversed: Set<OpenConnection> }> {
-  const [reversed, wrong] = [new Set<OpenConnection>(), [] as OpenConnection[]];
-  const entries = openConntrackEntries((action) => kernel.enter(action));
-  try {
-    for (const connection of connections) {
-      const { protocol, client, server, mayNeedNat } = connection;
-      const { original, reply } = tuplesOf(connection);
-      const entry = entries.get(reply) ?? entries.get(original);
-      const isReversed =
-        entry !== undefined &&
-        (protocol === "udp" || isPickedUp(entry)) &&
-        tupleKey(entry.original) === tupleKey(reply);
-      if (isReversed) reversed.add(connection);
-      const isMissing =
-        entry === undefined && !mayNeedNat && isOnOverlay(client, overlays) && isOnOverlay(server, overlays);
-      if (isReversed || isMissing) wrong.push(connection);
-      yield;
-    }
-  } finally {
-    entries.close();
-  }
-  return { wrong, reversed };
-}
-
-/** Only a handshake reveals the window scale. */
-function isPickedUp({ tcp }: ConntrackEntry): boolean {
-  return ((tcp?.flags[0] ?? 0) & (TCP_FLAG.liberal | TCP_FLAG.windowScale)) === TCP_FLAG.liberal;
+function isOnOverlay({ ip }: Pick<Destination, "ip">, overlays: readonly Prefix[]): boolean {
+  return overlays.some((range) => contains(range, ip));
 }
 
 /** Returns the bridges' own addresses with the lengths of their subnets. */

@@ -1,5 +1,6 @@
 import type { Conntrack } from "../kernel/conntrack/conntrack.ts";
-import { FAMILIES, type Ip, parseIp } from "../lib/address.ts";
+import { endFlowsAsync } from "../kernel/packet-path/conntrack/end-flows.ts";
+import { parseIp } from "../lib/address.ts";
 import type { SubjectDelta } from "./subject-index.ts";
 import { PROTOCOL_NUMBER } from "./table/keys.ts";
 
@@ -27,22 +28,11 @@ export class StaleFlows {
     const addresses = [...this.#addresses];
     this.#addresses.clear();
     try {
-      const ips = addresses.map(parseIp);
-      for (const family of FAMILIES) await this.#deleteFamily(ips.filter((ip) => ip.family === family));
+      const scope = { addresses: addresses.map(parseIp) };
+      await endFlowsAsync(this.conntrack, scope, ({ protocol }) => protocol !== PROTOCOL_NUMBER.tcp);
     } catch (error) {
       for (const address of addresses) this.#addresses.add(address);
       throw error;
     }
-  }
-
-  async #deleteFamily(ips: readonly Ip[]): Promise<void> {
-    const [first] = ips;
-    if (first === undefined) return;
-    const values = new Set(ips.map(({ value }) => value));
-    await this.conntrack.deleteAsync(
-      first.family,
-      ({ protocol, source, replySource }) =>
-        protocol !== PROTOCOL_NUMBER.tcp && (values.has(source.value) || values.has(replySource.value)),
-    );
   }
 }

@@ -31,7 +31,7 @@ export interface OpenFlows extends Omit<Flow, "source" | "sourcePort"> {
   readonly count: number;
 }
 
-/** Connection tracking of one namespace (nfnetlink_conntrack.h). */
+/** Connection tracking of one namespace. Only kernel/packet-path/conntrack/ calls the methods that delete. */
 export interface Conntrack {
   list(family: 4 | 6): Flow[];
   /** Lists the matching flows of one IP protocol without blocking. */

@@ -1,19 +1,13 @@
-import { hasErrno, ignoreErrno } from "../../lib/error.ts";
-import {
-  type Attributes,
-  MessageWriter,
-  NESTED,
-  readAttributes,
-  readU8,
-  readU16Network,
-} from "../netlink/attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink/netlink.ts";
+import { ignoreErrno } from "../../lib/error.ts";
+import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "../netlink/attribute.ts";
+import { type Netlink, NLM_F_REQUEST } from "../netlink/netlink.ts";
 import { AF } from "../routing/address.ts";
 import {
   decodeTuple,
+  type Enter,
   IPCTNL_MSG_CT_GET,
-  IPCTNL_MSG_CT_NEW,
   messageAttributes,
+  openOnDemand,
   type Tuple,
   writeTuple,
 } from "./linux.ts";
@@ -58,53 +52,30 @@ export interface ConntrackEntry {
   readonly tcp?: { readonly state: TcpState; readonly flags: readonly [number, number] };
 }
 
-export interface ConntrackUpdate {
-  readonly timeoutSeconds?: number | undefined;
-  /** The {@link TCP_FLAG} bits to change in both directions. */
-  readonly tcpFlags?: { readonly set: number; readonly clear: number } | undefined;
-}
-
-/** Single entries of the default conntrack zone. */
-export interface ConntrackEntries {
+/** Reads single entries of the default conntrack zone. */
+export interface ConntrackReader {
   /** Finds the entry that has `tuple` as its original or its reply tuple. */
   get(tuple: Tuple): ConntrackEntry | undefined;
-  /**
-   * Returns false if there is no entry, and never creates one. The kernel ignores an ID in this request and updates
-   * the entry that has the tuple now, so read the entry immediately before.
-   */
-  update(tuple: Tuple, update: ConntrackUpdate): boolean;
   close(): void;
 }
 
-/** Accesses the namespace that `enter` switches to. The socket is opened on first use. */
-export function openConntrackEntries(enter: <T>(action: () => T) => T): ConntrackEntries {
-  let opened: Netlink | undefined;
-  const socket = () => {
-    opened ??= enter(() => Netlink.open(NETLINK_NETFILTER));
-    return opened;
+/** Reads the namespace that `enter` switches to. */
+export function openConntrackReader(enter: Enter): ConntrackReader {
+  const { socket, close } = openOnDemand(enter);
+  return { get: (tuple) => readEntry(socket(), tuple), close };
+}
+
+export function readEntry(socket: Netlink, tuple: Tuple): ConntrackEntry | undefined {
+  const request = {
+    message: startRequest(IPCTNL_MSG_CT_GET, tuple).finish(),
+    tried: () => "read a tracked connection",
   };
-  return {
-    get(tuple) {
-      const message = startRequest(IPCTNL_MSG_CT_GET, tuple).finish();
-      const request = { message, tried: () => "read a tracked connection" };
-      return ignoreErrno(["ENOENT"], () => socket().get(request, (reply) => decodeEntry(messageAttributes(reply))));
-    },
-    update(tuple, update) {
-      const message = encodeUpdate(tuple, update);
-      const [error] = socket().transact([{ message, tried: () => "update a tracked connection" }]);
-      if (error !== undefined && !hasErrno(error, "ENOENT")) throw error;
-      return error === undefined;
-    },
-    close() {
-      opened?.close();
-      opened = undefined;
-    },
-  };
+  return ignoreErrno(["ENOENT"], () => socket.get(request, (reply) => decodeEntry(messageAttributes(reply))));
 }
 
 /** Returns the reply direction of the current namespace's entry for `tuple`, or undefined if there is none. */
 export function readReplyTuple(tuple: Tuple): Tuple | undefined {
-  const entries = openConntrackEntries((action) => action());
+  const entries = openConntrackReader((action) => action());
   try {
     return entries.get(tuple)?.reply;
   } finally {
@@ -117,24 +88,6 @@ export function startRequest(type: number, tuple: Tuple, flags = 0): MessageWrit
   const writer = new MessageWriter(type, NLM_F_REQUEST | flags).u8(AF[tuple.source.family]).u8(0).u16(0);
   writeTuple(writer, CTA.original, tuple);
   return writer;
-}
-
-/** The kernel rejects an update that has NAT attributes, even if they are unchanged. */
-function encodeUpdate(tuple: Tuple, { timeoutSeconds, tcpFlags }: ConntrackUpdate): Uint8Array {
-  const writer = startRequest(IPCTNL_MSG_CT_NEW, tuple);
-  if (timeoutSeconds !== undefined) {
-    const bytes = new Uint8Array(4);
-    new DataView(bytes.buffer).setUint32(0, timeoutSeconds);
-    writer.attribute(CTA.timeout, bytes);
-  }
-  if (tcpFlags === undefined) return writer.finish();
-  const flagsAndMask = Uint8Array.of(tcpFlags.set, tcpFlags.set | tcpFlags.clear);
-  writer.nest(CTA.protocolInfo | NESTED, (info) =>
-    info.nest(TCP_INFO.tcp | NESTED, (tcp) =>
-      tcp.attribute(TCP_INFO.originalFlags, flagsAndMask).attribute(TCP_INFO.replyFlags, flagsAndMask),
-    ),
-  );
-  return writer.finish();
 }
 
 function decodeEntry(attributes: Attributes): ConntrackEntry | undefined {

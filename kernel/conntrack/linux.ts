@@ -1,6 +1,4 @@
 import { ipBytes, ipFromBytes } from "../../lib/address.ts";
-import { hasErrno } from "../../lib/error.ts";
-import { notifyForwardingChange } from "../changes.ts";
 import {
   type Attributes,
   MessageWriter,
@@ -12,13 +10,10 @@ import {
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "../netlink/netlink.ts";
 import { FAMILY_HEADER } from "../nft/message.ts";
 import { AF } from "../routing/address.ts";
-import type { Conntrack, Flow, FlowDestination, FlowEnds, FlowSource } from "./conntrack.ts";
+import type { Flow, FlowDestination, FlowEnds, FlowSource } from "./conntrack.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nfnetlink_conntrack.h. */
-const SUBSYSTEM = 1 << 8;
-export const IPCTNL_MSG_CT_NEW = SUBSYSTEM;
-export const IPCTNL_MSG_CT_GET = SUBSYSTEM | 1;
-export const IPCTNL_MSG_CT_DELETE = SUBSYSTEM | 2;
+export const IPCTNL_MSG_CT_GET = (1 << 8) | 1;
 const CTA_TUPLE_ORIG = 1;
 const CTA_TUPLE_REPLY = 2;
 const CTA_STATUS = 3;
@@ -31,8 +26,6 @@ const CTA_PROTOINFO_TCP = 1;
 const CTA_PROTOINFO_TCP_STATE = 1;
 const TCP_CONNTRACK_ESTABLISHED = 3;
 const CTA_STATUS_MASK = 26;
-const CTA_ID = 12;
-const CTA_ZONE = 18;
 const CTA_FILTER = 25;
 const CTA_FILTER_ORIG_FLAGS = 1;
 const CTA_FILTER_REPLY_FLAGS = 2;
@@ -53,48 +46,16 @@ const CTA_PROTO_DST_PORT = 3;
 
 type DumpFilter = FlowDestination | Pick<Flow, "protocol">;
 
-/** Returns a conntrack client for the namespace that `enter` switches to. The socket is opened on first use. */
-export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { close(): void } {
+/** Runs an action in the network namespace whose entries are wanted. */
+export type Enter = <T>(action: () => T) => T;
+
+/** Opens the socket on first use, and again after it was closed. */
+export function openOnDemand(enter: Enter): { readonly socket: () => Netlink; readonly close: () => void } {
   let opened: Netlink | undefined;
-  const socket = () => {
-    opened ??= enter(() => Netlink.open(NETLINK_NETFILTER));
-    return opened;
-  };
   return {
-    list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(messageAttributes(answer))),
-    async listAsync(family, protocol, match) {
-      using dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
-      return await dedicatedSocket.dumpAsync(buildDumpRequest(family, { protocol }), (answer) => {
-        const flow = decodeFlow(messageAttributes(answer));
-        return flow?.protocol === protocol && match(flow) ? flow : undefined;
-      });
-    },
-    async countTranslated(only) {
-      const { countInWorker } = await import("./count.ts");
-      return countInWorker(
-        enter(() => Netlink.open(NETLINK_NETFILTER)),
-        only,
-      );
-    },
-    delete(family, match, only) {
-      const deleteRequests = socket().dump(buildDumpRequest(family, only), createDeleteMapper(family, match));
-      return deleteRequests.length === 0 ? 0 : finishDeletion(socket().transact(deleteRequests));
-    },
-    async deleteAsync(family, match, only) {
-      using dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
-      const deleteRequests = await dedicatedSocket.dumpAsync(
-        buildDumpRequest(family, only),
-        createDeleteMapper(family, match),
-      );
-      return deleteRequests.length === 0 ? 0 : finishDeletion(dedicatedSocket.transact(deleteRequests));
-    },
-    deleteUnanswered(family, match) {
-      const deleteRequests = socket().dump(buildDumpRequest(family), (answer) => {
-        const attributes = messageAttributes(answer);
-        const ends = decodeUnansweredEnds(attributes);
-        return ends !== undefined && match(ends) ? buildDeleteRequest(family, attributes) : undefined;
-      });
-      return deleteRequests.length === 0 ? 0 : finishDeletion(socket().transact(deleteRequests));
+    socket() {
+      opened ??= enter(() => Netlink.open(NETLINK_NETFILTER));
+      return opened;
     },
     close() {
       opened?.close();
@@ -145,15 +106,6 @@ export function messageAttributes({ payload }: Message): Attributes {
   return readAttributes(payload, FAMILY_HEADER);
 }
 
-/** Returns a decoder that maps each matching flow to a delete request. */
-function createDeleteMapper(family: 4 | 6, match: (flow: Flow) => boolean): (answer: Message) => Request | undefined {
-  return (answer) => {
-    const attributes = messageAttributes(answer);
-    const flow = decodeFlow(attributes);
-    return flow !== undefined && match(flow) ? buildDeleteRequest(family, attributes) : undefined;
-  };
-}
-
 /** Adds a filter to a dump request. Kernels before 5.8 ignore the filter and return all flows. */
 function writeFilter(writer: MessageWriter, family: 4 | 6, only: DumpFilter): void {
   const to = "destination" in only ? only : undefined;
@@ -200,7 +152,7 @@ export function decodeFlow(attributes: Attributes): Flow | undefined {
 }
 
 /** Returns the addresses of a flow that has neither a reply nor NAT. */
-function decodeUnansweredEnds(attributes: Attributes): FlowEnds | undefined {
+export function decodeUnansweredEnds(attributes: Attributes): FlowEnds | undefined {
   const status = attributes.get(CTA_STATUS);
   if (status === undefined || (readU16Network(status, 2) & ANSWERED_OR_TRANSLATED) !== 0) return undefined;
   const tuple = readAttributes(attributes.get(CTA_TUPLE_ORIG) ?? new Uint8Array());
@@ -214,6 +166,16 @@ export type Tuple = Omit<Flow, "replySource" | "replySourcePort" | "isUnanswered
 
 export function tupleKey({ protocol, source, destination, sourcePort, destinationPort }: Tuple): string {
   return [protocol, source.family, source.value, sourcePort, destination.value, destinationPort].join();
+}
+
+export function invertTuple({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Tuple {
+  return {
+    protocol,
+    source: destination,
+    destination: source,
+    sourcePort: destinationPort,
+    destinationPort: sourcePort,
+  };
 }
 
 export function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
@@ -234,28 +196,4 @@ export function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
     sourcePort: readU16Network(sourcePort),
     destinationPort: readU16Network(destinationPort),
   };
-}
-
-/**
- * Spares a newer flow that has reused the client's port since the dump. The ID cannot show that, because the kernel
- * derives it from the original tuple and from memory that it reuses at once. The reply tuple also names the backend.
- */
-export function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Request {
-  const writer = new MessageWriter(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
-  for (const type of [CTA_TUPLE_REPLY, CTA_ID, CTA_ZONE]) {
-    const payload = attributes.get(type);
-    if (payload !== undefined) writer.attribute(type === CTA_TUPLE_REPLY ? type | NESTED : type, payload);
-  }
-  return { message: writer.finish(), tried: () => `delete a tracked IPv${family} connection` };
-}
-
-/** Returns the number of deleted flows. */
-function finishDeletion(outcome: readonly (Error | undefined)[]): number {
-  notifyForwardingChange();
-  let count = 0;
-  for (const error of outcome) {
-    if (error === undefined) count++;
-    else if (!hasErrno(error, "ENOENT")) throw error;
-  }
-  return count;
 }

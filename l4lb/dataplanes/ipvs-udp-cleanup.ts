@@ -1,6 +1,8 @@
+import type { FlowDestination } from "../../kernel/conntrack/conntrack.ts";
 import type { IpvsDestination, IpvsOperation } from "../../kernel/ipvs/ipvs.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { type Family, formatIp, type Ip } from "../../lib/address.ts";
+import { endFlowsAsync } from "../../kernel/packet-path/conntrack/end-flows.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { AddressKey } from "./ipvs-service.ts";
 
@@ -13,7 +15,7 @@ const UDP = 17;
 export class IpvsUdpCleanup {
   /** Keys of the removed service and backend pairs. */
   readonly #removed = new Set<string>();
-  readonly #families = new Set<Family>();
+  readonly #destinations: FlowDestination[] = [];
 
   /**
    * Create the instance before applying `steps`. It records only backends with flows, to avoid needless conntrack
@@ -31,17 +33,15 @@ export class IpvsUdpCleanup {
 
   /** Call after applying the steps. Deletes the flows in the background; on failure, the kernel expires them. */
   async deleteFlows(): Promise<void> {
-    for (const family of this.#families) {
-      try {
-        await this.kernel.conntrack.deleteAsync(
-          family,
-          ({ protocol, destination, destinationPort, replySource, replySourcePort }) =>
-            protocol === UDP &&
-            this.#removed.has(formatFlowKey(destination, destinationPort, replySource, replySourcePort)),
-        );
-      } catch (error) {
-        if (!(error instanceof NetError)) throw error;
-      }
+    if (this.#destinations.length === 0) return;
+    try {
+      await endFlowsAsync(this.kernel.conntrack, { destinations: this.#destinations }, (flow) =>
+        this.#removed.has(
+          formatFlowKey(flow.destination, flow.destinationPort, flow.replySource, flow.replySourcePort),
+        ),
+      );
+    } catch (error) {
+      if (!(error instanceof NetError)) throw error;
     }
   }
 
@@ -50,7 +50,7 @@ export class IpvsUdpCleanup {
     const destinationState = present.find((each) => each.port === port && each.ip.value === ip.value);
     if (destinationState === undefined || destinationState.active + destinationState.inactive === 0) return;
     this.#removed.add(formatFlowKey(service.ip, service.port, ip, port));
-    this.#families.add(service.ip.family);
+    this.#destinations.push({ protocol: UDP, destination: service.ip, destinationPort: service.port });
   }
 }
 

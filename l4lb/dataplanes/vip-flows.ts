@@ -1,15 +1,10 @@
 import type { Conntrack, Flow, FlowDestination } from "../../kernel/conntrack/conntrack.ts";
-import { type Family, formatIp } from "../../lib/address.ts";
+import { endFlows, endFlowsAsync } from "../../kernel/packet-path/conntrack/end-flows.ts";
+import { formatIp } from "../../lib/address.ts";
 import { memoWeak } from "../../lib/collections/memo.ts";
 import { backendName, type Service, type ServiceKey } from "../service.ts";
 
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
-
-/**
- * Maximum number of services for which conntrack is queried individually. Above this limit, one unfiltered dump is
- * used. A filtered query takes a few milliseconds, whereas a dump takes a few milliseconds per thousand flows.
- */
-const MAX_FILTERED_QUERIES = 4;
 
 /** A service whose flows need a scan. */
 interface ScannedService {
@@ -27,11 +22,7 @@ const isUnlisted: IsStale = (_, isListed) => !isListed;
 
 /** Deletes all conntrack entries for removed services. */
 export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
-  const isStale = staleFlowFilter(
-    new Map(services.map((key) => [keyOfService(key), { key, backends: [] }])),
-    isUnlisted,
-  );
-  for (const { family, only } of planScans(services)) conntrack.delete(family, isStale, only);
+  endFlows(conntrack, { destinations: services.map(toFlowDestination) });
 }
 
 /**
@@ -81,20 +72,10 @@ export class FlowCleanup {
   }
 
   async #deleteStaleFlows(conntrack: Conntrack, services: ReadonlyMap<string, ScannedService>): Promise<void> {
-    for (const { family, only } of planScans(Array.from(services.values(), ({ key }) => key))) {
-      await conntrack.deleteAsync(family, staleFlowFilter(this.#pending, this.isStale), only);
-    }
+    const destinations = Array.from(services.values(), ({ key }) => toFlowDestination(key));
+    await endFlowsAsync(conntrack, { destinations }, staleFlowFilter(this.#pending, this.isStale));
     for (const [name, service] of services) if (this.#pending.get(name) === service) this.#pending.delete(name);
   }
-}
-
-function planScans(services: readonly ServiceKey[]): { readonly family: Family; readonly only?: FlowDestination }[] {
-  return ([4, 6] as const).flatMap((family) => {
-    const familyServices = services.filter(({ ip }) => ip.family === family);
-    return familyServices.length > MAX_FILTERED_QUERIES
-      ? [{ family }]
-      : familyServices.map((service) => ({ family, only: toFlowDestination(service) }));
-  });
 }
 
 function staleFlowFilter(services: ReadonlyMap<string, ScannedService>, isStale: IsStale): (flow: Flow) => boolean {

@@ -1,6 +1,5 @@
 import type { ConntrackEntry } from "../../kernel/conntrack/entry.ts";
-import { tupleKey } from "../../kernel/conntrack/linux.ts";
-import { invertTuple } from "../../kernel/conntrack/masquerade.ts";
+import { invertTuple, tupleKey } from "../../kernel/conntrack/linux.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { hasErrno } from "../../lib/error.ts";

@@ -1,11 +1,12 @@
-import {
-  CONNTRACK_STATUS,
-  type ConntrackEntries,
-  type ConntrackEntry,
-  TCP_FLAG,
-  type TcpState,
-} from "../../kernel/conntrack/entry.ts";
+import { CONNTRACK_STATUS, type ConntrackEntry, TCP_FLAG, type TcpState } from "../../kernel/conntrack/entry.ts";
 import { tupleKey } from "../../kernel/conntrack/linux.ts";
+import {
+  type ConntrackEntries,
+  expireAfter,
+  relaxConnection,
+  restoreConnection,
+  STALE_FLAGS,
+} from "../../kernel/packet-path/conntrack/entries.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
@@ -18,8 +19,6 @@ import type { WatchFile } from "./watch-file.ts";
 // liberal flag makes it accept packets outside that window, but it then never updates the window or the state that
 // depends on it. This file undoes the consequences, for single entries and without any host-wide setting.
 
-/** If they stayed set, the entry would expire after 300 s instead of five days, and an RST could be invalid. */
-const STALE_FLAGS = TCP_FLAG.unacknowledged | TCP_FLAG.maxAckSet;
 const SPECIAL_STATUS = CONNTRACK_STATUS.sequenceAdjustment | CONNTRACK_STATUS.fixedTimeout | CONNTRACK_STATUS.flowtable;
 const MAX_CHECK_INTERVAL_S = 30;
 const SYSCTL_CACHE_MS = 2000;
@@ -82,8 +81,7 @@ export class Tracking {
 
   /** Prepares an entry that has just been read. Returns undefined if it has ended since. */
   prepare({ original, reply, tcp }: ConntrackEntry): Tracked | undefined {
-    const tcpFlags = { set: TCP_FLAG.liberal, clear: STALE_FLAGS };
-    if (tcp !== undefined && !this.#options.entries.update(original, { tcpFlags })) return undefined;
+    if (tcp !== undefined && !relaxConnection(this.#options.entries, original)) return undefined;
     const key = tupleKey(original);
     const restoredAt = this.#watched.get(key)?.restoredAt;
     this.#unwatch(key);
@@ -107,7 +105,7 @@ export class Tracking {
     else if (entry.timeoutSeconds > untouched + TIMEOUT_ERROR_S) tracked.restoredAt = undefined;
     if (!isShortened && entry.tcp.flags.every((flags) => (flags & STALE_FLAGS) === 0)) return undefined;
     const timeoutSeconds = isShortened ? established : undefined;
-    entries.update(tracked.original, { tcpFlags: { set: 0, clear: STALE_FLAGS }, timeoutSeconds });
+    restoreConnection(entries, tracked.original, timeoutSeconds);
     return isShortened ? this.#undoIfClosed(tracked) : undefined;
   }
 
@@ -148,7 +146,7 @@ export class Tracking {
     // A short timeout is not restored here, because conntrack sets one for an RST that it cannot confirm.
     const limit = this.#timeout("close");
     const timeoutSeconds = isUnseenReset && entry.timeoutSeconds > limit ? limit : undefined;
-    this.#options.entries.update(tracked.original, { tcpFlags: { set: 0, clear: STALE_FLAGS }, timeoutSeconds });
+    restoreConnection(this.#options.entries, tracked.original, timeoutSeconds);
   }
 
   async stop(): Promise<void> {
@@ -174,7 +172,7 @@ export class Tracking {
     const entry = this.find(original);
     if (entry?.tcp === undefined || entry.tcp.state === "established") return undefined;
     const timeoutSeconds = this.#timeout(entry.tcp.state);
-    if (entry.timeoutSeconds > timeoutSeconds) this.#options.entries.update(original, { timeoutSeconds });
+    if (entry.timeoutSeconds > timeoutSeconds) expireAfter(this.#options.entries, original, timeoutSeconds);
     return "closed";
   }
 

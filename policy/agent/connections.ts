@@ -1,5 +1,5 @@
 import type { FeatureContext } from "../../agent/feature.ts";
-import { FlushMarker } from "../../kernel/conntrack/marker.ts";
+import { FlushMarker } from "../../kernel/packet-path/conntrack/marker.ts";
 import { formatIp, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";

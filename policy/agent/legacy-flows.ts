@@ -55,8 +55,8 @@ async function listFlowsByPeer(kernel: Kernel, source: ClusterSource): Promise<M
     if (peer !== undefined)
       flows.getOrInsert(peer, []).push([formatIp(client), clientPort, formatIp(server), serverPort]);
   };
-  const { openConntrackEntries } = await import("../../kernel/conntrack/entry.ts");
-  const entries = openConntrackEntries((action) => kernel.enter(action));
+  const { openConntrackReader } = await import("../../kernel/conntrack/entry.ts");
+  const entries = openConntrackReader((action) => kernel.enter(action));
   try {
     for (const family of FAMILIES) {
       const shared = await kernel.conntrack.listAsync(

@@ -1,7 +1,8 @@
 import type { Socket, TCPSocketListener } from "bun";
 import { expect } from "chai";
 import { onForwardingChange } from "../../kernel/changes.ts";
-import { type ConntrackEntries, openConntrackEntries, TCP_FLAG } from "../../kernel/conntrack/entry.ts";
+import { TCP_FLAG } from "../../kernel/conntrack/entry.ts";
+import { type ConntrackEntries, openConntrackEntries } from "../../kernel/packet-path/conntrack/entries.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import type { Tuple } from "../../overlay/flow-cache/kernel/datapath.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { invertTuple } from "../../kernel/conntrack/masquerade.ts";
+import { invertTuple } from "../../kernel/conntrack/linux.ts";
 import { listForeignPriorities } from "../../kernel/links/clsact.ts";
 import { hasTcx } from "../../kernel/links/tcx.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { invertTuple } from "../../kernel/conntrack/masquerade.ts";
+import { invertTuple } from "../../kernel/conntrack/linux.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Connection } from "../../overlay/flow-cache/kernel/datapath.ts";

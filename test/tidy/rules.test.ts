@@ -123,6 +123,11 @@ const CASES: readonly Case[] = [
     good: { "kernel/system/ffi.ts": use("bun:ffi") },
   },
   {
+    rule: "only kernel/packet-path/conntrack/ changes conntrack",
+    bad: { "policy/a.ts": "kernel.conntrack.delete(4, isStale);" },
+    good: { "kernel/packet-path/conntrack/a.ts": "kernel.conntrack.delete(4, isStale);" },
+  },
+  {
     rule: "no circular imports",
     bad: { "lib/a.ts": use("./b.ts"), "lib/b.ts": use("./c.ts"), "lib/c.ts": use("./a.ts") },
     good: { "lib/a.ts": use("./b.ts") + use("./c.ts"), "lib/b.ts": use("./c.ts"), "lib/c.ts": "" },

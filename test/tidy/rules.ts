@@ -1,5 +1,6 @@
 import { findEarlierRelease } from "../../lib/releases.ts";
 import { headingAnchors } from "../support/manual/manual.ts";
+import { checkConntrackWrites } from "./conntrack.ts";
 import {
   checkAgentNames,
   checkAgentSettings,
@@ -138,6 +139,7 @@ export const RULES: readonly Rule[] = [
   },
   { name: "plugin startup loads no Node.js or npm module", check: startUpImports },
   { name: "only kernel/system/ffi.ts imports bun:ffi", check: ffiImports },
+  { name: "only kernel/packet-path/conntrack/ changes conntrack", check: checkConntrackWrites },
   { name: "no circular imports", check: circularImports },
   { name: "every shipped file is imported", check: unusedFiles },
   {

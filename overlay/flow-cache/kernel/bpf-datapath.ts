@@ -1,7 +1,7 @@
 import { BpfMap } from "../../../kernel/bpf/map.ts";
 import { closeProgram, loadProgram, programInfo } from "../../../kernel/bpf/program.ts";
 import { RingReader } from "../../../kernel/bpf/ring.ts";
-import { invertTuple } from "../../../kernel/conntrack/masquerade.ts";
+import { invertTuple } from "../../../kernel/conntrack/linux.ts";
 import type { Kernel, Link, Mac } from "../../../kernel/kernel.ts";
 import type { Direction } from "../../../kernel/links/clsact.ts";
 import { DEFAULT_PORT_RANGE, readPortRange } from "../../../kernel/sockets/port-range.ts";

@@ -1,6 +1,6 @@
 import { BpfMap } from "../../../kernel/bpf/map.ts";
 import { programInfoById } from "../../../kernel/bpf/program.ts";
-import { invertTuple } from "../../../kernel/conntrack/masquerade.ts";
+import { invertTuple } from "../../../kernel/conntrack/linux.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { STOPPED, writeTerms } from "./control.ts";

@@ -1,4 +1,4 @@
-import { invertTuple } from "../../../kernel/conntrack/masquerade.ts";
+import { invertTuple } from "../../../kernel/conntrack/linux.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { ScratchNamespaces } from "../../../kernel/netns/scratch.ts";
 import { ClientSocket } from "../../../kernel/sockets/client.ts";

@@ -1,6 +1,6 @@
 import type { ClusterNode } from "../../../../cluster/networks/cluster.ts";
-import { pinMasqueradedFlows } from "../../../../kernel/conntrack/masquerade.ts";
 import type { Kernel } from "../../../../kernel/kernel.ts";
+import { pinMasqueradedFlows } from "../../../../kernel/packet-path/conntrack/masquerade.ts";
 import { contains, type Ip, type Prefix } from "../../../../lib/address.ts";
 import { messageOf } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";

@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { bpf, encodeBpfAttribute } from "../../../../kernel/bpf/syscall.ts";
-import { invertTuple } from "../../../../kernel/conntrack/masquerade.ts";
+import { invertTuple } from "../../../../kernel/conntrack/linux.ts";
 import type { Kernel } from "../../../../kernel/kernel.ts";
 import { openLinux } from "../../../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../../../kernel/netns/scratch.ts";

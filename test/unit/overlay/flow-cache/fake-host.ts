@@ -1,6 +1,6 @@
-import { CONNTRACK_STATUS, type ConntrackEntries, type ConntrackEntry } from "../../../../kernel/conntrack/entry.ts";
-import { tupleKey } from "../../../../kernel/conntrack/linux.ts";
-import { invertTuple } from "../../../../kernel/conntrack/masquerade.ts";
+import { CONNTRACK_STATUS, type ConntrackEntry } from "../../../../kernel/conntrack/entry.ts";
+import { invertTuple, tupleKey } from "../../../../kernel/conntrack/linux.ts";
+import type { ConntrackEntries } from "../../../../kernel/packet-path/conntrack/entries.ts";
 import { namedErrnoError } from "../../../../kernel/system/errno.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";

@@ -1,5 +1,13 @@
-import { equalIp, type Ip, ipBytes } from "../../lib/address.ts";
-import type { Kernel } from "../kernel.ts";
+import { equalIp, type Ip, ipBytes } from "../../../lib/address.ts";
+import {
+  buildDumpRequest,
+  decodeTuple,
+  invertTuple,
+  messageAttributes,
+  type Tuple,
+  writeTuple,
+} from "../../conntrack/linux.ts";
+import type { Kernel } from "../../kernel.ts";
 import {
   type Attributes,
   MessageWriter,
@@ -7,7 +15,7 @@ import {
   readAttributes,
   readU8,
   readU16Network,
-} from "../netlink/attribute.ts";
+} from "../../netlink/attribute.ts";
 import {
   NETLINK_NETFILTER,
   Netlink,
@@ -15,27 +23,13 @@ import {
   NLM_F_EXCL,
   NLM_F_REQUEST,
   type Request,
-} from "../netlink/netlink.ts";
-import { AF } from "../routing/address.ts";
-import {
-  buildDeleteRequest,
-  buildDumpRequest,
-  decodeTuple,
-  IPCTNL_MSG_CT_NEW,
-  messageAttributes,
-  type Tuple,
-  writeTuple,
-} from "./linux.ts";
+} from "../../netlink/netlink.ts";
+import { AF } from "../../routing/address.ts";
+import { buildDeleteRequest, CTA, IPCTNL_MSG_CT_NEW, TCP_INFO, UNKNOWN_WINDOW, writeTcpInfo } from "./messages.ts";
 
-/** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
-const CTA = { original: 1, reply: 2, status: 3, info: 4, helper: 5, snat: 6, timeout: 7, mark: 8, dnat: 13 } as const;
-const CTA_ZONE = 18;
-const CTA_LABELS = 22;
+/** Constants from linux/netfilter/nf_conntrack_common.h and nf_conntrack_tcp.h. */
 const STATUS = { seenReply: 0x2, assured: 0x4, confirmed: 0x8, snat: 0x10, dnat: 0x20 } as const;
-const TCP_INFO = { nest: 1, state: 1, originalFlags: 4, replyFlags: 5 } as const;
 const TCP_STATE_TIME_WAIT = 7;
-/** SACK_PERM and BE_LIBERAL as value and mask. A new entry does not know the sequence numbers. */
-const TCP_FLAGS = Uint8Array.of(0x0a, 0x0a);
 
 /**
  * Keeps masqueraded connections alive when their route moves to another link that has the same address. The kernel
@@ -61,13 +55,13 @@ export function pinMasqueradedFlows(kernel: Kernel, address: Ip, matchServer: (s
 /** Returns undefined for an entry that needs no copy or cannot be copied. */
 function encodeEntry(attributes: Attributes, original: Tuple, reply: Tuple): Uint8Array | undefined {
   const status = readU16Network(attributes.get(CTA.status) ?? new Uint8Array(4), 2);
-  const tcp = readAttributes(attributes.get(CTA.info) ?? new Uint8Array()).get(TCP_INFO.nest);
+  const tcp = readAttributes(attributes.get(CTA.protocolInfo) ?? new Uint8Array()).get(TCP_INFO.tcp);
   const state = tcp && readAttributes(tcp).get(TCP_INFO.state);
   const hasDnat = (status & STATUS.dnat) !== 0;
   // IPVS translates the destination without NAT, and keeps the backend in its own table.
   const isIpvs = !hasDnat && !equalIp(original.destination, reply.source);
   const isOver = state !== undefined && readU8(state) >= TCP_STATE_TIME_WAIT;
-  const isSpecial = isIpvs || attributes.has(CTA.helper) || attributes.has(CTA_ZONE);
+  const isSpecial = isIpvs || attributes.has(CTA.helper) || attributes.has(CTA.zone);
   if ((status & STATUS.snat) === 0 || isOver || isSpecial) return undefined;
   const writer = new MessageWriter(IPCTNL_MSG_CT_NEW, NLM_F_REQUEST | NLM_F_CREATE | NLM_F_EXCL);
   writer.u8(AF[original.source.family]).u8(0).u16(0);
@@ -77,31 +71,12 @@ function encodeEntry(attributes: Attributes, original: Tuple, reply: Tuple): Uin
   writeTranslation(writer, CTA.snat, reply.destination, reply.destinationPort);
   if (hasDnat) writeTranslation(writer, CTA.dnat, reply.source, reply.sourcePort);
   writer.attribute(CTA.status, Uint8Array.of(0, 0, 0, status & (STATUS.seenReply | STATUS.assured | STATUS.confirmed)));
-  for (const type of [CTA.timeout, CTA.mark, CTA_LABELS]) {
+  for (const type of [CTA.timeout, CTA.mark, CTA.labels]) {
     const value = attributes.get(type);
     if (value !== undefined) writer.attribute(type, value);
   }
-  if (state !== undefined) writer.nest(CTA.info | NESTED, (info) => writeTcpInfo(info, state));
+  if (state !== undefined) writeTcpInfo(writer, UNKNOWN_WINDOW, readU8(state));
   return writer.finish();
-}
-
-function writeTcpInfo(writer: MessageWriter, state: Uint8Array): void {
-  writer.nest(TCP_INFO.nest | NESTED, (tcp) =>
-    tcp
-      .attribute(TCP_INFO.state, state)
-      .attribute(TCP_INFO.originalFlags, TCP_FLAGS)
-      .attribute(TCP_INFO.replyFlags, TCP_FLAGS),
-  );
-}
-
-export function invertTuple({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Tuple {
-  return {
-    protocol,
-    source: destination,
-    destination: source,
-    sourcePort: destinationPort,
-    destinationPort: sourcePort,
-  };
 }
 
 /** Writes CTA_NAT_V4_MINIP or CTA_NAT_V6_MINIP, and CTA_NAT_PROTO with a range of one port. */

@@ -1,19 +1,16 @@
-import { formatIp } from "../../lib/address.ts";
-import { hasErrno } from "../../lib/error.ts";
-import { notifyForwardingChange } from "../changes.ts";
-import { type MessageWriter, NESTED } from "../netlink/attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, type Request } from "../netlink/netlink.ts";
-import { u32 } from "../nft/expression.ts";
-import type { Destination } from "../sockets/diag.ts";
-import { startRequest } from "./entry.ts";
-import { IPCTNL_MSG_CT_DELETE, IPCTNL_MSG_CT_NEW, type Tuple, writeTuple } from "./linux.ts";
+import { formatIp } from "../../../lib/address.ts";
+import { hasErrno } from "../../../lib/error.ts";
+import { notifyForwardingChange } from "../../changes.ts";
+import { startRequest } from "../../conntrack/entry.ts";
+import { type Tuple, writeTuple } from "../../conntrack/linux.ts";
+import type { MessageWriter } from "../../netlink/attribute.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, type Request } from "../../netlink/netlink.ts";
+import { u32 } from "../../nft/expression.ts";
+import type { Destination } from "../../sockets/diag.ts";
+import { CTA, IPCTNL_MSG_CT_DELETE, IPCTNL_MSG_CT_NEW, UNKNOWN_WINDOW, writeTcpInfo } from "./messages.ts";
 
-/** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
-const CTA = { reply: 2, status: 3, protocolInfo: 4, timeout: 7 } as const;
-const TCP_INFO = { tcp: 1, state: 1, originalFlags: 4, replyFlags: 5 } as const;
+/** Constants from linux/netfilter/nf_conntrack_common.h and nf_conntrack_tcp.h. */
 const TCP_ESTABLISHED = 3;
-/** IP_CT_TCP_FLAG_SACK_PERM and IP_CT_TCP_FLAG_BE_LIBERAL: the window of an adopted connection is unknown. */
-const TCP_FLAGS = 0x02 | 0x08;
 /** IPS_SEEN_REPLY, IPS_ASSURED and IPS_CONFIRMED. */
 const ANSWERED = 0x02 | 0x04 | 0x08;
 /** The kernel's default timeouts for established connections. */
@@ -82,12 +79,5 @@ function encodeRequest(
 
 function writeNewState(writer: MessageWriter, { protocol }: OpenConnection): void {
   u32(CTA.timeout, PROTOCOLS[protocol].timeoutSeconds)(writer);
-  if (protocol !== "tcp") return;
-  const flagsAndMask = Uint8Array.of(TCP_FLAGS, TCP_FLAGS);
-  writer.nest(CTA.protocolInfo | NESTED, (info) =>
-    info.nest(TCP_INFO.tcp | NESTED, (tcp) => {
-      tcp.attributeU8(TCP_INFO.state, TCP_ESTABLISHED);
-      tcp.attribute(TCP_INFO.originalFlags, flagsAndMask).attribute(TCP_INFO.replyFlags, flagsAndMask);
-    }),
-  );
+  if (protocol === "tcp") writeTcpInfo(writer, UNKNOWN_WINDOW, TCP_ESTABLISHED);
 }

@@ -1,7 +1,7 @@
-import { parseIp } from "../../lib/address.ts";
-import type { Kernel } from "../kernel.ts";
+import { parseIp } from "../../../lib/address.ts";
+import type { Kernel } from "../../kernel.ts";
 import { adoptConnections, type OpenConnection, tuplesOf } from "./adopt.ts";
-import { type ConntrackEntries, openConntrackEntries } from "./entry.ts";
+import { type ConntrackEntries, expireAfter, openConntrackEntries } from "./entries.ts";
 
 /** No socket can have port 0, so the entry matches no traffic. */
 const MARKER: OpenConnection = {
@@ -11,7 +11,7 @@ const MARKER: OpenConnection = {
 };
 const TUPLE = tuplesOf(MARKER).original;
 /** The entry outlasts a restart of the agent, and expires after the agent's removal. */
-const LIFETIME = { timeoutSeconds: 3600 };
+const LIFETIME_SECONDS = 3600;
 
 /** Detects a conntrack flush with a dedicated entry, because a UDP packet does not show that its flow was lost. */
 export class FlushMarker {
@@ -25,7 +25,7 @@ export class FlushMarker {
 
   /** Returns false if the entry was flushed, has expired or never existed. */
   renew(): boolean {
-    return this.#entries.update(TUPLE, LIFETIME);
+    return expireAfter(this.#entries, TUPLE, LIFETIME_SECONDS);
   }
 
   create(): void {
