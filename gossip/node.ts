@@ -184,6 +184,11 @@ export class GossipNode {
     return this.#reconciler.hasBacklog();
   }
 
+  /** True while the first copies of the other nodes' logs are arriving. Unlike a backlog, this load always ends. */
+  get isLoading(): boolean {
+    return this.#reconciler.isLoading;
+  }
+
   /** Timeout multiplier from 1 to 9. A value above 1 indicates degraded local health. */
   get slowness(): number {
     return this.#detector.slowness;
@@ -376,7 +381,8 @@ export class GossipNode {
   #compare(from: string, root: Root): void {
     const isEqual = this.#summary.isEqual(root);
     this.#consecutiveMatches = isEqual ? this.#consecutiveMatches + 1 : 0;
-    this.#hasCaughtUp ||= isEqual;
+    // Two joining nodes can lack the same logs.
+    this.#hasCaughtUp ||= isEqual && !this.isLoading;
     if (this.#consecutiveMatches >= MATCHES_TO_DROP_RUMORS) this.#rumors.settle();
     this.#reconciler.compare(from, root);
   }
@@ -395,11 +401,10 @@ export class GossipNode {
 
   #onDelta(via: Via, from: string, delta: Delta): void {
     if (delta.owner === this.self.name || !this.#members.mayOwnFacts(delta.owner)) return;
-    const { owner, generation, latest: version } = delta;
+    const { owner, generation } = delta;
     const isNewGeneration = this.#replica.shown(owner).generation < generation;
     const outcome = this.#replica.apply(delta);
-    if (outcome === "gap") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, false);
-    if (outcome === "staged") this.#reconciler.onAnnouncement(via, from, { owner, generation, version, base: 0 }, true);
+    this.#reconciler.onDelta(via, from, delta, outcome);
     if (outcome !== "applied") return;
     if (isNewGeneration) this.#options.emit({ type: "generation", owner, generation });
     const { wasRequested, announcement } = this.#reconciler.onApplied(owner);

@@ -1,10 +1,11 @@
 import { sizeOfMessage } from "./codec.ts";
+import { FirstCopies } from "./first-copies.ts";
 import { type MemberRecord, supersedes } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { Coverage, DigestEntry, Message, Position, Via } from "./message.ts";
 import { BUCKETS, type Names } from "./names.ts";
 import type { Delta } from "./owner-log.ts";
-import type { Replica } from "./replica.ts";
+import type { ApplyResult, Replica } from "./replica.ts";
 import type { GossipSettings } from "./settings.ts";
 import type { Root, Summary } from "./summary.ts";
 
@@ -31,10 +32,18 @@ interface MissingRange {
   readonly remote: Position;
 }
 
+interface SentRequest {
+  readonly via: Via;
+  readonly peer: string;
+  /** Monotonic time. */
+  readonly sentAt: number;
+  readonly wants: Position[];
+}
+
 interface PendingRequest {
   readonly remote: Position;
-  /** Monotonic time of the last request, or −∞ if none was sent. */
-  requestedAt: number;
+  /** The last request for this log. Undefined while the log waits for its turn. */
+  request: SentRequest | undefined;
   /** True if the update was announced by a rumor, which this node must forward. */
   readonly wasAnnounced: boolean;
 }
@@ -60,20 +69,29 @@ const HEADER_BYTES = 350;
 /**
  * Anti-entropy between two nodes, at a cost proportional to their difference. Each ping carries a root hash. On a
  * mismatch, the nodes compare bucket hashes, and then the log positions in the differing buckets. Each node then
- * requests its missing entries. The requester controls the rate, so buffers cannot overflow.
+ * requests its missing entries. The requester controls the rate, so buffers cannot overflow. A log is part of
+ * one request at a time, so concurrent responses do not repeat each other.
  */
 export class Reconciler {
   readonly #options: ReconcilerOptions;
   /** Missing log ranges by owner. */
   readonly #pendingRequests = new Map<string, PendingRequest>();
   #startedAt = Number.NEGATIVE_INFINITY;
-  /** The peer with an outstanding stream request. */
-  #source: { readonly peer: string; readonly requestedAt: number } | undefined;
+  /** The last stream request, until its response ends. */
+  #source: SentRequest | undefined;
+  /** The request that each stream is answering. An `end` message does not name it, so its deltas identify it. */
+  readonly #answered = new Map<string, SentRequest>();
+  readonly #firstCopies = new FirstCopies((position) => this.#missingRange(position) !== undefined);
   /** When a response last ended because it had reached the size limit. */
   #truncatedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: ReconcilerOptions) {
     this.#options = options;
+  }
+
+  /** See {@link FirstCopies.isLoading}. */
+  get isLoading(): boolean {
+    return this.#firstCopies.isLoading;
   }
 
   /** Starts a comparison when the peer's root differs. */
@@ -129,6 +147,18 @@ export class Reconciler {
     if (missingRange !== undefined) this.#request(via, peer, [missingRange], wasAnnounced);
   }
 
+  /** Handles a delta that the replica has processed, and fetches the entries that the delta reveals as missing. */
+  onDelta(via: Via, peer: string, delta: Delta, outcome: ApplyResult): void {
+    const { owner, generation, latest: version } = delta;
+    const request = this.#pendingRequests.get(owner)?.request;
+    if (via === "stream" && request !== undefined && outcome !== "old") this.#answered.set(peer, request);
+    // A refused log would fill every further response.
+    if (outcome === "refused") this.#pendingRequests.delete(owner);
+    if (outcome === "applied" || outcome === "staged") this.#firstCopies.onDelta(delta);
+    if (outcome === "gap" || outcome === "staged")
+      this.onAnnouncement(via, peer, { owner, generation, version, base: 0 }, outcome === "staged");
+  }
+
   /**
    * Records the arrival of an owner's facts. In the result, `wasRequested` is true if this node requested them, and
    * `announcement` is a position to announce to peers.
@@ -159,30 +189,41 @@ export class Reconciler {
 
   /** Requests the rest of a truncated response, and any positions that did not fit in the last request. */
   onEnd(via: Via, peer: string, more: boolean): void {
-    if (this.#source?.peer === peer) this.#source = undefined;
+    const answered = this.#answered.get(peer);
+    this.#answered.delete(peer);
+    if (this.#source?.peer === peer && (answered ?? this.#source) === this.#source) this.#source = undefined;
     if (more) this.#truncatedAt = this.#options.now();
+    if (more && answered !== undefined) this.#requeue(answered);
     const rest: Position[] = [];
-    for (const [owner, pending] of this.#pendingRequests) {
-      const isUnsent = pending.requestedAt === Number.NEGATIVE_INFINITY;
-      if (rest.length < (more ? MAX_CONTINUED_POSITIONS : MAX_POSITIONS)) {
-        const missingRange = this.#missingRange(pending.remote);
-        if (missingRange === undefined) this.#pendingRequests.delete(owner);
-        else if (more || isUnsent) rest.push(missingRange.local);
-      } else if (more && !isUnsent) pending.requestedAt = Number.NEGATIVE_INFINITY;
-      else break;
+    for (const [owner, { remote, request }] of this.#pendingRequests) {
+      if (rest.length === (more ? MAX_CONTINUED_POSITIONS : MAX_POSITIONS)) break;
+      if (request !== undefined) continue;
+      const missingRange = this.#missingRange(remote);
+      if (missingRange === undefined) this.#pendingRequests.delete(owner);
+      else rest.push(missingRange.local);
     }
     this.#sendRequests(via, peer, rest);
   }
 
+  /** Makes the logs that a truncated response has left incomplete available for the next request. */
+  #requeue(request: SentRequest): void {
+    for (const { owner } of request.wants) {
+      const pending = this.#pendingRequests.get(owner);
+      if (pending?.request === request) pending.request = undefined;
+    }
+  }
+
   /** Drops fulfilled and expired requests. */
   housekeeping(): void {
-    const { now } = this.#options;
     // Most of a large backlog has not been requested yet, and must wait for its turn.
     const expiryMs = this.hasBacklog() ? Number.POSITIVE_INFINITY : REQUEST_EXPIRY_MS;
-    for (const [owner, { remote, requestedAt }] of this.#pendingRequests) {
-      if (this.#missingRange(remote) === undefined || now() - requestedAt > expiryMs)
+    for (const [owner, { remote, request }] of this.#pendingRequests) {
+      if (this.#missingRange(remote) === undefined || this.#ageOf(request) > expiryMs)
         this.#pendingRequests.delete(owner);
     }
+    for (const [peer, request] of this.#answered)
+      if (this.#ageOf(request) > REQUEST_EXPIRY_MS) this.#answered.delete(peer);
+    this.#firstCopies.housekeeping();
   }
 
   /** Returns true while a backlog is arriving. Unlike {@link isCatchingUp}, this includes one owner's large log. */
@@ -192,8 +233,11 @@ export class Reconciler {
 
   /** Returns true while one peer is sending a large backlog. Querying other peers would only fetch duplicates. */
   isCatchingUp(): boolean {
-    if (this.#source === undefined || this.#pendingRequests.size <= BACKLOG.owners) return false;
-    return this.#options.now() - this.#source.requestedAt < BACKLOG.timeoutMs;
+    return this.#pendingRequests.size > BACKLOG.owners && this.#ageOf(this.#source) < BACKLOG.timeoutMs;
+  }
+
+  #ageOf(request: SentRequest | undefined): number {
+    return request === undefined ? Number.POSITIVE_INFINITY : this.#options.now() - request.sentAt;
   }
 
   /** Returns the range that this node is missing up to a peer's position, if any. */
@@ -230,38 +274,42 @@ export class Reconciler {
   }
 
   #request(via: Via, peer: string, missingRanges: readonly MissingRange[], wasAnnounced: boolean): void {
-    const { now } = this.#options;
+    // Within a backlog, a response waits behind others, and a repeated request would only add to the queue.
+    const streamRetryMs = this.hasBacklog() ? BACKLOG.timeoutMs : RETRY_MS;
     const due: Position[] = [];
     for (const { local, remote } of missingRanges) {
-      const requestedAt = this.#pendingRequests.get(remote.owner)?.requestedAt ?? Number.NEGATIVE_INFINITY;
-      if (now() - requestedAt < RETRY_MS) continue;
-      this.#pendingRequests.set(remote.owner, { remote, requestedAt: Number.NEGATIVE_INFINITY, wasAnnounced });
+      const request = this.#pendingRequests.get(remote.owner)?.request;
+      if (this.#ageOf(request) < (request?.via === "stream" ? streamRetryMs : RETRY_MS)) continue;
+      if (local.generation === 0) this.#firstCopies.expect(remote);
+      this.#pendingRequests.set(remote.owner, { remote, request: undefined, wasAnnounced });
       due.push(local);
     }
-    this.#sendRequests(due.length > MAX_DATAGRAM_POSITIONS ? "stream" : via, peer, due);
+    // A digest can arrive in hundreds of datagrams, each of which would start its own transfer.
+    const isBulk = due.length > MAX_DATAGRAM_POSITIONS || this.#pendingRequests.size > BACKLOG.owners;
+    this.#sendRequests(isBulk ? "stream" : via, peer, due);
   }
 
   #sendRequests(via: Via, peer: string, wants: readonly Position[]): void {
     const { now, send, settings } = this.#options;
     if (wants.length === 0 || this.isCatchingUp()) return;
-    if (via === "stream") this.#source = { peer, requestedAt: now() };
     const availableBytes = via === "datagram" ? settings.datagramBytes - HEADER_BYTES : settings.frameBytes;
-    let list: Position[] = [];
+    const createRequest = (): SentRequest => ({ via, peer, sentAt: now(), wants: [] });
+    let request = createRequest();
     let size = 0;
-    const flush = (): void => {
-      if (list.length > 0) send(via, peer, { type: "request", wants: list });
-      list = [];
-      size = 0;
-    };
     for (const want of wants.slice(0, MAX_POSITIONS)) {
-      const pending = this.#pendingRequests.get(want.owner);
-      if (pending !== undefined) pending.requestedAt = now();
       const length = want.owner.length + 30;
-      if (size + length > availableBytes) flush();
-      list.push(want);
+      if (size > 0 && size + length > availableBytes) {
+        send(via, peer, { type: "request", wants: request.wants });
+        request = createRequest();
+        size = 0;
+      }
+      const pending = this.#pendingRequests.get(want.owner);
+      if (pending !== undefined) pending.request = request;
+      request.wants.push(want);
       size += length;
     }
-    flush();
+    send(via, peer, { type: "request", wants: request.wants });
+    if (via === "stream") this.#source = request;
   }
 
   /**

@@ -6,30 +6,45 @@ import { GossipNode } from "../../../gossip/node.ts";
 
 const recordOf = (number: number) => memberRecord(`n${number}`, `10.0.0.1:${1000 + number}`, 1, 0, "alive");
 
+/** The version of the first owner's log, which needs many responses. */
+const LARGE = 100;
+
+function pieceOf(owner: string, to: number): Message {
+  const entries = [{ key: `fact-${to}`, version: to, value: new Uint8Array(1) }];
+  return { type: "delta", delta: { owner, generation: 1, from: to - 1, to, latest: LARGE, floor: 0, entries } };
+}
+
 /** Creates a node that is missing some owners' facts. `requests` returns whether a message triggers a request. */
 function joiner(owners: number) {
   let now = 0;
   const clock = { now: () => now, monotonic: () => now };
   const node = new GossipNode({ name: "new", address: "10.0.0.2:1", seeds: [], clock, random: () => 0, emit() {} });
   const entries = Array.from({ length: owners }, (_, number) => {
-    return { record: recordOf(number), absentSeconds: 0, generation: 1, version: 1 };
+    return { record: recordOf(number), absentSeconds: 0, generation: 1, version: number === 0 ? LARGE : 1 };
   });
+  const receive = (peer: number, at: number, messages: readonly Message[]): string[] => {
+    now = at;
+    const sender = recordOf(peer);
+    const sent = node.receive("stream", sender.address, { sender, messages, reads: NEWEST_VERSION });
+    const wants = sent.flatMap(({ packet }) => packet.messages).flatMap((each) => ("wants" in each ? each.wants : []));
+    return wants.map(({ owner }) => owner);
+  };
+  let version = 0;
   const requests = (
     peer: number,
     at: number,
     message: Message = { type: "digest", cover: [], entries, reply: false },
   ) => {
-    now = at;
-    const sender = recordOf(peer);
-    const sent = node.receive("stream", sender.address, { sender, messages: [message], reads: NEWEST_VERSION });
-    return sent.some(({ packet }) => packet.messages.some(({ type }) => type === "request"));
+    // A truncated response has at least one delta.
+    const deltas = message.type === "end" && message.more ? [pieceOf("n0", ++version)] : [];
+    return receive(peer, at, [...deltas, message]).length > 0;
   };
   const tick = (at: number) => {
     now = at;
     node.tick();
     return node.isCatchingUp;
   };
-  return { requests, tick };
+  return { requests, receive, tick };
 }
 
 describe("a node that is catching up", () => {
@@ -77,5 +92,12 @@ describe("a node that is catching up", () => {
   it("fetches a small backlog from any peer that has it", () => {
     const { requests } = joiner(100);
     expect([requests(1, 0), requests(2, 500)]).to.deep.equal([true, true]);
+  });
+
+  it("continues only one of two responses that repeat each other", () => {
+    const { requests, receive } = joiner(2);
+    expect([requests(1, 0), requests(2, 500)]).to.deep.equal([true, true]);
+    const response = [pieceOf("n0", 1), MORE];
+    expect([receive(1, 600, response), receive(2, 700, response)]).to.deep.equal([["n0", "n1"], []]);
   });
 });
