@@ -19,7 +19,7 @@ import {
   type RegisteredKind,
   type TaskFact,
 } from "./fact.ts";
-import { FactInventory } from "./inventory/inventory.ts";
+import { FactInventory, type ListNodeFacts } from "./inventory/inventory.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
 import type { NodeBody } from "./kinds/node.ts";
 import { Table } from "./table.ts";
@@ -269,10 +269,15 @@ export class FactView {
       snapshot[name] = table.shown;
     }
     if (delta === undefined) return;
-    this.#inventory = this.#inventory.advance(snapshot as Snapshot, delta as ViewDelta);
+    this.#inventory = this.#inventory.advance(snapshot as Snapshot, delta as ViewDelta, this.#listNodeFacts);
     this.#snapshot = Object.assign(snapshot as Snapshot, { inventory: this.#inventory });
     this.#notify(delta as ViewDelta);
   }
+
+  readonly #listNodeFacts: ListNodeFacts = (node, hostKeys) => {
+    const reported = hostKeys.flatMap((hostKey) => this.#fromMasters.list(hostKey));
+    return [...this.#owned.at(node), ...reported.flatMap((key) => this.#tasks.shown.get(key) ?? [])];
+  };
 
   #updateViewpoint(): void {
     this.#hasMoved = false;

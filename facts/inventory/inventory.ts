@@ -4,9 +4,9 @@ import type { RegisteredTask, TaskPort } from "../../inventory/task.ts";
 import type { Inventory, Workload, WorkloadNames } from "../../inventory/workload.ts";
 import type { Changes } from "../../lib/collections/delta.ts";
 import { sameItems } from "../../lib/collections/memo.ts";
-import type { TrieMap } from "../../lib/collections/trie.ts";
+import type { Difference, TrieMap } from "../../lib/collections/trie.ts";
 import { TrieIndex } from "../../lib/collections/trie-index.ts";
-import { type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
+import { type Fact, type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
 import { findContainerId, nameTask } from "./names.ts";
 import { findOverlay, listHostKeys, listOverlayPrefixes, type NodeTable, type Site } from "./site.ts";
 import {
@@ -26,13 +26,21 @@ type ReportTable = (typeof REPORT_TABLES)[number];
 export type InventoryTables = {
   readonly [T in ReportTable | "hostPorts" | "assignments"]: TrieMap<FactsByTable[T]>;
 } & { readonly nodes: NodeTable };
-type InventoryChanges = { readonly [T in ReportTable]: Changes<FactsByTable[T]> };
+type InventoryChanges = { readonly [T in ReportTable]: Changes<FactsByTable[T]> } & {
+  readonly nodes: Changes<NodeEntry>;
+};
+type NodeEntry = NonNullable<ReturnType<NodeTable["get"]>>;
+
+/** Lists the facts that a node owns, and the tasks that Mesos masters report under one of `hostKeys`. */
+export type ListNodeFacts = (node: string, hostKeys: readonly string[]) => Iterable<Fact>;
 
 /** The changes that led to an inventory. Nearly every reader asks for exactly those. */
 interface Step {
   /** Identifies the previous inventory without keeping its facts alive. */
   readonly from: Site;
   readonly facts: readonly WorkloadFact[];
+  /** The workloads on the nodes that have appeared, disappeared or changed their names. */
+  readonly moved: readonly string[];
   ids?: ReadonlySet<string>;
 }
 
@@ -67,7 +75,7 @@ export class FactInventory implements Inventory {
   }
 
   /** Returns the inventory of the next snapshot. */
-  advance(tables: InventoryTables, delta: InventoryChanges): FactInventory {
+  advance(tables: InventoryTables, delta: InventoryChanges, listNodeFacts: ListNodeFacts): FactInventory {
     let [taskKeys, addresses] = [this.#taskKeys, this.#addressIndex];
     const facts: WorkloadFact[] = [];
     const reindex = (fact: WorkloadFact, operation: "with" | "without"): void => {
@@ -90,7 +98,8 @@ export class FactInventory implements Inventory {
     const site = { self: this.#site.self, overlays: this.#readOverlays(tables), nodes: tables.nodes };
     const next = new FactInventory(tables, site, taskKeys);
     next.#addressIndex = addresses;
-    if (facts.length <= MAX_STEP_FACTS) next.#step = { from: this.#site, facts };
+    const moved = facts.length <= MAX_STEP_FACTS ? listOnRenamedNodes(delta.nodes, listNodeFacts) : undefined;
+    if (moved !== undefined) next.#step = { from: this.#site, facts, moved };
     return next;
   }
 
@@ -143,12 +152,12 @@ export class FactInventory implements Inventory {
     if (!(before instanceof FactInventory)) throw new Error("the inventories come from different views");
     if (before.#site.overlays !== this.#site.overlays) return new Set([...before.#listIds(), ...this.#listIds()]);
     if (this.#step?.from === before.#site) {
-      this.#step.ids ??= this.#listAffected(before, this.#step.facts);
+      this.#step.ids ??= this.#listAffected(before, this.#step.facts, this.#step.moved);
       return this.#step.ids;
     }
     const [old, current] = [before.#tables, this.#tables];
     const facts = REPORT_TABLES.flatMap((table) => listChanged<WorkloadFact>(old[table], current[table]));
-    return this.#listAffected(before, facts);
+    return this.#listAffected(before, facts, this.#listMoved(before));
   }
 
   containersSince(before: Inventory): string[] {
@@ -186,14 +195,14 @@ export class FactInventory implements Inventory {
     return index;
   }
 
-  #listAffected(before: FactInventory, facts: readonly WorkloadFact[]): Set<string> {
+  #listAffected(before: FactInventory, facts: readonly WorkloadFact[], moved: Iterable<string>): Set<string> {
     const published = listChanged(before.#tables.hostPorts, this.#tables.hostPorts);
     return new Set([
       ...facts.map(idOf),
       ...before.#listSharingIds(facts),
       ...this.#listSharingIds(facts),
       ...published.flatMap(({ body }) => this.claimants(body.address).map(({ id }) => id)),
-      ...this.#listMoved(before),
+      ...moved,
     ]);
   }
 
@@ -236,15 +245,11 @@ export class FactInventory implements Inventory {
     return addresses.flatMap((address) => (this.overlayOf(address) ? this.#addresses.get(address) : []));
   }
 
-  /** Yields the workloads whose node has another ID or name now. */
+  /** Yields the workloads whose node has another ID or name now. This method scans all facts. */
   *#listMoved(before: FactInventory): Generator<string> {
     if (this.#site.nodes === before.#site.nodes) return;
-    const describe = (entry: ReturnType<NodeTable["get"]>) =>
-      entry && `${entry.fact.body.name} ${listHostKeys(entry.fact)}`;
     const changes = this.#site.nodes.since(before.#site.nodes);
-    const moved = new Set(
-      changes.filter((each) => describe(each.before) !== describe(each.after)).map(({ key }) => key),
-    );
+    const moved = new Set(changes.filter(isRenamed).map(({ key }) => key));
     if (moved.size === 0) return;
     for (const table of REPORT_TABLES)
       for (const fact of this.#tables[table].values()) {
@@ -324,6 +329,27 @@ function listChanged<T>(old: TrieMap<T>, current: TrieMap<T>): T[] {
 
 function isTaskKey(id: string): boolean {
   return id.includes("/");
+}
+
+function isRenamed({ before, after }: Pick<Difference<NodeEntry>, "before" | "after">): boolean {
+  const describe = (entry: NodeEntry | undefined) => entry && `${entry.fact.body.name} ${listHostKeys(entry.fact)}`;
+  return describe(before) !== describe(after);
+}
+
+/** Returns undefined if the list would be too long for a step. */
+function listOnRenamedNodes(nodes: Changes<NodeEntry>, listNodeFacts: ListNodeFacts): string[] | undefined {
+  const renamed = [...nodes.added, ...nodes.removed].map(({ value }) => value);
+  for (const { before, after } of nodes.changed.filter(isRenamed)) renamed.push(before, after);
+  const ids: string[] = [];
+  for (const { fact: node } of renamed) {
+    for (const fact of listNodeFacts(node.key, listHostKeys(node))) if (isWorkloadFact(fact)) ids.push(idOf(fact));
+    if (ids.length > MAX_STEP_FACTS) return undefined;
+  }
+  return ids;
+}
+
+function isWorkloadFact(fact: Fact): fact is WorkloadFact {
+  return (REPORT_TABLES as readonly string[]).includes(KIND_BY_NAME[fact.kind].table);
 }
 
 function idOf(fact: WorkloadFact): string {

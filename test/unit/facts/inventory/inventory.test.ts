@@ -198,6 +198,19 @@ describe("the inventory", () => {
     expect([...view.snapshot().inventory.since(before)]).to.deep.equal([MESOS.key]);
   });
 
+  it("reports the workloads of a new node without reading the other tasks", () => {
+    const agent = { id: "S3", addresses: ["10.0.0.3"] };
+    const reported = taskFact("n1", sampleTask({ id: "early", observer: "master", agent }));
+    const other = taskFact("n2", sampleTask({ id: "other", observer: "node" }));
+    let reads = 0;
+    const watched = Object.defineProperty({ ...other }, "body", { get: () => ++reads && other.body });
+    const view = viewWith(reported, watched);
+    const [before, node] = [view.snapshot().inventory, nodeFact("n3")];
+    reads = 0;
+    view.apply([{ type: "put", fact: { ...node, body: { ...node.body, addresses: agent.addresses } } }]);
+    expect([[...view.snapshot().inventory.since(before)], reads]).to.deep.equal([[reported.key], 0]);
+  });
+
   it("equals a new inventory after any changes, and reports every workload that differs", () => {
     const moved = nodeFact("n2");
     const facts = [
