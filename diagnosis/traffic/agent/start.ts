@@ -12,7 +12,7 @@ import { CheckpointFile } from "../counters-file.ts";
 import { READING_INTERVAL_MS } from "../edge.ts";
 import { type HostClients, type TableInput, TRAFFIC_TABLE } from "../table.ts";
 import { NeighborCounters } from "./neighbors.ts";
-import { chooseHostClients, computeTableInput } from "./table-input.ts";
+import { chooseHostClients, computeTableInput, TaskCounts } from "./table-input.ts";
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries" | "state" | "log"> & {
   readonly view: ClusterSource["facts"]["view"];
@@ -41,17 +41,20 @@ export class TrafficCounting implements RunningFeature {
     | undefined;
   #pass: Promise<void> | undefined;
   #polls = 0;
+  readonly #tasks: TaskCounts;
 
   constructor(dependencies: Dependencies, feed: TrafficFeed) {
     this.#dependencies = dependencies;
     this.#feed = feed;
+    this.#tasks = new TaskCounts(dependencies.view.snapshot().tasks.values());
     feed.setStatus({ state: "on" });
     this.#cancels = [
       startTimer(dependencies.clock, "counters", [POLL_INTERVAL_MS, READING_INTERVAL_MS], ({ intervalMs }) =>
         this.#poll(intervalMs),
       ),
       // The first connections to a new virtual IP must not wait for a poll.
-      dependencies.view.subscribe(() => {
+      dependencies.view.subscribe(({ tasks }) => {
+        this.#tasks.change(tasks);
         if (this.#overlay !== undefined && this.#input?.value.hostClients !== this.#chooseHostClients())
           this.#start(false);
       }, dependencies.clock),
@@ -119,8 +122,8 @@ export class TrafficCounting implements RunningFeature {
   }
 
   #chooseHostClients(): HostClients {
-    const { config, view, state } = this.#dependencies;
-    return chooseHostClients(config, view.snapshot(), VIP_STATE.read(state)?.current()?.dataplane.kind === "nftables");
+    const { config, state } = this.#dependencies;
+    return chooseHostClients(config, this.#tasks, VIP_STATE.read(state)?.current()?.dataplane.kind === "nftables");
   }
 
   /** Returns the same object until the input changes. An overlay pass follows every change of the host's addresses. */

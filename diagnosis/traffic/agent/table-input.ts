@@ -4,12 +4,11 @@ import { DEFAULT_ENCRYPTION_PORT } from "../../../cluster/definition/kinds/encry
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { parseVipSettings } from "../../../cluster/networks/vip-pools.ts";
-import type { Snapshot } from "../../../facts/view.ts";
 import type { RegisteredTask } from "../../../inventory/task.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { formatIp, hostPrefix, networkPrefix, overlaps, parseIp } from "../../../lib/address.ts";
+import type { Changes } from "../../../lib/collections/delta.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
-import { TrieMap } from "../../../lib/collections/trie.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos/ports.ts";
 import { isReleaseAtLeast } from "../../../lib/host/kernel-release.ts";
 import type { HostClients, TableInput } from "../table.ts";
@@ -30,18 +29,37 @@ const listClusterAddresses = memoLast((nodes: Cluster["nodes"], overlays: Cluste
   return [...ranges, ...tunnels, ...hosts].filter((prefix) => prefix !== undefined);
 });
 
-const countHostTasks = TrieMap.createCounter(({ body }: RegisteredTask) => body.mode === "host");
-const countVipTasks = TrieMap.createCounter(({ body }: RegisteredTask) =>
-  body.ports.some(({ vips }) => vips.length > 0),
-);
+/** Counts the tasks that decide which host processes are counted. */
+export class TaskCounts {
+  host = 0;
+  withVips = 0;
+
+  constructor(tasks: Iterable<RegisteredTask>) {
+    for (const task of tasks) this.#add(task, 1);
+  }
+
+  change({ added, changed, removed }: Changes<RegisteredTask>): void {
+    for (const { value } of added) this.#add(value, 1);
+    for (const { value } of removed) this.#add(value, -1);
+    for (const { before, after } of changed) {
+      this.#add(before, -1);
+      this.#add(after, 1);
+    }
+  }
+
+  #add({ body }: RegisteredTask, count: 1 | -1): void {
+    if (body.mode === "host") this.host += count;
+    if (body.ports.some(({ vips }) => vips.length > 0)) this.withVips += count;
+  }
+}
 
 /**
  * Counting slows down all traffic of the host, so it covers only the host processes that can belong to a service.
  * `translatesVips` is false if the packets of a connection do not reveal its virtual IP.
  */
-export function chooseHostClients(config: Config, { tasks }: Snapshot, translatesVips: boolean): HostClients {
-  if (config.traffic_host_clients === "all" || config.l7 === "on" || countHostTasks(tasks) > 0) return "all";
-  if (config.l4lb === "off" || countVipTasks(tasks) === 0)
+export function chooseHostClients(config: Config, tasks: TaskCounts, translatesVips: boolean): HostClients {
+  if (config.traffic_host_clients === "all" || config.l7 === "on" || tasks.host > 0) return "all";
+  if (config.l4lb === "off" || tasks.withVips === 0)
     return isReleaseAtLeast(release(), MIN_INET_NAT_KERNEL) ? "none" : "vips";
   return translatesVips ? "vips" : "all";
 }
