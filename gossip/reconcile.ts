@@ -228,6 +228,7 @@ export class Reconciler {
 
   /** Returns true while a backlog is arriving. Unlike {@link isCatchingUp}, this includes one owner's large log. */
   hasBacklog(): boolean {
+    if (this.#pendingRequests.size === 0) return false;
     return this.isCatchingUp() || this.#options.now() - this.#truncatedAt < BACKLOG.timeoutMs;
   }
 

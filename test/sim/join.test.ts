@@ -159,7 +159,7 @@ describe("a node that joins a simulated cluster", () => {
   });
 
   it("ends its load although large updates never stop", () => {
-    const cluster = new Cluster(400, { seed: SEED });
+    const cluster = new Cluster(400, { seed: SEED, delayMs: 100 });
     const { world, seed } = cluster;
     let writes = 0;
     const write = (): void => {
@@ -169,7 +169,7 @@ describe("a node that joins a simulated cluster", () => {
       world.run(200);
     };
     cluster.join();
-    while (writes < 25) write();
+    while (writes < 200) write();
     expect([cluster.isComplete, cluster.node.isCatchingUp, cluster.node.isLoading]).to.deep.equal([true, true, false]);
   });
 
