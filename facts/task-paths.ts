@@ -50,7 +50,9 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
     const path = onOverlay.includes(entry) ? overlayPath : findLocalPath(entry.address, from, host);
     return path === undefined ? entry : { ...entry, path };
   });
-  return addresses.some(({ path }) => path !== undefined) ? { ...task, addresses } : task;
+  // Until a joining node knows the overlays, every task of an older release has the path `bridge`.
+  const hasNoChoice = addresses.length === 1 && mapped === 0 && addresses[0]?.path === "bridge";
+  return hasNoChoice || addresses.every(({ path }) => path === undefined) ? task : { ...task, addresses };
 }
 
 function chooseOverlayPath({ prefersOverlays, requiresEncryption }: Viewpoint): AddressPath {

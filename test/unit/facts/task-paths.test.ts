@@ -207,3 +207,19 @@ describe("an address on a network that its node reports as local", () => {
     ]);
   });
 });
+
+describe("the tasks of an older release in the view of a joining node", () => {
+  it("do not change when the node learns the overlays", () => {
+    const view = new FactView("n2");
+    const fact = taskFact("n1", sampleTask({ addresses: [OVERLAY], agent: { id: "S1", addresses: ["10.0.0.1"] } }));
+    const older = nodeFact("n1");
+    putNode(view, 2);
+    view.apply([
+      { type: "put", fact: { ...older, body: { ...older.body, addresses: ["10.0.0.1"] } } },
+      { type: "put", fact },
+    ]);
+    const before = view.snapshot().tasks;
+    view.apply([{ type: "put", fact: assignmentFact("n1", "n2", 1) }]);
+    expect(view.snapshot().tasks === before).to.equal(true);
+  });
+});
