@@ -64,6 +64,7 @@ import { Drains } from "./view/drains.ts";
 import { affectsOverlay, clusterFromFacts, hasUsableAssignments } from "./view/facts-cluster.ts";
 import { buildL7Field } from "./view/node-l7.ts";
 import { OwnFacts } from "./view/own-facts.ts";
+import type { SavedView } from "./view/readiness.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;
@@ -198,7 +199,7 @@ export class ClusterMode implements ClusterSource {
     // The code below must not throw, because it starts background work that only `stop` cancels.
     this.#snapshots = new SnapshotWriter({
       path: snapshotPath(config.state_dir),
-      state: () => member.gossip.state(),
+      state: () => member.stateToSave(this.isSettled),
       tail: new SnapshotTail(files, snapshotPath(config.state_dir), id, member.gossip.replica),
       load: member.load,
       files,
@@ -259,6 +260,16 @@ export class ClusterMode implements ClusterSource {
   /** True once the initial sync is complete. */
   get isSettled(): boolean {
     return this.#initialSync.isSettled;
+  }
+
+  /** After the initial sync, a single node that fails before it has sent its log must delay nothing. */
+  get isLoading(): boolean {
+    const { gossip } = this.facts;
+    return gossip.isLoading && (!this.isSettled || gossip.isCatchingUp);
+  }
+
+  get savedView(): SavedView {
+    return this.facts.savedView;
   }
 
   /** Number of reconciliation passes for this node's assignment. */
@@ -457,8 +468,8 @@ export class ClusterMode implements ClusterSource {
       const hasOtherMasters = this.dcos?.masters.addresses.some((master) => !this.#self.addresses.includes(master));
       const expectsOthers = member.expectsOthers() || this.#options.seedWatch.hasUnresolved || hasOtherMasters === true;
       const progress = { hasHadContact: member.hasHadContact(), expectsOthers };
-      const { hasCaughtUp, isCatchingUp } = member.gossip;
-      if (!this.#initialSync.update({ ...progress, hasCaughtUp, isCatchingUp })) return;
+      const { hasCaughtUp, isCatchingUp, isLoading } = member.gossip;
+      if (!this.#initialSync.update({ ...progress, hasCaughtUp, isCatchingUp, isLoading })) return;
       cancel();
       member.flush();
       this.#onInitialSync();

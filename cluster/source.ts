@@ -20,6 +20,7 @@ import type { IdentityKey } from "./trust/identity-key.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
 import type { Drains } from "./view/drains.ts";
 import type { NodeFacts } from "./view/node-facts.ts";
+import type { SavedView } from "./view/readiness.ts";
 
 /** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
 export interface KnownCluster {
@@ -118,6 +119,10 @@ export interface ClusterSource {
   readonly legacyRpc: Pick<LegacyRpc, "call" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
+  /** True while the cluster's facts arrive for the first time. Absent in a static cluster. */
+  readonly isLoading?: boolean;
+  /** Absent in a static cluster. */
+  readonly savedView?: SavedView;
   /** False while this node's tasks are still those of the previous run, because a task source has not responded. */
   readonly hasReadTasks: boolean;
   /** Number of reconciliation passes for this node's assignment. */

@@ -66,7 +66,7 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
   readonly needsHostPorts?: VipTableOptions["needsHostPorts"];
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
-  /** Returns false while a new service might lack backends. Must return true if `isComplete` does. */
+  /** Returns false while a new service might lack backends. */
   readonly allowsCreation: () => boolean;
   /** Publishes this node's claims. */
   readonly publish: (updates: readonly ClaimUpdate[]) => void;
@@ -108,6 +108,8 @@ export class Vips implements VipReport {
   #isStopped = false;
   /** True if services may be waiting for `allowsCreation`. */
   #hasDeferredCreation = false;
+  /** True until a pass has created all services, at the start and after their creation was deferred. */
+  #needsLoad = true;
   readonly #failure = new ProblemRegistry();
   #repairs: readonly VipRepair[] = [];
   readonly #checkInterval = createCheckInterval(DRIFT_CHECK_MS, IDLE_GAP_FACTOR);
@@ -375,8 +377,6 @@ export class Vips implements VipReport {
     const hasUpdates = this.#pendingChanges.size > 0;
     this.#pendingChanges.clear();
     name(this.#names.after(names));
-    // A later full pass performs the deferred removals.
-    if (!complete) this.#isPassRequested = true;
     if (refused.length > 0) this.request();
     if (hasUpdates) this.#recordDelay(clock.monotonic() - this.#firstUpdateAt);
     this.#options.onChange();
@@ -385,6 +385,7 @@ export class Vips implements VipReport {
   #checkCreation(): boolean {
     const isAllowed = this.#options.allowsCreation();
     this.#hasDeferredCreation ||= !isAllowed;
+    this.#needsLoad ||= !isAllowed;
     return isAllowed;
   }
 
@@ -396,7 +397,7 @@ export class Vips implements VipReport {
   /** Periodic passes skip the full comparison unless the kernel may have drifted. */
   #runPass(): void | Promise<void> {
     const { clock } = this.#options;
-    if (!this.#isSettled && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
+    if (this.#needsLoad && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
       return runSliced(this.#loadInSteps(), clock);
     const reading = this.#options.chosen.dataplane.workAhead?.();
     if (reading === undefined) return this.#checkKernel();
@@ -453,6 +454,7 @@ export class Vips implements VipReport {
     for (const { vip } of this.#table.rows) if (vip.host.kind === "name") names.add(vip.host.name);
     this.#withdrawNames(names);
     const wanted = this.#collectServices();
+    this.#needsLoad = false;
     const { repaired, refused } = this.#reconciler.reconcile(wanted, complete, this.#checkCreation());
     this.#pendingChanges.clear();
     name(this.#names.after(names));
@@ -469,10 +471,11 @@ export class Vips implements VipReport {
     const error = combineRejections(refused);
     if (error !== undefined) throw error;
     this.#failure.clear();
-    this.#isPassRequested = !complete;
+    // The end of the initial sync requests the pass that performs the deferred removals.
+    this.#isPassRequested = false;
     const wasIdle = repaired.length === 0 && this.metrics.changes === changes;
     this.#scheduleNextPass(wasIdle ? this.metrics.lastPassMs : 0);
-    if (complete && !this.#isSettled) this.#handleSettled(wanted);
+    if (complete && !this.#needsLoad && !this.#isSettled) this.#handleSettled(wanted);
     this.#options.onChange();
   }
 

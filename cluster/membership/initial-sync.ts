@@ -6,6 +6,8 @@ export interface SyncProgress {
   readonly hasCaughtUp: boolean;
   /** A large backlog is being received. See GossipNode.isCatchingUp. */
   readonly isCatchingUp: boolean;
+  /** Logs that a peer has listed are still missing, even if no backlog is arriving. See GossipNode.isLoading. */
+  readonly isLoading: boolean;
   /** This node has had contact with another node since startup. */
   readonly hasHadContact: boolean;
   /** The seeds or the snapshot list other nodes. */
@@ -44,7 +46,7 @@ export class InitialSync {
   }
 
   /** Returns true if the initial sync is complete. The result never reverts to false. */
-  update({ hasCaughtUp, isCatchingUp, hasHadContact, expectsOthers }: SyncProgress): boolean {
+  update({ hasCaughtUp, isCatchingUp, isLoading, hasHadContact, expectsOthers }: SyncProgress): boolean {
     const timeoutMs = hasHadContact
       ? NO_MATCH_TIMEOUT_MS
       : expectsOthers
@@ -53,7 +55,7 @@ export class InitialSync {
     const now = this.#clock.monotonic();
     if (!isCatchingUp) this.#waitedMs += Math.min(now - this.#updatedAt, MAX_GAP_MS);
     this.#updatedAt = now;
-    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#waitedMs >= timeoutMs);
+    this.#isSettled ||= hasCaughtUp || (!isCatchingUp && !isLoading && this.#waitedMs >= timeoutMs);
     return this.#isSettled;
   }
 }

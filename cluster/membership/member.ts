@@ -17,6 +17,7 @@ import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import { withAbsentMembers } from "../saved/members.ts";
 import { BulkLoad } from "../view/bulk-load.ts";
 import { PacedView } from "../view/paced-view.ts";
+import type { SavedView } from "../view/readiness.ts";
 
 /** An ID conflict is cleared if it has not recurred for this long. */
 const CONFLICT_MS = 30_000;
@@ -78,6 +79,7 @@ export class ClusterMember {
   readonly publisher: Publisher;
   readonly gossip: GossipNode;
   readonly load: BulkLoad;
+  readonly savedView: SavedView;
   readonly counts: MemberCounts = { refusedFacts: 0, overLimit: 0, nameConflicts: 0 };
   /** Excludes the saved state, which would keep a copy of all facts in memory. */
   readonly #options: Omit<MemberOptions, "state">;
@@ -91,6 +93,7 @@ export class ClusterMember {
   #seeds: readonly string[];
   #transport: Transport | undefined;
   #isStopped = false;
+  #wasLoading = false;
   /** The current ID conflict and its expiry, in monotonic milliseconds. */
   #conflict: { readonly problem: string; readonly until: number } | undefined;
 
@@ -126,6 +129,8 @@ export class ClusterMember {
         : { state: withAbsentMembers(state, id, parseEndpoint(address).port, options.hasLeft, options.contacts?.()) }),
     });
     this.#paced.flush();
+    const lacksPeers = this.expectsOthers() && state?.logs.every(({ owner }) => owner === id);
+    this.savedView = state === undefined ? "none" : lacksPeers ? "own" : "cluster";
   }
 
   /** Restores the saved state, then listens and joins. Throws a NetError if the port is in use. */
@@ -180,6 +185,13 @@ export class ClusterMember {
   /** Applies all received updates to the view, which can lag by a fraction of a second under load. */
   flush(): void {
     this.#paced.flush();
+  }
+
+  /** Omits the peers' logs during the first sync, because the next run would take a part of them for the cluster. */
+  stateToSave(isSettled: boolean): NodeState {
+    const state = this.gossip.state();
+    if (isSettled || this.savedView === "cluster") return state;
+    return { ...state, logs: state.logs.filter(({ owner }) => owner === this.id) };
   }
 
   isAlive(id: string): boolean {
@@ -277,8 +289,11 @@ export class ClusterMember {
     const onRefused = (error: NetError): void => this.#recordRejectedFact(error.message);
     const findLocalFact = (bytes: Uint8Array) => this.publisher.factForBytes(bytes);
     this.#paced.enqueue(changesFromGossip(owner, values, onRefused, findLocalFact));
-    // Publishers expect to read their own writes.
-    if (owner === this.id) this.#paced.flush();
+    // The constructor of the gossip node emits the restored facts.
+    const isLoading = this.#transport !== undefined && this.gossip.isLoading;
+    // Publishers expect to read their own writes, and readers expect a whole view as soon as the load has ended.
+    if (owner === this.id || (this.#wasLoading && !isLoading)) this.#paced.flush();
+    this.#wasLoading = isLoading;
   }
 
   #onGeneration(owner: string, generation: number): void {

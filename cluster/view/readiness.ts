@@ -1,10 +1,15 @@
 import type { FactView } from "../../facts/view.ts";
 import type { Clock } from "../../lib/clock.ts";
 
-/** The maximum wait for missing tasks. After this time, some backends are better than none. */
+/** The maximum wait for missing tasks that are not arriving. After this time, some backends are better than none. */
 export const MAX_WAIT_MS = 30_000;
 /** How long the first migrated master waits for another node, which could have claims or tasks outside Mesos. */
 export const FIRST_MASTER_WAIT_MS = 3000;
+/** How long a node that has saved only its own facts waits for its seeds. It may be the only node that exists. */
+export const LONE_NODE_WAIT_MS = 3000;
+
+/** The facts that the agent's previous run has saved. `own` means that the facts of the expected peers are missing. */
+export type SavedView = "none" | "own" | "cluster";
 
 export interface ViewReadinessOptions {
   /** This node's ID. */
@@ -12,8 +17,9 @@ export interface ViewReadinessOptions {
   readonly view: Pick<FactView, "snapshot" | "hasLiveMaster">;
   /** Returns true after the initial sync. */
   readonly isSettled: () => boolean;
-  /** True if the view starts with the facts of the agent's previous run. */
-  readonly hasSavedView: boolean;
+  /** Returns true while the node receives the cluster's facts for the first time. This state always ends. */
+  readonly isLoading: () => boolean;
+  readonly savedView: SavedView;
   /** True on a host that was migrated from DC/OS. Only a Mesos master reports the tasks of unmigrated hosts. */
   readonly needsMesosMaster: boolean;
   readonly clock: Pick<Clock, "monotonic">;
@@ -36,25 +42,33 @@ export class ViewReadiness {
 
   /** Returns true once a backend that is missing from the view can be removed. Never reverts to false. */
   isComplete(): boolean {
-    const { view, isSettled, hasSavedView, needsMesosMaster } = this.#options;
-    this.#isComplete ||= isSettled() && (hasSavedView || !needsMesosMaster || view.hasLiveMaster() || this.#isOverdue);
-    this.#isComplete ||= this.#isFirstMaster;
+    const { view, isSettled, isLoading, savedView, needsMesosMaster } = this.#options;
+    if (this.#isComplete || isLoading()) return this.#isComplete;
+    const needsMaster = needsMesosMaster && savedView === "none" && !this.#hasWaited(MAX_WAIT_MS);
+    this.#isComplete = (isSettled() && (!needsMaster || view.hasLiveMaster())) || this.#isFirstMaster;
     return this.#isComplete;
   }
 
-  /** Returns true if a new service would have all of its known backends. */
+  /**
+   * Returns true if a new service would have all of its known backends. Can revert to false, because a node that has
+   * given up on its peers can still reach them later.
+   */
   allowsCreation(): boolean {
-    return this.#options.hasSavedView || this.isComplete() || this.#isOverdue || this.#hasOwnMasterSnapshot;
+    const { savedView, isLoading } = this.#options;
+    if (savedView === "cluster") return true;
+    if (isLoading()) return false;
+    const maxWaitMs = savedView === "own" ? LONE_NODE_WAIT_MS : MAX_WAIT_MS;
+    return this.isComplete() || this.#hasWaited(maxWaitMs) || this.#hasOwnMasterSnapshot;
   }
 
-  get #isOverdue(): boolean {
-    return this.#options.clock.monotonic() - this.#startedAt >= MAX_WAIT_MS;
+  #hasWaited(ms: number): boolean {
+    return this.#options.clock.monotonic() - this.#startedAt >= ms;
   }
 
   /** Its initial sync waits for masters that are not migrated, which would keep the backends of ended tasks in use. */
   get #isFirstMaster(): boolean {
-    const { view, hasSavedView, needsMesosMaster, clock } = this.#options;
-    if (hasSavedView || !needsMesosMaster || clock.monotonic() - this.#startedAt < FIRST_MASTER_WAIT_MS) return false;
+    const { view, savedView, needsMesosMaster } = this.#options;
+    if (savedView !== "none" || !needsMesosMaster || !this.#hasWaited(FIRST_MASTER_WAIT_MS)) return false;
     return view.snapshot().nodes.size === 1 && this.#hasOwnMasterSnapshot;
   }
 

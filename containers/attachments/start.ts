@@ -21,7 +21,7 @@ const MESOS_TIMEOUT_MS = 5000;
 export function startAttachments(context: FeatureContext, source: ClusterSource): AttachmentPublisher {
   const { config, kernel, files, clock, random, log, state } = context;
   const { facts } = source;
-  const readiness = createViewReadiness({ config, files, source });
+  const readiness = createViewReadiness(source);
   const containers = new LocalContainers({
     files,
     log,

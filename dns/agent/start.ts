@@ -220,7 +220,7 @@ export class RunningDns implements RunningFeature {
 
   #watchLoading(): () => boolean {
     const { clock, source } = this.#dependencies;
-    const readiness = createViewReadiness(this.#dependencies);
+    const readiness = createViewReadiness(source);
     return watchRecordLoading({
       source,
       isViewComplete: () => readiness.isComplete(),

@@ -90,7 +90,7 @@ export class RunningVips implements VipState {
     this.#settings = parseVipSettings(dependencies.config);
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
     const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
-    this.#readiness = createViewReadiness(dependencies);
+    this.#readiness = createViewReadiness(dependencies.source);
     const { clock, source, bindings } = dependencies;
     this.#rules = new LabelRules({
       snapshot: () => source.facts.view.snapshot(),

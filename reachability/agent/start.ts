@@ -108,6 +108,8 @@ export class RunningReachability implements RunningFeature {
     // The features that start later must see the saved results.
     this.#tick();
     startTimer(clock, "probes", TICK_PACE, ({ intervalMs }) => {
+      // Each arriving node would rebuild the index of all peers, and a joining node has no tunnel to probe yet.
+      if (source.isLoading === true && source.current() === undefined) return;
       this.#tick();
       if (intervalMs > TICK_MS) this.#replyCheck.request(clock, REPLY_CHECK_MS);
       else if (this.#monitor.hosts.watched.size > 0 || !this.arePathsHealthy) clock.rest?.stir();

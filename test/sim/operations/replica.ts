@@ -83,9 +83,9 @@ export async function startReplica(network: Network, host: Host, options: Replic
   );
   const initialSync = new InitialSync(clock);
   const stopPolling = startTimer(clock, "poll", 50, () => {
-    const { hasCaughtUp, isCatchingUp } = member.gossip;
+    const { hasCaughtUp, isCatchingUp, isLoading } = member.gossip;
     const peers = { hasHadContact: member.hasHadContact(), expectsOthers: member.expectsOthers() };
-    if (!initialSync.update({ ...peers, hasCaughtUp, isCatchingUp })) return;
+    if (!initialSync.update({ ...peers, hasCaughtUp, isCatchingUp, isLoading })) return;
     stopPolling();
     member.flush();
     onChange();

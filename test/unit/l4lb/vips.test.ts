@@ -171,7 +171,7 @@ describe("Vips", () => {
     expect(node.vips.repairs.map(({ objects }) => objects)).to.deep.equal([[`service ${APP}`]]);
   });
 
-  it("runs full passes after a rejection and during the initial sync, even without drift", async () => {
+  it("runs full passes after a rejection, even without drift", async () => {
     const node = new VipNode([put(task("n2", 2)), put(task("n3", 3))]);
     node.dataplane.quiet = true;
     await node.clock.advance(5000);
@@ -182,10 +182,17 @@ describe("Vips", () => {
     node.dataplane.refuses.clear();
     await node.clock.advance(5000);
     expect([node.vips.failure, node.dataplane.content()[0]?.split(" ").length]).to.deep.equal([undefined, 6]);
+  });
+
+  it("runs no full pass during the initial sync without drift, and removes backends when the sync ends", async () => {
+    const node = new VipNode([put(task("n2", 2)), put(task("n3", 3)), put(task("n4", 4))]);
+    node.dataplane.quiet = true;
     node.isComplete = false;
+    await node.clock.advance(1000);
+    const { reads } = node.dataplane;
     node.applyFacts(drop(task("n2", 2)));
-    await node.clock.advance(5000);
-    expect(node.dataplane.content()[0]?.split(" ").length).to.equal(6);
+    await node.clock.advance(60_000);
+    expect([node.dataplane.reads - reads, node.dataplane.content()[0]?.split(" ").length]).to.deep.equal([0, 6]);
     node.isComplete = true;
     await node.clock.advance(5000);
     expect(node.dataplane.content()[0]?.split(" ").length).to.equal(5);

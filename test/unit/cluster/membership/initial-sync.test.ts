@@ -2,7 +2,13 @@ import { expect } from "chai";
 import { InitialSync } from "../../../../cluster/membership/initial-sync.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
-const NO_CONTACT = { hasCaughtUp: false, isCatchingUp: false, hasHadContact: false, expectsOthers: false };
+const NO_CONTACT = {
+  hasCaughtUp: false,
+  isCatchingUp: false,
+  isLoading: false,
+  hasHadContact: false,
+  expectsOthers: false,
+};
 
 describe("the initial sync", () => {
   const settledIn = async (seconds: number, signs: typeof NO_CONTACT) => {
@@ -37,6 +43,10 @@ describe("the initial sync", () => {
 
   it("does not time out while a backlog is arriving", async () => {
     expect(await settledIn(300, { ...NO_CONTACT, hasHadContact: true, isCatchingUp: true })).to.equal(false);
+  });
+
+  it("does not time out while the node looks for another source of the missing logs", async () => {
+    expect(await settledIn(60, { ...NO_CONTACT, hasHadContact: true, isLoading: true })).to.equal(false);
   });
 
   it("does not time out during a pause in a long transfer", async () => {

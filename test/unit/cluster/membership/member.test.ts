@@ -20,13 +20,13 @@ describe("ClusterMember", () => {
   const lines: string[] = [];
 
   /** Starts a member on an ephemeral port, with no peers. */
-  async function start(state: NodeState | undefined): Promise<ClusterMember> {
+  async function start(state: NodeState | undefined, seeds: readonly string[] = []): Promise<ClusterMember> {
     const key = deriveClusterKey(SECRET, undefined);
     return await ClusterMember.start({
       id: "n1",
       address: "127.0.0.1:1",
       listen: "127.0.0.1:0",
-      seeds: [],
+      seeds,
       keys: { primary: key, others: [] },
       state,
       clock: systemClock,
@@ -56,6 +56,13 @@ describe("ClusterMember", () => {
     expect([...tasks.values()].map(({ body }) => body)).to.deep.equal([sampleTask()]);
   });
 
+  it("trusts a saved view without other nodes only if it has no seeds", async () => {
+    const state = { savedAt: 1, generation: 1, members: [], logs: [] };
+    const members = [await start(undefined), await start(state), await start(state, ["127.0.0.1:2"])];
+    for (const member of members) member.stop(false);
+    expect(members.map(({ savedView }) => savedView)).to.deep.equal(["none", "cluster", "own"]);
+  });
+
   describe("with a peer that returns after an absence", () => {
     const ADDRESS = "127.0.0.1:2";
     const facts = [nodeFact("n2"), taskFact("n2", sampleTask({ observer: "node" }))];
@@ -82,6 +89,17 @@ describe("ClusterMember", () => {
     afterEach(() => member.stop(false));
 
     const leave = () => expect(receive(memberRecord("n2", ADDRESS, 1, 0, "left"))).to.equal(0);
+
+    it("saves the peer's facts only once the first sync has ended", async () => {
+      const [early, late] = [await start(member.stateToSave(false)), await start(member.stateToSave(true))];
+      for (const each of [early, late]) each.stop(false);
+      const describe = ({ savedView, view }: ClusterMember) => [savedView, view.snapshot().tasks.size];
+      expect([early, late].map(describe)).to.deep.equal([
+        ["own", 0],
+        ["cluster", 1],
+      ]);
+      expect(late.stateToSave(false).logs.map(({ owner }) => owner)).to.include("n2");
+    });
 
     it("never shows the tasks of the peer's previous boot", () => {
       leave();

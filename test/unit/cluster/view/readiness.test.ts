@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import {
   FIRST_MASTER_WAIT_MS,
+  LONE_NODE_WAIT_MS,
   MAX_WAIT_MS,
   ViewReadiness,
   type ViewReadinessOptions,
@@ -32,9 +33,10 @@ function task(number: number): Fact {
 
 function start(options: Partial<ViewReadinessOptions>, services: readonly Service[] = []) {
   const node = new VipNode([], services);
-  const sync = { isSettled: false };
-  const defaults = { node: "n1", isSettled: () => sync.isSettled, hasSavedView: false, needsMesosMaster: false };
-  node.readiness = new ViewReadiness({ ...defaults, view: node.view, clock: node.clock, ...options });
+  const sync = { isSettled: false, isLoading: false };
+  const progress = { isSettled: () => sync.isSettled, isLoading: () => sync.isLoading };
+  const defaults = { node: "n1", savedView: "none", needsMesosMaster: false } as const;
+  node.readiness = new ViewReadiness({ ...defaults, ...progress, view: node.view, clock: node.clock, ...options });
   /** Adds facts, and returns the kernel's services a second later. */
   const receive = async (...facts: readonly Fact[]): Promise<string[]> => {
     node.applyFacts(...facts.map((fact) => ({ type: "put" as const, fact })));
@@ -55,12 +57,38 @@ describe("virtual IPs after a start", () => {
   });
 
   it("are created at once from a saved view", async () => {
-    expect(await start({ hasSavedView: true }).receive(task(1), task(2))).to.deep.equal([BOTH]);
+    expect(await start({ savedView: "cluster" }).receive(task(1), task(2))).to.deep.equal([BOTH]);
   });
 
-  it("are created from a partial view if the initial sync takes too long", async () => {
+  it("are created from a partial view if the initial sync takes too long and nothing arrives", async () => {
     const { node, receive } = start({});
     await node.clock.advance(MAX_WAIT_MS - 1500);
+    expect([await receive(task(1)), await receive()]).to.deep.equal([[], [LOCAL]]);
+  });
+
+  for (const [when, savedView, isSettled] of [
+    ["on a new node", "none", false],
+    ["after a restart during the first sync", "own", false],
+    ["on a node that reaches its peers only after it has given up on them", "none", true],
+  ] as const) {
+    it(`wait for as long as the cluster's facts are arriving ${when}`, async () => {
+      const { node, sync, receive } = start({ savedView });
+      sync.isSettled = isSettled;
+      await receive();
+      sync.isLoading = true;
+      await receive(task(1));
+      await node.clock.advance(10 * MAX_WAIT_MS);
+      await receive(task(2));
+      expect(node.events).to.deep.equal([]);
+      sync.isLoading = false;
+      expect(await receive()).to.deep.equal([BOTH]);
+      expect(node.events).to.deep.equal([`put ${APP}`, "name app.marathon 11.0.0.189"]);
+    });
+  }
+
+  it("are created after a short wait on a node that has saved only its own facts", async () => {
+    const { node, receive } = start({ savedView: "own" });
+    await node.clock.advance(LONE_NODE_WAIT_MS - 1500);
     expect([await receive(task(1)), await receive()]).to.deep.equal([[], [LOCAL]]);
   });
 
@@ -87,7 +115,7 @@ describe("virtual IPs after a start", () => {
   for (const [when, options, nodes] of [
     ["another node is known", {}, [nodeFact("n1", { masterSince: 1 }), nodeFact("n2")]],
     ["Mesos has not reported all tasks", {}, [nodeFact("n1")]],
-    ["its snapshot may be from a previous run", { hasSavedView: true }, [nodeFact("n1", { masterSince: 1 })]],
+    ["its snapshot may be from a previous run", { savedView: "cluster" }, [nodeFact("n1", { masterSince: 1 })]],
     ["it was not migrated from DC/OS", { needsMesosMaster: false }, [nodeFact("n1", { masterSince: 1 })]],
   ] as const) {
     it(`keep inherited backends on a master until the initial sync if ${when}`, async () => {
