@@ -322,6 +322,10 @@ export class ClusterMode implements ClusterSource {
     return this.#sources.haveReported;
   }
 
+  get hasBacklog(): boolean {
+    return this.#sources.isPublishing || this.isLoading || this.facts.gossip.isCatchingUp;
+  }
+
   taskSources(): readonly SourceReport[] {
     return this.#sources.reports();
   }

@@ -125,6 +125,8 @@ export interface ClusterSource {
   readonly savedView?: SavedView;
   /** False while this node's tasks are still those of the previous run, because a task source has not responded. */
   readonly hasReadTasks: boolean;
+  /** True while a backlog of facts, from a peer or a local task source, has not reached the view. */
+  readonly hasBacklog: boolean;
   /** Number of reconciliation passes for this node's assignment. */
   readonly attempts: number;
   /**

@@ -38,6 +38,11 @@ export interface NamesOptions extends ClusterAddressOptions {
 
 /** The origin of a task's records in {@link Zones} is this prefix followed by the task key. */
 const TASK_ORIGIN = "task/";
+/**
+ * The PTR records that a new reverse zone adds to a task have this prefix until the task changes. Under the task's
+ * origin, they would make a joining node send all records to the DNS process a second time.
+ */
+const ADDED_ORIGIN = "ptr/";
 
 /** Updates the local zones incrementally from facts. A task change touches only that task's records. */
 export class Names {
@@ -74,6 +79,7 @@ export class Names {
   begin(snapshot: Snapshot): void {
     this.#tasks = snapshot.tasks;
     const staleOrigins = [...this.zones.origins()].filter((origin) => {
+      if (origin.startsWith(ADDED_ORIGIN)) return true;
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
     });
     for (const origin of staleOrigins) this.zones.put(origin, []);
@@ -113,7 +119,7 @@ export class Names {
       const all =
         fact !== undefined && isReachable(fact) ? buildContainerPtrRecords(fact.body, this.#options.reverseName) : [];
       const records = all.filter(({ name }) => isInZones(name, zones));
-      if (records.length > 0) this.zones.add(`${TASK_ORIGIN}${key}`, records);
+      if (records.length > 0) this.zones.add(`${ADDED_ORIGIN}${key}`, records);
       yield;
     }
     for (const zone of zones.values()) this.zones.open(zone);
@@ -186,6 +192,7 @@ export class Names {
 
   #putTaskRecords(key: string, records: readonly DnsRecord[]): void {
     this.zones.put(`${TASK_ORIGIN}${key}`, this.#reverse.inRanges(records));
+    if (this.zones.recordsOf(`${ADDED_ORIGIN}${key}`) !== undefined) this.zones.put(`${ADDED_ORIGIN}${key}`, []);
   }
 
   #putVipRecords(key: string, vip: NamedVip | undefined): void {

@@ -29,6 +29,8 @@ export interface DnsState {
   /** Returns the addresses of the upstreams of all forward zones. */
   readonly upstreams: () => readonly string[];
   readonly process: () => ProcessState;
+  /** Returns the seconds for which a backlog of changes has not reached the DNS process, or 0. */
+  readonly lagSeconds?: () => number;
   /** Returns name and record counts by zone. */
   readonly zoneCounts: () => ReadonlyMap<Name, ZoneCount>;
   readonly times: () => readonly ForwardTimes[];

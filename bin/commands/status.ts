@@ -54,7 +54,7 @@ export async function inspectNode(
   const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
   const agent = await readCurrentStatus(app.files, directory);
   const { host, isStatusOutdated } = observeResources(app.files, agent, directory);
-  const dns = readDnsProcessStatus(app.files, directory, Date.now());
+  const dns = readDnsProcessStatus(app.files, directory, Date.now(), agent?.dnsLagSeconds);
   const isDnsEnabled = (agent?.settings?.values["dns"]?.value ?? settings?.config.dns) === "on";
   // On a full disk, a restarted DNS process may be unable to update its registration.
   const isUnregistered = host.unwritableDirectories.length > 0 && findDnsProcess(app.files, directory);

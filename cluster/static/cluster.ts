@@ -154,6 +154,10 @@ export class StaticCluster implements ClusterSource {
     return this.#sources.haveReported;
   }
 
+  get hasBacklog(): boolean {
+    return this.#sources.isPublishing;
+  }
+
   taskSources(): readonly SourceReport[] {
     return this.#sources.reports();
   }

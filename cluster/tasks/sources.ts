@@ -129,6 +129,11 @@ export class TaskSources {
     return this.#running.every((running) => running.hasStarted || running.report().problem !== undefined);
   }
 
+  /** True while a large update of a source is being published in batches. */
+  get isPublishing(): boolean {
+    return this.#running.some(({ isPublishing }) => isPublishing);
+  }
+
   containers(): readonly ContainerInspection[] {
     return this.#options.sources.find((source) => source.containers !== undefined)?.containers?.() ?? [];
   }
@@ -167,7 +172,7 @@ export class TaskSources {
    */
   #onUpdate(isFullList: boolean): void {
     this.#hasFullList ||= isFullList;
-    if (this.#running.some(({ isPublishing }) => isPublishing)) return;
+    if (this.isPublishing) return;
     const { claim, clock, member } = this.#options;
     claim(this.#authority());
     const now = clock.monotonic();

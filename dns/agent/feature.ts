@@ -16,6 +16,8 @@ declare module "../../agent/status/status-file.ts" {
   interface AgentStatus {
     /** The addresses of the DNS upstreams. Older releases omit this field. */
     readonly upstreams?: readonly string[];
+    /** The seconds for which a backlog of changes has not reached the DNS process. Absent without a backlog. */
+    readonly dnsLagSeconds?: number;
   }
 }
 
@@ -40,7 +42,13 @@ export const dnsFeature: Feature<RunningDns> = {
   resources: async (host) => (await import("./resources.ts")).dnsResources(host),
   routes: dnsRoutes,
   metrics: DNS_METRICS,
-  status: { read: ({ state }) => ({ upstreams: DNS_STATE.read(state)?.upstreams() ?? [] }) },
+  status: {
+    read({ state }) {
+      const dns = DNS_STATE.read(state);
+      const dnsLagSeconds = dns?.lagSeconds?.() ?? 0;
+      return { upstreams: dns?.upstreams() ?? [], ...(dnsLagSeconds > 0 && { dnsLagSeconds }) };
+    },
+  },
   findings: DNS_FINDINGS,
   extensions: [
     CHILD_LISTENERS.add((state) => DNS_STATE.read(state)?.listeners()),

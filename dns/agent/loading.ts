@@ -25,3 +25,13 @@ export function watchRecordLoading(options: RecordLoadingOptions): () => boolean
     return !isLoaded;
   };
 }
+
+/** Returns a function that returns the whole seconds for which `isBehind` has been true at each of its calls. */
+export function watchRecordLag(isBehind: () => boolean, clock: Pick<Clock, "monotonic">): () => number {
+  let since: number | undefined;
+  return () => {
+    const now = clock.monotonic();
+    since = isBehind() ? (since ?? now) : undefined;
+    return Math.floor((now - (since ?? now)) / 1000);
+  };
+}

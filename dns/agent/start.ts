@@ -21,7 +21,7 @@ import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { isDnsBridged, waitForDnsBridge } from "./bridge-lock.ts";
 import { failOver, selectFailoverSettings } from "./failover.ts";
 import { canUseDropIn, HostResolver } from "./host-resolver.ts";
-import { watchRecordLoading } from "./loading.ts";
+import { watchRecordLag, watchRecordLoading } from "./loading.ts";
 import type { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
@@ -102,7 +102,9 @@ export class RunningDns implements RunningFeature {
         }),
     });
     this.#hostResolver = new HostResolver({ clock, config, kernel, files, log, settings, dns: this.dns });
-    const state = this.dns.state();
+    const link = this.dns.process;
+    const lagSeconds = watchRecordLag(() => source.hasBacklog || link.feed.hasBacklog || !link.isServing, clock);
+    const state = Object.assign(this.dns.state(), { lagSeconds });
     const rules = this.dns.notrackRules;
     const guest = rules && { rules, setHosted: (isHosted: boolean) => this.dns.setRulesHosted(isHosted) };
     const vipNames = this.#createVipNameServer();

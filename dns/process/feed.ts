@@ -1,12 +1,23 @@
 import { type Entries, TABLE_NAMES, type Table, type TableName, UPDATES_PER_BATCH, type Update } from "./tables.ts";
 
 /**
- * Sends the agent's tables to the DNS process, one batch at a time. The feed remembers only the keys that have changed,
- * so a slow receiver cannot make it grow beyond the size of the tables.
+ * With a single batch in flight, the agent, the broker and the DNS process would wait for each other in turn, and the
+ * records would fall behind a large load. A starting container waits for this many batches at most.
+ */
+export const MAX_BATCHES_IN_FLIGHT = 4;
+
+/**
+ * Sends the agent's tables to the DNS process in batches. The feed remembers only the keys that have changed, so a slow
+ * receiver cannot make it grow beyond the size of the tables.
  */
 export class Feed {
   readonly #tables = new Map<TableName, Table<Entries[TableName]>>();
   #session: Session | undefined;
+
+  /** True while more changes are unconfirmed than fit in one batch. */
+  get hasBacklog(): boolean {
+    return this.#session?.hasBacklog === true;
+  }
 
   /** Replaces the source of a table, or empties the table if `table` is undefined. */
   provide<T extends TableName>(name: T, table: Table<Entries[T]> | undefined): void {
@@ -48,7 +59,9 @@ class Session {
   readonly #send: (updates: readonly Update[]) => Promise<unknown>;
   readonly #changed = new Map(TABLE_NAMES.map((name) => [name, new Set<string>()]));
   readonly #flushes = new Map<() => void, readonly TableName[]>();
-  #state: "idle" | "sending" | "ended" = "idle";
+  readonly #inFlight = new Set<readonly Update[]>();
+  #isScheduled = false;
+  #hasEnded = false;
 
   constructor(
     tables: ReadonlyMap<TableName, Table<Entries[TableName]>>,
@@ -58,31 +71,55 @@ class Session {
     this.#send = send;
   }
 
+  get hasBacklog(): boolean {
+    return this.#inFlight.values().reduce((sum, { length }) => sum + length, this.#waiting) > UPDATES_PER_BATCH;
+  }
+
   mark(table: TableName, key: string): void {
-    if (this.#state === "ended") return;
+    if (this.#hasEnded) return;
     this.#changed.get(table)?.add(key);
-    if (this.#state === "sending") return;
-    this.#state = "sending";
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     // The caller's other changes join the same batch.
-    queueMicrotask(() => this.#sendChanges().catch(() => this.end()));
+    queueMicrotask(() => {
+      this.#isScheduled = false;
+      this.#sendChanges();
+    });
   }
 
   flush(tables: readonly TableName[]): Promise<void> {
-    return new Promise((resolve) => (this.#state === "sending" ? this.#flushes.set(resolve, tables) : resolve()));
+    return new Promise((resolve) => (this.#isApplied(tables) ? resolve() : this.#flushes.set(resolve, tables)));
   }
 
   end(): void {
-    this.#state = "ended";
+    this.#hasEnded = true;
     this.#changed.clear();
+    this.#inFlight.clear();
     this.#resolveFlushes();
   }
 
-  async #sendChanges(): Promise<void> {
-    for (let batch = this.#takeBatch(); batch.length > 0; batch = this.#takeBatch()) {
+  get #waiting(): number {
+    return this.#changed.values().reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** Only full batches follow an unconfirmed one, so that repeated changes of a key are sent once. */
+  #sendChanges(): void {
+    const inFlight = this.#inFlight;
+    while (inFlight.size < MAX_BATCHES_IN_FLIGHT && this.#waiting >= (inFlight.size === 0 ? 1 : UPDATES_PER_BATCH))
+      void this.#sendBatch();
+  }
+
+  async #sendBatch(): Promise<void> {
+    try {
+      const batch = this.#takeBatch();
+      this.#inFlight.add(batch);
       await this.#send(batch);
-      this.#resolveFlushes();
+      this.#inFlight.delete(batch);
+    } catch {
+      this.end();
     }
-    if (this.#state === "sending") this.#state = "idle";
+    this.#resolveFlushes();
+    this.#sendChanges();
   }
 
   #takeBatch(): Update[] {
@@ -97,9 +134,14 @@ class Session {
     return batch;
   }
 
+  #isApplied(tables: readonly TableName[]): boolean {
+    if (tables.some((table) => this.#changed.get(table)?.size)) return false;
+    return !this.#inFlight.values().some((batch) => batch.some(({ table }) => tables.includes(table)));
+  }
+
   #resolveFlushes(): void {
     for (const [resolve, tables] of this.#flushes) {
-      if (tables.some((table) => this.#changed.get(table)?.size)) continue;
+      if (!this.#isApplied(tables)) continue;
       this.#flushes.delete(resolve);
       resolve();
     }

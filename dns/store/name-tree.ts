@@ -70,6 +70,17 @@ export class NameTree {
     return TEXT.toString("latin1", 0, end);
   }
 
+  /** Orders two nodes like their names. The first labels usually decide, which saves building the names. */
+  compare(a: number, b: number): number {
+    const middle = this.#index.copyText(a, TEXT, 0);
+    const end = this.#index.copyText(b, TEXT, middle);
+    for (let at = 0; at < middle && middle + at < end; at++) {
+      const difference = (TEXT[at] ?? 0) - (TEXT[middle + at] ?? 0);
+      if (difference !== 0) return difference;
+    }
+    return a === b ? 0 : this.nameOf(a) < this.nameOf(b) ? -1 : 1;
+  }
+
   /** Yields the name of every node; see {@link TextIndex.map}. */
   names(): Generator<Name> {
     return this.#index.map((node) => this.nameOf(node));

@@ -94,7 +94,7 @@ export class Records {
       const difference = this.#readWord(a, index) - this.#readWord(b, index);
       if (difference === 0) continue;
       if (index < numbers) return difference;
-      return this.#readName(a, index) < this.#readName(b, index) ? -1 : 1;
+      return this.#tree.compare(this.#readWord(a, index), this.#readWord(b, index));
     }
     return 0;
   }

@@ -7,16 +7,29 @@ export interface DnsProcessStatus {
   readonly pid: number;
   /** The time since an agent last confirmed the records. 0 while an agent updates them. */
   readonly recordsAgeSeconds: number;
+  /** The time for which the agent has been working through a backlog of changes. Absent without a backlog. */
+  readonly lagSeconds?: number;
 }
 
-/** Returns undefined unless a DNS process answers queries. Needs neither root nor an agent. */
-export function readDnsProcessStatus(files: Files, runDir: string, now: number): DnsProcessStatus | undefined {
+/**
+ * Returns undefined unless a DNS process answers queries. Needs neither root nor an agent. `lagSeconds` comes from the
+ * agent's status file, and is ignored if that agent no longer updates the records.
+ */
+export function readDnsProcessStatus(
+  files: Files,
+  runDir: string,
+  now: number,
+  lagSeconds?: number,
+): DnsProcessStatus | undefined {
   const found = readRegistration(files, runDir);
   if (found === undefined || (readProcessState(found) ?? "T") === "T") return undefined;
   const { pid, staleSince } = found;
-  return { pid, recordsAgeSeconds: staleSince === undefined ? 0 : Math.max(1, Math.round((now - staleSince) / 1000)) };
+  if (staleSince !== undefined) return { pid, recordsAgeSeconds: Math.max(1, Math.round((now - staleSince) / 1000)) };
+  return { pid, recordsAgeSeconds: 0, ...(lagSeconds !== undefined && { lagSeconds }) };
 }
 
-export function formatDnsProcess({ pid, recordsAgeSeconds: seconds }: DnsProcessStatus): string {
-  return `process ${pid}, records ${seconds === 0 ? "are current" : `last updated ${formatAge(seconds * 1000)} ago`}`;
+export function formatDnsProcess({ pid, recordsAgeSeconds, lagSeconds }: DnsProcessStatus): string {
+  if (recordsAgeSeconds > 0) return `process ${pid}, records last updated ${formatAge(recordsAgeSeconds * 1000)} ago`;
+  if (lagSeconds === undefined) return `process ${pid}, records are current`;
+  return `process ${pid}, records are behind; updating for ${formatAge(lagSeconds * 1000)}`;
 }

@@ -106,6 +106,18 @@ describe("reverse lookups", () => {
     expect([reported.nameOf("10.128.3.4"), reported.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
   });
 
+  it("are the only records that a new range sends to the DNS process", () => {
+    const reported = new Reported();
+    const { zones } = reported.names;
+    const sent: string[] = [];
+    reported.task(1, "10.128.3.4");
+    zones.observe((table, key) => {
+      if (table === "records") sent.push(...(zones.recordsOf(key) ?? []).map(({ data }) => data.type));
+    });
+    reported.ranges(["10.128.0.0/16"]);
+    expect(sent).to.have.members(["PTR", "SOA", "NS"]);
+  });
+
   it("are forwarded until a new zone has the records of all tasks, which may change in between", () => {
     const reported = new Reported();
     const numbers = [1, 2, 3, 4, 5, 6];

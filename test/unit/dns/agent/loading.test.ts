@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { watchRecordLoading } from "../../../../dns/agent/loading.ts";
+import { watchRecordLag, watchRecordLoading } from "../../../../dns/agent/loading.ts";
 
 describe("the loading of DNS records", () => {
   function start(missing: string) {
@@ -26,4 +26,16 @@ describe("the loading of DNS records", () => {
       expect(isLoading()).to.equal(missing === "isSettled");
     });
   }
+});
+
+describe("the lag of DNS records", () => {
+  it("counts the seconds of each backlog", () => {
+    const state = { isBehind: false, now: 0 };
+    const readLag = watchRecordLag(() => state.isBehind, { monotonic: () => state.now });
+    const lags = [false, true, true, true, false, true].map((isBehind) => {
+      Object.assign(state, { isBehind, now: state.now + 1500 });
+      return readLag();
+    });
+    expect(lags).to.deep.equal([0, 0, 1, 3, 0, 0]);
+  });
 });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { Feed } from "../../../../dns/process/feed.ts";
+import { Feed, MAX_BATCHES_IN_FLIGHT } from "../../../../dns/process/feed.ts";
 import { Replica, type WritableTables } from "../../../../dns/process/replica.ts";
 import { createTable, UPDATES_PER_BATCH, type Update } from "../../../../dns/process/tables.ts";
 import type { DnsRecord } from "../../../../dns/record.ts";
@@ -89,18 +89,34 @@ describe("the feed of the DNS process", () => {
     const container = { endpointId: "e", namespacePath: "/run/e", network: "dcos", addresses: [] };
     feed.start(receiver.send);
     feed.provide("zones", new Map([["a", zone]]));
-    for (let key = 0; key < 3 * UPDATES_PER_BATCH; key++) records.set(String(key), recordsWith(5));
+    for (let key = 0; key < (MAX_BATCHES_IN_FLIGHT + 2) * UPDATES_PER_BATCH; key++)
+      records.set(String(key), recordsWith(5));
     await receiver.deliver();
     feed.provide("containers", new Map([["e", container]]));
     const flushed: string[] = [];
     void feed.flush(["containers"]).then(() => flushed.push("containers"));
     void feed.flush().then(() => flushed.push("all"));
-    await receiver.deliver();
+    for (let count = 0; count < MAX_BATCHES_IN_FLIGHT; count++) await receiver.deliver();
     expect(flushed).to.deep.equal([]);
     expect((await receiver.deliver())[0]?.table).to.equal("containers");
     expect(flushed).to.deep.equal(["containers"]);
     expect((await receiver.deliver()).at(-1)?.table).to.equal("zones");
     expect(flushed).to.deep.equal(["containers", "all"]);
+  });
+
+  it("keeps several full batches in flight, and has a backlog until the receiver has confirmed them", async () => {
+    const [{ feed, records }, receiver] = [createAgent(), createReceiver()];
+    feed.start(receiver.send);
+    records.set("0", recordsWith(5));
+    const backlogs = [feed.hasBacklog];
+    for (let key = 1; key < 10 * UPDATES_PER_BATCH; key++) records.set(String(key), recordsWith(5));
+    await Promise.resolve();
+    expect(receiver.batches).to.have.length(MAX_BATCHES_IN_FLIGHT);
+    for (let count = 0; count < 8; count++) await receiver.deliver();
+    backlogs.push(feed.hasBacklog);
+    while ((await receiver.deliver()).length > 0);
+    expect([...backlogs, feed.hasBacklog]).to.deep.equal([false, true, false]);
+    expect(contentOf(receiver.tables.records)).to.deep.equal(contentOf(records));
   });
 
   it("removes the entries of a withdrawn table, and releases a flush when the receiver fails", async () => {

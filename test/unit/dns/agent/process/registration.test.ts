@@ -49,12 +49,14 @@ describe("the registration of the DNS process", () => {
 
   it("gives the age of the records", () => {
     const self = identifyProcess(process.pid) ?? expect.fail();
-    const describeAt = (staleSince?: number) => {
+    const describeAt = (staleSince?: number, lagSeconds?: number) => {
       register(linuxFiles, directory, { ...self, staleSince });
-      return formatDnsProcess(readDnsProcessStatus(linuxFiles, directory, 60_000) ?? expect.fail());
+      return formatDnsProcess(readDnsProcessStatus(linuxFiles, directory, 60_000, lagSeconds) ?? expect.fail());
     };
     expect(describeAt()).to.equal(`process ${self.pid}, records are current`);
     expect(describeAt(18_000)).to.equal(`process ${self.pid}, records last updated 42 s ago`);
+    expect(describeAt(undefined, 12)).to.equal(`process ${self.pid}, records are behind; updating for 12 s`);
+    expect(describeAt(18_000, 12)).to.equal(describeAt(18_000));
   });
 
   it("identifies no process if its file is damaged", () => {
