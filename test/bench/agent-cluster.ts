@@ -58,6 +58,7 @@ export class SimulatedCluster {
   readonly #node: GossipNode;
   readonly #own: Publisher;
   #transport: Transport | undefined;
+  #sentEntries = 0;
 
   private constructor({ nodes, hasClaims, guest }: ClusterOptions) {
     const machines = Array.from({ length: nodes }, (_, index) => machineOf(index));
@@ -92,6 +93,24 @@ export class SimulatedCluster {
     return this.#transport?.counts().receivedBytes ?? 0;
   }
 
+  /** How often the guest has fetched each log on average, weighted by the logs' entries. */
+  get fetchesPerLog(): number {
+    const { replica } = this.#node;
+    const owners = [...replica.owners()].filter((owner) => owner !== this.#guest);
+    return this.#sentEntries / owners.reduce((sum, owner) => sum + replica.count(owner), 0);
+  }
+
+  /** Publishes the tasks of further nodes at once, as a Mesos master does. Returns the name of the last task. */
+  addTasks(count: number): string {
+    const { members, replica, self } = this.#node;
+    const first = Math.ceil(members.count / TASKS_PER_APP) * TASKS_PER_APP;
+    const tasks = Array.from({ length: count / TASKS_PER_NODE }, (_, index) => tasksOf(first + index)).flat();
+    for (const task of tasks) this.#own.put(taskStatement(task));
+    this.#own.flush();
+    this.#send({ type: "news", position: replica.held(self.name) });
+    return tasks.at(-1)?.name ?? "";
+  }
+
   /** Changes a task's address and gossips the update to the guest. */
   moveTask(address: string): void {
     const before = this.#node.replica.held(this.#node.self.name);
@@ -118,11 +137,14 @@ export class SimulatedCluster {
 
   async #listen({ keys, log }: ClusterOptions): Promise<void> {
     const node = {
-      receive: (via: Via, from: string, packet: Packet) =>
-        this.#node.receive(via, from, {
-          ...packet,
-          messages: packet.messages.map((message) => this.#impersonateMembers(message)),
-        }),
+      receive: (via: Via, from: string, packet: Packet) => {
+        const messages = packet.messages.map((message) => this.#impersonateMembers(message));
+        const outgoing = this.#node.receive(via, from, { ...packet, messages });
+        for (const message of outgoing.flatMap(({ packet }) => packet.messages))
+          if (message.type === "delta" && message.delta.owner !== this.#guest)
+            this.#sentEntries += message.delta.entries.length;
+        return outgoing;
+      },
       // Disable probing, because all other simulated members are this same node.
       tick: () => [],
       leave: () => [],

@@ -3,7 +3,7 @@ import { requestApi } from "../../agent/http/client.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { EXECUTABLE, eventually } from "../support/lab/lab.ts";
-import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./agent-cluster.ts";
+import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, tasksOf, VTEP_SUBNET } from "./agent-cluster.ts";
 import { startReferenceStack } from "./agent-reference.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
@@ -18,6 +18,7 @@ import {
   SECRET,
   startAgent,
   timeToKernel,
+  waitForName,
 } from "./single-agent.ts";
 
 // The host process for agent.ts. Runs a real agent and a simulated cluster in private namespaces.
@@ -37,11 +38,18 @@ export interface Spec {
 export interface Request {
   readonly seconds: number;
   readonly changes?: number;
+  /** Tasks to add at once after the changes. */
+  readonly newTasks?: number;
 }
 
 export interface Reply {
   /** Time from agent startup until the whole cluster is programmed in the kernel. */
   readonly joinSeconds: number;
+  /** The CPU time of the agent and the DNS process until then, and how often each log was fetched. */
+  readonly joinCpuSeconds: number;
+  readonly fetchesPerLog: number;
+  /** The time until DNS has the last of the new tasks. */
+  readonly loadSeconds: number;
   /** RSS, anonymous RSS and peak RSS after the idle period, in MB. */
   readonly resident: number;
   readonly own: number;
@@ -76,7 +84,7 @@ const { nodes, runs, executable = EXECUTABLE } = hostSpec<Spec>();
 const kernel = openLinux();
 let cluster: SimulatedCluster | undefined;
 let pids: readonly number[] | undefined;
-let joinSeconds = 0;
+let join = { joinSeconds: 0, joinCpuSeconds: 0, fetchesPerLog: 0 };
 let moves = 0;
 
 async function joinCluster(): Promise<number[]> {
@@ -102,8 +110,13 @@ async function joinCluster(): Promise<number[]> {
       throw new Error(`initial sync timed out: ${JSON.stringify(agentStatus())}`);
     await Bun.sleep(250);
   }
-  joinSeconds = (performance.now() - startedAt) / 1000;
-  return listNodeProcesses();
+  const processes = listNodeProcesses();
+  join = {
+    joinSeconds: (performance.now() - startedAt) / 1000,
+    joinCpuSeconds: processes.reduce((sum, pid) => sum + cpuTimeMs(pid), 0) / 1000,
+    fetchesPerLog: cluster.fetchesPerLog,
+  };
+  return processes;
 }
 
 async function isSynced(): Promise<boolean> {
@@ -112,7 +125,17 @@ async function isSynced(): Promise<boolean> {
   if (counts?.peers !== nodes || members?.alive !== nodes + 1) return false;
   if (runs === "vips" && vips?.services !== tasks / TASKS_PER_APP) return false;
   const page = await requestApi(API, "/v1/tasks?limit=1").catch(() => ({}));
-  return (page as { total?: number }).total === tasks;
+  if ((page as { total?: number }).total !== tasks) return false;
+  // The status counts the desired services. A virtual IP gets its name once the kernel has it.
+  if (runs === "vips") await waitForName(`${tasksOf(nodes - 1).at(-1)?.name}.marathon.l4lb`);
+  return true;
+}
+
+async function measureLoad(tasks: number): Promise<number> {
+  const name = cluster?.addTasks(tasks);
+  const startedAt = performance.now();
+  await waitForName(`${name}.marathon.autoip.dcos`, TASKS_PER_APP);
+  return (performance.now() - startedAt) / 1000;
 }
 
 async function measureLongestWait(isDone: () => boolean): Promise<number> {
@@ -137,7 +160,7 @@ async function awaitRouteRepair(): Promise<void> {
   await Bun.sleep(SECOND_PASS_MS);
 }
 
-await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
+await serve<Request, Reply>(async ({ seconds, changes = 0, newTasks = 0 }) => {
   pids ??= await (runs === "reference" ? startReferenceStack(nodes) : joinCluster());
   const sum = (of: (pid: number) => number): number => (pids ?? []).reduce((all, pid) => all + of(pid), 0);
   const megabytes = (key: Parameters<typeof memoryOf>[1]): number =>
@@ -160,6 +183,6 @@ await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
   }
   if (changes > 0) await awaitRouteRepair();
   isDone = true;
-  return { ...idle, joinSeconds, delays, stall: await stall };
+  return { ...idle, ...join, delays, stall: await stall, loadSeconds: newTasks > 0 ? await measureLoad(newTasks) : 0 };
 });
 process.exit(0);

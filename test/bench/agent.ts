@@ -13,6 +13,12 @@ const RUN: Request = { seconds: 30 };
 /** Warm-up time for the JIT to compile the agent's idle code paths. */
 const WARM_UP: Request = { seconds: 60 };
 const SCALE_ROUNDS = 3;
+const SCALE_NODES = 10_000;
+const SMALLER_SIZES = [1000, 3000];
+const MAX_FETCHES_PER_LOG = 1.5;
+/** The sync counts as linear while its CPU time per node stays within this multiple of the smallest cluster's. */
+const MAX_COST_RATIO = 1.25;
+const NEW_TASKS = 52_000;
 const RELEASE = `release ${SECOND_RELEASE}`;
 
 type Figure = Exclude<keyof Reply, "delays">;
@@ -68,7 +74,10 @@ export const SCALE: Benchmark = {
   whyNot,
   async run(changes) {
     const runAgent = async () =>
-      (await measure(10_000, [{ runs: "vips" }], new Array(SCALE_ROUNDS).fill({ ...RUN, changes }))).flat();
+      (await measure(SCALE_NODES, [{ runs: "vips" }], new Array(SCALE_ROUNDS).fill({ ...RUN, changes }))).flat();
+    const joins = new Map<number, readonly Reply[]>();
+    for (const nodes of SMALLER_SIZES) joins.set(nodes, [await measureOnce(nodes, { seconds: 1 })]);
+    const load = await measureOnce(10, { seconds: 5, newTasks: NEW_TASKS });
     // Two agents of this size would stall each other.
     const [replies, control] = [await runAgent(), await runAgent()];
     const row = (name: string, unit: string, figure: Figure) => ({
@@ -79,6 +88,12 @@ export const SCALE: Benchmark = {
     const delays = replies.flatMap((reply) => reply.delays);
     return [
       row("Initial sync", "s", "joinSeconds"),
+      ...describeJoins(joins.set(SCALE_NODES, [...replies.slice(0, 1), ...control.slice(0, 1)])),
+      {
+        name: `${NEW_TASKS.toLocaleString("en")} new tasks to DNS, 10 nodes`,
+        unit: "s",
+        dcosNet: sampleOf([load], "loadSeconds"),
+      },
       { name: "Task update to kernel, median", dcosNet: summarize(delays) },
       {
         name: `Task update to kernel, worst of ${changes}`,
@@ -94,15 +109,55 @@ export const SCALE: Benchmark = {
   },
 };
 
+/** Returns the rows of the initial sync for each cluster size. The first size is the baseline. */
+function describeJoins(joins: ReadonlyMap<number, readonly Reply[]>): Measurement[] {
+  const perNode = (nodes: number, figure: Figure): Sample =>
+    summarize((joins.get(nodes) ?? []).map((reply) => (1000 * reply[figure]) / nodes));
+  const describe = (nodes: number): string => `${nodes.toLocaleString("en")} nodes`;
+  const [smallest = 0] = joins.keys();
+  const linear = {
+    reference: describe(smallest),
+    baseline: perNode(smallest, "joinCpuSeconds"),
+    budget: { ratio: MAX_COST_RATIO },
+  };
+  return [...joins].flatMap(([nodes, replies]): Measurement[] => {
+    const prefix = `Joining ${describe(nodes)}`;
+    const cpu = { name: `${prefix}: CPU time per node`, dcosNet: perNode(nodes, "joinCpuSeconds") };
+    return [
+      {
+        name: `${prefix}: fetches per log`,
+        unit: "×",
+        dcosNet: sampleOf(replies, "fetchesPerLog"),
+        budget: { max: MAX_FETCHES_PER_LOG },
+      },
+      { name: `${prefix}: time per node`, dcosNet: perNode(nodes, "joinSeconds") },
+      nodes === smallest ? cpu : { ...cpu, ...linear },
+    ];
+  });
+}
+
 function whyNot(): string | undefined {
   if (process.getuid?.() !== 0) return "needs root";
   return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
 }
 
+function startHost(spec: Spec): Host<Request, Reply> {
+  return new Host(join(import.meta.dir, "agent-host.ts"), spec);
+}
+
+/** Joins a cluster, and runs one request without a warm-up. */
+async function measureOnce(nodes: number, request: Request): Promise<Reply> {
+  const host = startHost({ nodes, runs: "vips" });
+  try {
+    return await host.send(request);
+  } finally {
+    await host.close();
+  }
+}
+
 /** Starts the hosts sequentially, measures them concurrently and returns each host's replies. */
 async function measure(nodes: number, sides: readonly Side[], requests: readonly Request[]): Promise<Reply[][]> {
-  const main = join(import.meta.dir, "agent-host.ts");
-  const hosts = sides.map((side) => new Host<Request, Reply>(main, { nodes, ...side } satisfies Spec));
+  const hosts = sides.map((side) => startHost({ nodes, ...side }));
   try {
     for (const host of hosts) await host.send({ seconds: 1 });
     await Promise.all(hosts.map((host) => host.send(WARM_UP)));

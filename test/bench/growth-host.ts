@@ -1,4 +1,3 @@
-import { Resolver } from "node:dns/promises";
 import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
@@ -14,6 +13,7 @@ import {
   listNodeProcesses,
   memoryOfNode,
   startAgent,
+  waitForName,
 } from "./single-agent.ts";
 
 // The host process for growth.ts. Starts an agent with an input of the requested size.
@@ -130,13 +130,6 @@ async function waitUntilIdle({ pid }: Bun.Subprocess): Promise<void> {
     return (readCpuNs(pid) - before) / 1e6;
   };
   await eventually(LIMIT_MS, measureMs, (usedMs) => usedMs < 50);
-}
-
-async function waitForName(name: string): Promise<void> {
-  const resolver = new Resolver({ timeout: 100, tries: 1 });
-  resolver.setServers(["198.51.100.1"]);
-  const resolve = () => resolver.resolve4(`${name}.thisdcos.directory`).catch(() => []);
-  await eventually(LIMIT_MS, resolve, (addresses) => addresses.length > 0);
 }
 
 await serve<null, Reply>(async () => {

@@ -1,9 +1,11 @@
+import { Resolver } from "node:dns/promises";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { findDnsProcess } from "../../dns/agent/process/registration.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { tryOr } from "../../lib/error.ts";
+import { eventually } from "../support/lab/lab.ts";
 import { runTool } from "./host.ts";
 
 // Helpers for running a single real agent inside a benchmark host.
@@ -12,6 +14,7 @@ export const DIRECTORY = "/run/bench";
 export const ADDRESS = "192.168.77.1";
 export const SECRET = "a secret for benchmarks only";
 const KERNEL_LIMIT_MS = 120_000;
+const NAME_LIMIT_MS = 300_000;
 
 export function addUplink(): void {
   runTool(["ip", "link", "add", "eth0", "up", "type", "veth", "peer", "name", "wire"]);
@@ -80,6 +83,14 @@ export async function timeToKernel({ nftables }: Kernel, change: () => void): Pr
     await Bun.sleep(0.5);
   }
   return performance.now() - startedAt;
+}
+
+/** Waits until a name under `thisdcos.directory` has `count` addresses. */
+export async function waitForName(name: string, count = 1): Promise<void> {
+  const resolver = new Resolver({ timeout: 100, tries: 1 });
+  resolver.setServers(["198.51.100.1"]);
+  const resolve = () => resolver.resolve4(`${name}.thisdcos.directory`).catch(() => []);
+  await eventually(NAME_LIMIT_MS, resolve, (addresses) => addresses.length >= count);
 }
 
 /** Returns a memory field of /proc/PID/status in bytes. */
