@@ -6,6 +6,8 @@ import type { Delta } from "./owner-log.ts";
  * Rounds, unlike time, do not count a pause of this process.
  */
 const MAX_ROUNDS = 3;
+/** A node compares no digests during a transfer, so a round with this many deltas does not end the adding of logs. */
+const BUSY_ROUND_DELTAS = 32;
 
 interface Target {
   readonly position: Position;
@@ -20,9 +22,10 @@ interface Target {
 export class FirstCopies {
   readonly #isMissing: (position: Position) => boolean;
   readonly #targets = new Map<string, Target>();
-  /** Rounds since the first log was expected. */
+  /** Rounds since the first log was expected, except busy ones. */
   #rounds: number | undefined;
   #stalledRounds = 0;
+  #roundDeltas = 0;
 
   constructor(isMissing: (position: Position) => boolean) {
     this.#isMissing = isMissing;
@@ -53,13 +56,15 @@ export class FirstCopies {
     if (generation > target.position.generation) this.expect({ owner, generation, version: latest, base: 0 });
     else if (target.received < Math.min(to, target.position.version)) {
       target.received = to;
+      this.#roundDeltas += 1;
       this.#stalledRounds = 0;
     }
   }
 
   housekeeping(): void {
     if (this.#rounds === undefined) return;
-    this.#rounds += 1;
+    if (this.#roundDeltas < BUSY_ROUND_DELTAS) this.#rounds += 1;
+    this.#roundDeltas = 0;
     this.#stalledRounds += 1;
     for (const [owner, { position }] of this.#targets) if (!this.#isMissing(position)) this.#targets.delete(owner);
   }

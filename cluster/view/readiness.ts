@@ -7,6 +7,8 @@ export const MAX_WAIT_MS = 30_000;
 export const FIRST_MASTER_WAIT_MS = 3000;
 /** How long a node that has saved only its own facts waits for its seeds. It may be the only node that exists. */
 export const LONE_NODE_WAIT_MS = 3000;
+/** The wait after a load that has not ended with a match. The next comparison with a peer can reveal further nodes. */
+export const LOAD_PAUSE_MS = 3000;
 
 /** The facts that the agent's previous run has saved. `own` means that the facts of the expected peers are missing. */
 export type SavedView = "none" | "own" | "cluster";
@@ -34,6 +36,7 @@ export class ViewReadiness {
   readonly #options: ViewReadinessOptions;
   readonly #startedAt: number;
   #isComplete = false;
+  #wasLoadingAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: ViewReadinessOptions) {
     this.#options = options;
@@ -46,6 +49,7 @@ export class ViewReadiness {
     if (this.#isComplete || isLoading()) return this.#isComplete;
     const needsMaster = needsMesosMaster && savedView === "none" && !this.#hasWaited(MAX_WAIT_MS);
     this.#isComplete = (isSettled() && (!needsMaster || view.hasLiveMaster())) || this.#isFirstMaster;
+    if (this.#isComplete) this.#wasLoadingAt = Number.NEGATIVE_INFINITY;
     return this.#isComplete;
   }
 
@@ -54,11 +58,13 @@ export class ViewReadiness {
    * given up on its peers can still reach them later.
    */
   allowsCreation(): boolean {
-    const { savedView, isLoading } = this.#options;
+    const { savedView, isLoading, clock } = this.#options;
     if (savedView === "cluster") return true;
-    if (isLoading()) return false;
+    const isComplete = this.isComplete();
+    if (isLoading()) this.#wasLoadingAt = clock.monotonic();
+    if (clock.monotonic() - this.#wasLoadingAt < LOAD_PAUSE_MS) return false;
     const maxWaitMs = savedView === "own" ? LONE_NODE_WAIT_MS : MAX_WAIT_MS;
-    return this.isComplete() || this.#hasWaited(maxWaitMs) || this.#hasOwnMasterSnapshot;
+    return isComplete || this.#hasWaited(maxWaitMs) || this.#hasOwnMasterSnapshot;
   }
 
   #hasWaited(ms: number): boolean {

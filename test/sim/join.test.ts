@@ -146,6 +146,21 @@ describe("a node that joins a simulated cluster", () => {
     }
   });
 
+  it("loads the logs that its first digest has lost, even if it hears of them only after a long transfer", () => {
+    const cluster = new Cluster(2500, { seed: SEED, delayMs: 100 });
+    cluster.join("ping");
+    const { node, world } = cluster;
+    const { receive } = node;
+    node.receive = (via, from, packet) => {
+      const isLost = cluster.fetchesPerLog < 0.1 && node.members.count > 1500;
+      const messages = packet.messages.filter(({ type }) => type !== "digest" || !isLost);
+      return receive(via, from, { ...packet, messages });
+    };
+    world.run(35_000);
+    expect([node.isLoading, node.members.count < 2500]).to.deep.equal([true, true]);
+    cluster.finish();
+  });
+
   it("gives up its load within 30 s if it loses all peers, and resumes the load when they return", () => {
     const cluster = new Cluster(400, { seed: SEED });
     const { world } = cluster;

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import {
   FIRST_MASTER_WAIT_MS,
+  LOAD_PAUSE_MS,
   LONE_NODE_WAIT_MS,
   MAX_WAIT_MS,
   ViewReadiness,
@@ -78,13 +79,26 @@ describe("virtual IPs after a start", () => {
       sync.isLoading = true;
       await receive(task(1));
       await node.clock.advance(10 * MAX_WAIT_MS);
+      // The first digest has listed only some of the nodes.
+      sync.isLoading = false;
+      await receive();
+      sync.isLoading = true;
       await receive(task(2));
       expect(node.events).to.deep.equal([]);
       sync.isLoading = false;
+      await node.clock.advance(LOAD_PAUSE_MS);
       expect(await receive()).to.deep.equal([BOTH]);
       expect(node.events).to.deep.equal([`put ${APP}`, "name app.marathon 11.0.0.189"]);
     });
   }
+
+  it("are created without a pause after a load that ends with a match", async () => {
+    const { sync, receive } = start({});
+    sync.isLoading = true;
+    await receive(task(1), task(2));
+    Object.assign(sync, { isLoading: false, isSettled: true });
+    expect(await receive()).to.deep.equal([BOTH]);
+  });
 
   it("are created after a short wait on a node that has saved only its own facts", async () => {
     const { node, receive } = start({ savedView: "own" });
