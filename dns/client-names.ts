@@ -13,6 +13,8 @@ import type { DnsClient, ShortNames } from "./short-names.ts";
 const SUFFIX = `.${SHORT_NAME_DOMAIN}`;
 /** The domain of the names on Podman's own networks. */
 const PODMAN_SUFFIX = /\.dns\.podman$/;
+/** The domains that clients append to short names. */
+export const CLIENT_DOMAINS: readonly Name[] = [SHORT_NAME_DOMAIN, "dns.podman"];
 
 /**
  * Answers a query according to the client's canonical address. Returns `pending` if an answer may soon be available,

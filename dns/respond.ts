@@ -8,11 +8,11 @@ import type { ZoneLookup } from "./zones.ts";
 export interface Authority {
   readonly zones: ZoneLookup;
   readonly aliases: readonly Alias[];
-  /** Rewrites the query before lookup. Mesos-DNS uses this to remove `.*`. */
+  /** Rewrites the query before lookup. Only names with a label that begins with `*` may change, as in Mesos-DNS. */
   readonly rewrite?: (query: Query) => Query;
   /** Whether external names are forwarded. Sets the RA flag. */
   readonly recursion: boolean;
-  /** Returns true while records may still be missing after a start. No name is denied during that time. */
+  /** Returns true until the records have loaded after a start, and never again. No name is denied during that time. */
   readonly isLoading?: () => boolean;
 }
 

@@ -6,11 +6,13 @@ import { formatEndpoint } from "../lib/net/endpoint.ts";
 import { startTimer } from "../lib/scheduling/controller.ts";
 import { pollUntil } from "../lib/scheduling/poll.ts";
 import type { Services } from "../lib/services.ts";
-import { findAlias } from "./answer.ts";
-import type { ClientNames, ClientWait } from "./client-names.ts";
+import { type Alias, findAlias } from "./answer.ts";
+import { CLIENT_DOMAINS, type ClientNames, type ClientWait } from "./client-names.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, isLinkLocal } from "./endpoint.ts";
+import { ContainerSocket } from "./fast/container-socket.ts";
+import { Denials } from "./fast/denials.ts";
 import type { DeferredQuery } from "./fast/query-ring.ts";
 import { SharedTable } from "./fast/table.ts";
 import { Workers } from "./fast/workers.ts";
@@ -31,6 +33,8 @@ const RETRY_MS = 2000;
 const CLOCK_UPDATE_MS = 1000;
 /** Number of names published per event loop iteration, so that queries are not delayed. */
 const PUBLISH_BATCH_SIZE = 1000;
+/** A mark costs a fraction of an entry. */
+const MARK_BATCH_SIZE = 4000;
 
 export type { Endpoint } from "./endpoint.ts";
 
@@ -86,8 +90,9 @@ export interface BoundEndpoint {
 /** Serves the zones over UDP and TCP. */
 export class DnsServer {
   readonly #options: DnsServerOptions;
-  readonly #authority: Authority;
+  #authority: Authority;
   readonly #table: SharedTable;
+  readonly #denials: Denials;
   readonly #workers: Workers;
   readonly #tcp: TcpServer[] = [];
   readonly #cancels = new Set<Cancel>();
@@ -109,6 +114,8 @@ export class DnsServer {
     this.#options = options;
     this.#authority = { ...authority, zones, recursion };
     this.#table = new SharedTable(options.tableBytes);
+    this.#denials = new Denials(this.#table, zones);
+    this.reserveDomains([...CLIENT_DOMAINS, ...listAliasDomains(authority.aliases)], []);
     this.#cookies = new ServerCookies(options.cookieSecret ?? crypto.getRandomValues(new Uint8Array(16)));
     this.#rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
     this.#workers = new Workers({
@@ -130,7 +137,25 @@ export class DnsServer {
     for (const endpoint of endpoints) this.#listen(endpoint, false);
   }
 
-  /** Adds names that depend on the client. They take precedence over upstream servers, but not over the zones. */
+  setAliases(aliases: readonly Alias[]): void {
+    this.reserveDomains(listAliasDomains(aliases), listAliasDomains(this.#authority.aliases));
+    this.#authority = { ...this.#authority, aliases };
+  }
+
+  /** Declares the domains in which short names can exist. See {@link Denials.reserve}. */
+  reserveDomains(added: readonly Name[], removed: readonly Name[]): void {
+    this.#denials.reserve(added, removed);
+  }
+
+  /** Lets a worker read a container's UDP socket, and pass the remaining queries to `onQuery`. Takes ownership of `fd`. */
+  serveContainer(fd: number, onQuery: (query: DeferredQuery) => void): ContainerSocket {
+    return new ContainerSocket(fd, this.#workers.adopt(fd, onQuery), this.#table, this.#options.clock);
+  }
+
+  /**
+   * Adds names that depend on the client. They take precedence over upstream servers, but not over the zones. Those
+   * within a zone must be in a reserved domain.
+   */
   setClientNames(clientNames: ClientNames | undefined, clientWait?: ClientWait): void {
     this.#clientNames = clientNames;
     this.#clientWait = clientWait;
@@ -201,17 +226,29 @@ export class DnsServer {
   }
 
   #publishBatch(): void {
-    for (let left = PUBLISH_BATCH_SIZE; left > 0; left--) {
-      const name = this.#takeUnpublishedName();
-      if (name === undefined) return;
-      this.#table.put(name, this.#options.zones.outline(name));
-    }
+    const areMarksCurrent = this.#denials.publish(MARK_BATCH_SIZE);
+    if (this.#publishEntries() && areMarksCurrent) return;
     if (this.#publishing) return;
     this.#publishing = true;
     this.#schedule(0, () => {
       this.#publishing = false;
       this.#publishBatch();
     });
+  }
+
+  /** Returns false if more names may remain. */
+  #publishEntries(): boolean {
+    for (let left = PUBLISH_BATCH_SIZE; left > 0; left--) {
+      const name = this.#takeUnpublishedName();
+      if (name === undefined) return true;
+      this.#table.put(name, this.#options.zones.outline(name));
+    }
+    return false;
+  }
+
+  #enableDenials(name: Name): void {
+    const zone = this.#options.zones.zoneOf(name);
+    if (zone !== undefined && findAlias(name, this.#authority.aliases) === undefined) this.#denials.enable(zone);
   }
 
   #publishOnDemand(name: Name): void {
@@ -293,7 +330,7 @@ export class DnsServer {
 
   /**
    * Answers a query that a worker passed to the main thread, synchronously if possible. Creating a promise for each
-   * query would make NXDOMAIN responses much more expensive.
+   * query would make local responses much more expensive.
    */
   #answerDeferred(deferred: DeferredQuery): void {
     const reply = this.#answer(deferred.message, "udp", deferred.source);
@@ -328,6 +365,7 @@ export class DnsServer {
       const isProvisional = outcome.outcome === "reply" && outcome.isProvisional === true;
       const isUnknown = outcome.outcome === "foreign" || isProvisional || isDenial(outcome.message);
       const isDenied = outcome.outcome === "reply" && isUnknown && !isProvisional;
+      if (isDenied) this.#enableDenials(query.name);
       const waited = isDenied && stage !== "awaited" ? this.#awaitRecord(query, from) : undefined;
       if (waited !== undefined) return waited.then(() => this.#answer(message, transport, from, "awaited"));
       const canHold = stage === "new" && this.#heldQueries < MAX_HELD_QUERIES;
@@ -408,6 +446,10 @@ export class DnsServer {
   #now(): number {
     return Math.floor(this.#options.clock.now() / 1000);
   }
+}
+
+function listAliasDomains(aliases: readonly Alias[]): Name[] {
+  return aliases.map(({ from }) => from);
 }
 
 function isDenial(reply: Uint8Array): boolean {

@@ -358,6 +358,15 @@ export function toNamedContainer(workload: Workload | undefined, self: string): 
   return { owner: node, nodeName, body, ...(!isReachable(workload) && { reachable: false }) };
 }
 
+/** Lists the domains of all short names that a container adds, other than single labels and `tasks.NAME`. */
+export function listShortNameDomains(container: NamedContainer | undefined): string[] {
+  if (container === undefined) return [];
+  return container.body.networks.flatMap(({ overlay, network, aliases, links = [] }) => {
+    const names = [container.body.name, ...aliases, ...links.map(({ alias }) => alias)].map(normalize);
+    return [overlay.toLowerCase(), network.toLowerCase(), ...names.filter((name) => name.includes("."))];
+  });
+}
+
 /** The stand-in for the overlay name of a single-host network has a slash, which no overlay name can have. */
 export function isSingleHost({ overlay }: Scope, driver?: "docker" | "cni"): boolean {
   return driver === undefined ? overlay.includes("/") : overlay.startsWith(`${driver}/`);

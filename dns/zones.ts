@@ -15,6 +15,9 @@ const NODE = { records: 0, namesWithRecords: 1, flags: 2, words: 3 } as const;
 /** Node flags: the name has changed since `settle` was last called, and the caller of `settle` has a copy of it. */
 const TOUCHED = 1;
 const FOLLOWED = 2;
+/** Node flags for `trackExistence`: the node is in its queue, and the name was last reported as existing. */
+const QUEUED = 4;
+const REPORTED = 8;
 /** If a name has at least this many records, they are cached in decoded form, because each query reads them all. */
 const MANY_RECORDS = 32;
 const MAX_DECODED = 20_000;
@@ -48,7 +51,14 @@ export interface ZoneLookup {
 }
 
 /** The zones as a server uses them. See {@link Zones} for the methods. */
-export type ServedZones = ZoneLookup & Pick<Zones, "settle" | "follow" | "outline">;
+export type ServedZones = ZoneLookup & Pick<Zones, "settle" | "follow" | "outline" | "trackExistence">;
+
+/** A name has appeared or disappeared. A zone is also reported if it has only changed, or is not open yet. */
+export interface ExistenceChange {
+  readonly kind: "name" | "zone";
+  readonly name: Name;
+  readonly exists: boolean;
+}
 
 /** Receives the origin of changed records, or the name of a zone that has opened or closed. */
 export type ZonesObserver = (table: "records" | "zones", key: string) => void;
@@ -72,6 +82,8 @@ export class Zones implements ZoneLookup {
   /** Nodes changed since the last `settle`. Each node stays referenced until `settle` yields its name. */
   #touched: number[] = [];
   #observer: ZonesObserver | undefined;
+  /** The changes that `trackExistence` has not returned yet. Each node stays referenced until then. */
+  #unreported: { readonly nodes: number[]; zones: Name[] } | undefined;
 
   constructor(zones: readonly Zone[]) {
     for (const zone of zones) this.prepare(zone);
@@ -92,6 +104,7 @@ export class Zones implements ZoneLookup {
     if (!this.#zones.has(zone.name)) this.#counts.set(this.#tree.intern(zone.name), { names: 0, records: 0 });
     this.#zones.set(zone.name, zone);
     this.#unopened.add(zone.name);
+    this.#unreported?.zones.push(zone.name);
     this.#observer?.("zones", zone.name);
   }
 
@@ -112,6 +125,7 @@ export class Zones implements ZoneLookup {
     const apex = this.#tree.find(name);
     this.#counts.delete(apex);
     this.#tree.release(apex);
+    this.#unreported?.zones.push(name);
     this.#observer?.("zones", name);
   }
 
@@ -176,7 +190,48 @@ export class Zones implements ZoneLookup {
   /** Undoes `follow`. */
   unfollow(name: Name): void {
     const node = this.#tree.find(name);
-    if (node !== NULL) this.#arena.set(node + NODE.flags, this.#arena.get(node + NODE.flags) & ~FOLLOWED);
+    if (node !== NULL) this.#clearFlag(node, FOLLOWED);
+  }
+
+  /**
+   * Returns a function that takes the next change, beginning with all current zones and names. A name that disappears
+   * and returns between two calls is not reported. Only the latest caller may use its function.
+   */
+  trackExistence(): () => ExistenceChange | undefined {
+    this.#unreported = { nodes: this.#unreported?.nodes ?? [], zones: [...this.#zones.keys()] };
+    const { nodes, zones } = this.#unreported;
+    for (const node of this.#tree.nodes()) {
+      this.#clearFlag(node, REPORTED);
+      this.#queueExistence(node);
+    }
+    return () => {
+      const name = zones.pop();
+      return name === undefined ? this.#takeNameChange(nodes) : { kind: "zone", name, exists: this.#zones.has(name) };
+    };
+  }
+
+  #queueExistence(node: number): void {
+    if (this.#unreported !== undefined && this.#setFlag(node, QUEUED))
+      this.#unreported.nodes.push(this.#tree.hold(node));
+  }
+
+  #takeNameChange(nodes: number[]): ExistenceChange | undefined {
+    for (let node = nodes.pop(); node !== undefined; node = nodes.pop()) {
+      const exists = this.#arena.get(node + NODE.namesWithRecords) > 0;
+      const hasChanged = exists ? this.#setFlag(node, REPORTED) : this.#clearFlag(node, REPORTED);
+      const name = hasChanged ? this.#tree.nameOf(node) : undefined;
+      this.#clearFlag(node, QUEUED);
+      this.#tree.release(node);
+      if (name !== undefined) return { kind: "name", name, exists };
+    }
+    return undefined;
+  }
+
+  /** Returns false if the flag was already clear. */
+  #clearFlag(node: number, flag: number): boolean {
+    const flags = this.#arena.get(node + NODE.flags);
+    this.#arena.set(node + NODE.flags, flags & ~flag);
+    return (flags & flag) !== 0;
   }
 
   /** Returns false if the flag was already set. */
@@ -303,8 +358,10 @@ export class Zones implements ZoneLookup {
     if (this.#lists.length(node + NODE.records) > 0) return;
     count.names += change;
     const outside = this.#tree.parentOf(apex);
-    for (let at = node; at !== outside; at = this.#tree.parentOf(at))
-      this.#arena.add(at + NODE.namesWithRecords, change);
+    for (let at = node; at !== outside; at = this.#tree.parentOf(at)) {
+      const names = this.#arena.add(at + NODE.namesWithRecords, change);
+      if (names === 0 || names === change) this.#queueExistence(at);
+    }
   }
 
   #findApex(node: number): number {

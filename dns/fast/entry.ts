@@ -5,11 +5,11 @@ import { type AddressData, type DnsRecord, writeAddress } from "../record.ts";
 import { encodeReply } from "../reply.ts";
 import { buildNegativeSoa, type Zone } from "../zone.ts";
 import type { NameData } from "../zones.ts";
-import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, OTHER_TYPES, put16 } from "./layout.ts";
+import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, MAX_KEY_BYTES, OTHER_TYPES, put16, putKeyTail } from "./layout.ts";
 
 /** The table entry for a local name, before encoding. */
 export interface LocalEntry {
-  /** The first `keyBytes` bytes hold the name in wire format. The next entry reuses this buffer. */
+  /** The first `keyBytes` bytes hold the key. The next entry reuses this buffer. */
   readonly key: Uint8Array;
   readonly keyBytes: number;
   readonly a: readonly DnsRecord[];
@@ -55,7 +55,7 @@ function writeAddressRecord({ ttl, data }: DnsRecord, bytes: Uint8Array, at: num
 
 /** Builds table entries from zone data. */
 export class EntryBuilder {
-  readonly #key = new Uint8Array(256);
+  readonly #key = new Uint8Array(MAX_KEY_BYTES);
   /** Offsets of encoded SOA records, by zone and query name length. */
   readonly #soas = new WeakMap<Zone, Map<number, number>>();
   readonly #storeSoa: (soa: Uint8Array) => number | undefined;
@@ -65,9 +65,11 @@ export class EntryBuilder {
     this.#storeSoa = share;
   }
 
-  /** Encodes a name into a reused buffer. `keyBytes` is 0 if the name is invalid. */
-  keyOf(name: Name): { readonly key: Uint8Array; readonly keyBytes: number } {
-    return { key: this.#key, keyBytes: writeName(name, this.#key) };
+  /** Encodes a name and an optional tail into a reused buffer. `keyBytes` is 0 if the name is invalid. */
+  keyOf(name: Name, tail = 0, tailBytes = 0): Pick<LocalEntry, "key" | "keyBytes"> {
+    const nameBytes = writeName(name, this.#key);
+    putKeyTail(this.#key, nameBytes, tail, tailBytes);
+    return { key: this.#key, keyBytes: nameBytes === 0 ? 0 : nameBytes + tailBytes };
   }
 
   /** Builds the entry for a valid name. Returns undefined if only the main thread can serve it. */
@@ -108,7 +110,7 @@ export class EntryBuilder {
 const NO_RECORDS: readonly DnsRecord[] = [];
 
 /** Truncates a name to one label below the zone apex. Returns undefined for the apex. */
-function truncateToZoneChild(name: Name, zone: Name): Name | undefined {
+export function truncateToZoneChild(name: Name, zone: Name): Name | undefined {
   if (name === zone) return undefined;
   const above = zone === "" ? name.length : name.length - zone.length - 1;
   return name.slice(name.lastIndexOf(".", above - 1) + 1);

@@ -15,8 +15,15 @@ export const CONTROL = {
   waiting: 3,
   /** The main thread's monotonic time in seconds, used to age cached responses. */
   seconds: 4,
-  /** One row per worker: the socket count, followed by the file descriptors. */
+  /** Slot array descriptors of the marks for existing names, and of all other marks. */
+  nameMarks: 5,
+  domainMarks: 6,
+  /** A counter that is odd while the marks lag behind the zones. */
+  marksVersion: 7,
+  /** The number of sockets that each worker reads. */
   sockets: 64,
+  /** For each worker, a counter that the worker reports back between two batches. */
+  checkpoints: 128,
   /** The epoch in which each worker started its current batch, or {@link IDLE}. */
   workers: 2112,
   /** Queries answered by each worker, modulo 2^32. */
@@ -24,9 +31,10 @@ export const CONTROL = {
 } as const;
 
 export const MAX_WORKERS = 64;
+/** Maximum number of listen addresses. */
 export const MAX_SOCKETS = 31;
-/** Size of a worker's socket row, in words. */
-export const SOCKET_ROW = MAX_SOCKETS + 1;
+/** The tags of the descriptors in a worker's poll set. */
+export const POLL_TAG = { wakeSignal: 0, node: 1, container: 2 } as const;
 export const IDLE = -1;
 export const REGION_WORDS = 1024;
 /** First word of the arena. */
@@ -44,8 +52,16 @@ export const REMOVED = 1;
  *
  * The name, the A records and the AAAA records follow. Records are in wire format, with compression pointers to the
  * question.
+ *
+ * Two more kinds of entries have this format, and are distinguished by the number of bytes after the name. A zone has
+ * {@link ZONE_TAIL_BYTES} zero bytes and only an SOA record. A short name has the descriptor of the container's socket
+ * and no SOA record.
  */
 export const ENTRY_WORDS = 3;
+export const ZONE_TAIL_BYTES = 1;
+export const CONTAINER_TAIL_BYTES = 4;
+export const MAX_KEY_BYTES = 255 + CONTAINER_TAIL_BYTES;
+export const NO_SOA = 0;
 /** Entry flag: the name also has other record types, which the main thread serves. */
 export const OTHER_TYPES = 0x10000;
 
@@ -86,6 +102,11 @@ export const RECEIVE_TIMEOUT_MS = 100;
 export function put16(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value >> 8;
   bytes[offset + 1] = value & 0xff;
+}
+
+/** Writes the `bytes` bytes that follow the name in a key. */
+export function putKeyTail(key: Uint8Array, nameBytes: number, tail: number, bytes: number): void {
+  for (let index = 0; index < bytes; index++) key[nameBytes + index] = tail >>> (8 * index);
 }
 
 /**

@@ -8,10 +8,11 @@ export interface DeferredQuery {
 
 /** Ring size; must be a power of two. 256 KiB holds about 2,500 typical queries. */
 const RING_WORDS = 1 << 16;
-/** Header words: the write and read positions (in words, modulo 2^32) and the wakeup flag. */
+/** Header words: the write and read positions (in words, modulo 2^32), the wakeup flag and the drain count. */
 const WRITE_POSITION = 0;
 const READ_POSITION = 1;
 const WAKEUP = 2;
+const DRAINS = 3;
 const RING = 16;
 /** Size of struct sockaddr_in6, the larger address structure. */
 const SOURCE_BYTES = 28;
@@ -19,6 +20,10 @@ const SOURCE_BYTES = 28;
 const HEAD_WORDS = 2 + SOURCE_BYTES / 4;
 /** Replaces the file descriptor to indicate that the next query is at the start of the ring. */
 const SKIP = -1;
+/** The part of the ring that one socket can claim between two drains: about 300 typical queries. */
+const SHARE_WORDS = RING_WORDS / 8;
+/** Sockets whose descriptors are equal modulo this number have a common share. */
+const SHARES = 1024;
 
 /**
  * A single-producer, single-consumer ring in shared memory that carries queries from a worker to the main thread.
@@ -28,6 +33,9 @@ export class QueryRing {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
+  /** The words that each socket has claimed since drain number `#claimsSince`. Only the producer uses these fields. */
+  readonly #claims = new Uint16Array(SHARES);
+  #claimsSince = 0;
 
   /** Attaches to the ring in `memory`, which another thread created. By default, allocates a new ring. */
   constructor(memory = new SharedArrayBuffer((RING + RING_WORDS) * 4)) {
@@ -60,6 +68,17 @@ export class QueryRing {
     return true;
   }
 
+  /** Counts a query toward its socket's share of the ring. Returns false if the share is used up. */
+  claim(fd: number, length: number): boolean {
+    const drains = Atomics.load(this.#words, DRAINS);
+    if (drains !== this.#claimsSince) this.#claims.fill(0);
+    this.#claimsSince = drains;
+    const claimed = (this.#claims[fd % SHARES] ?? 0) + countQueryWords(length);
+    if (claimed > SHARE_WORDS) return false;
+    this.#claims[fd % SHARES] = claimed;
+    return true;
+  }
+
   /** Sets the wakeup flag. Returns true if it was clear, in which case the caller must wake the main thread. */
   requestWakeup(): boolean {
     return Atomics.exchange(this.#words, WAKEUP, 1) === 0;
@@ -68,6 +87,7 @@ export class QueryRing {
   /** Drains the ring. Queries that arrive in the meantime trigger another wakeup. */
   *take(): Generator<DeferredQuery> {
     const words = this.#words;
+    Atomics.add(words, DRAINS, 1);
     Atomics.store(words, WAKEUP, 0);
     const end = Atomics.load(words, WRITE_POSITION);
     for (let taken = words[READ_POSITION] ?? 0; taken !== end; ) {

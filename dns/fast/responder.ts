@@ -1,9 +1,11 @@
-import { EDNS_UDP_BYTES, FLAG, PLAIN_UDP_BYTES, TYPE } from "../codes.ts";
+import { EDNS_UDP_BYTES, FLAG, PLAIN_UDP_BYTES, RCODE, TYPE } from "../codes.ts";
 import { packQuestionFlags } from "../forward/question.ts";
+import { LARGE_BYTES } from "../rate.ts";
 import {
   A_BYTES,
   AAAA_BYTES,
   ANSWER,
+  CONTAINER_TAIL_BYTES,
   CONTROL,
   EMPTY,
   ENTRY_WORDS,
@@ -12,28 +14,35 @@ import {
   KEY_TAIL_BYTES,
   LIFETIME_BITS,
   MAX_HITS,
+  MAX_KEY_BYTES,
   OTHER_TYPES,
   put16,
+  putKeyTail,
   REGION_WORDS,
   REMOVED,
+  ZONE_TAIL_BYTES,
 } from "./layout.ts";
+import { MarkReader, NO_ZONE } from "./mark-reader.ts";
 
 const HEADER = 12;
 const OPT_BYTES = 11;
+/** Size of a record's type, class, TTL and data length. */
+const RECORD_FIELD_BYTES = 10;
 const LIFETIME_MASK = 2 ** LIFETIME_BITS - 1;
 
 /** ASCII lowercase lookup table. */
 const LOWER = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte));
 
 /**
- * Serves A, AAAA, NODATA and cached responses from the shared table without allocating. The output is byte-identical to
- * the main thread's response. The main thread handles malformed queries, unknown names, and queries with extra records
- * or EDNS options.
+ * Serves A, AAAA, NODATA, NXDOMAIN and cached responses from the shared table without allocating. The output is
+ * byte-identical to the main thread's response. The main thread handles malformed queries, names without an entry that
+ * may exist, and queries with extra records or EDNS options.
  */
 export class Responder {
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
-  readonly #name = new Uint8Array(256 + KEY_TAIL_BYTES);
+  readonly #name = new Uint8Array(MAX_KEY_BYTES);
+  readonly #marks: MarkReader;
   readonly #recursionFlag: number;
   #nameEnd = 0;
   #nameLength = 0;
@@ -46,6 +55,7 @@ export class Responder {
   constructor(memory: SharedArrayBuffer, recursion: boolean) {
     this.#words = new Int32Array(memory);
     this.#bytes = new Uint8Array(memory);
+    this.#marks = new MarkReader(this.#words, this.#name);
     this.#recursionFlag = recursion ? FLAG.RA : 0;
   }
 
@@ -57,30 +67,37 @@ export class Responder {
     const hash = this.#readQuery(input, at, length);
     const end = this.#nameEnd;
     if (end === 0) return 0;
-    const entry = this.#find(hash, this.#nameLength);
-    if (entry === 0) return this.#recursionFlag === 0 ? 0 : this.#respondFromCache(hash, input, at, output, out);
-    if (!this.#chooseRecords(entry, u16(input, end))) return 0;
-    const question = end + 4 - at;
-    const base = out + question;
-    const limit = this.#maxReplyBytes();
-    const answers = Math.min(this.#recordCount, Math.floor((limit - question) / this.#recordBytes));
-    if (this.#recordCount === 0 && this.#recordBytes > limit - question) return 0;
-    // Copy the header and question. The flags and counts are overwritten below.
-    for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
-    const truncated = answers < this.#recordCount ? FLAG.TC : 0;
-    const echoedFlags = u16(input, at + 2) & (FLAG.RD | FLAG.CD);
-    put16(output, out + 2, FLAG.QR | FLAG.AA | this.#recursionFlag | truncated | echoedFlags);
-    put16(output, out + 4, 1);
-    put16(output, out + 6, answers);
-    put16(output, out + 8, this.#recordCount === 0 ? 1 : 0);
-    put16(output, out + 10, this.#ednsUdpSize === 0 ? 0 : 1);
-    if (this.#recordCount === 0) this.#copy(this.#recordsOffset, this.#recordBytes, output, base);
-    else this.#copyRotated(answers, u16(input, at), output, base);
-    return this.#appendOpt(
-      output,
-      out,
-      question + (this.#recordCount === 0 ? this.#recordBytes : answers * this.#recordBytes),
-    );
+    const type = u16(input, end);
+    const entry = this.#find(hash, 0, this.#nameLength);
+    if (entry !== 0)
+      return this.#chooseRecords(entry, type) ? this.#write(input, at, output, out, this.#recursionFlag) : 0;
+    const cached = this.#recursionFlag === 0 ? 0 : this.#respondFromCache(hash, input, at, output, out);
+    return cached > 0 ? cached : this.#deny(this.#findZone(type), input, at, output, out);
+  }
+
+  /**
+   * Like {@link respond}, for a query on the socket with the descriptor `container`. Short names take precedence there,
+   * and the cache does not apply, because the container's runtime resolves external names.
+   */
+  respondInContainer(
+    container: number,
+    input: Uint8Array,
+    at: number,
+    length: number,
+    output: Uint8Array,
+    out: number,
+  ): number {
+    const hash = this.#readQuery(input, at, length);
+    if (this.#nameEnd === 0) return 0;
+    const type = u16(input, this.#nameEnd);
+    const shortName = this.#findWithTail(0, container, CONTAINER_TAIL_BYTES);
+    if (shortName !== 0)
+      return this.#chooseShortName(shortName, type) ? this.#write(input, at, output, out, FLAG.RA) : 0;
+    const zone = this.#findZone(type);
+    if (zone === NO_ZONE || this.#marks.isWatched(container)) return 0;
+    const entry = this.#find(hash, 0, this.#nameLength);
+    if (entry === 0) return this.#deny(zone, input, at, output, out);
+    return this.#chooseRecords(entry, type) ? this.#write(input, at, output, out, this.#recursionFlag) : 0;
   }
 
   /** Strips the records from the last reply and sets TC so that the client retries over TCP. Returns the new length. */
@@ -92,23 +109,75 @@ export class Responder {
     return this.#appendOpt(output, out, end);
   }
 
+  /** Writes an authoritative reply with the selected records. `flags` are added to the header. */
+  #write(input: Uint8Array, at: number, output: Uint8Array, out: number, flags: number): number {
+    const question = this.#nameEnd + 4 - at;
+    const base = out + question;
+    const room = this.#maxReplyBytes() - question;
+    const isNegative = this.#recordCount === 0;
+    const answers = isNegative ? 0 : Math.min(this.#recordCount, Math.floor(room / this.#recordBytes));
+    if (isNegative && this.#recordBytes > room) return 0;
+    // Copy the header and question. The flags and counts are overwritten below.
+    for (let index = 0; index < question; index++) output[out + index] = input[at + index] ?? 0;
+    const truncated = answers < this.#recordCount ? FLAG.TC : 0;
+    const echoedFlags = u16(input, at + 2) & (FLAG.RD | FLAG.CD);
+    put16(output, out + 2, FLAG.QR | FLAG.AA | flags | truncated | echoedFlags);
+    put16(output, out + 4, 1);
+    put16(output, out + 6, answers);
+    put16(output, out + 8, isNegative && this.#recordBytes > 0 ? 1 : 0);
+    put16(output, out + 10, this.#ednsUdpSize === 0 ? 0 : 1);
+    if (isNegative) this.#copy(this.#recordsOffset, this.#recordBytes, output, base);
+    else this.#copyRotated(answers, u16(input, at), output, base);
+    return this.#appendOpt(output, out, question + (isNegative ? 1 : answers) * this.#recordBytes);
+  }
+
+  /** Reverse names depend on the client, and zone transfers are refused. */
+  #findZone(type: number): number {
+    return type === TYPE.PTR || type >= TYPE.IXFR ? NO_ZONE : this.#marks.findZone(this.#nameLength);
+  }
+
+  /** Writes NXDOMAIN if the name is certainly missing. `zone` is the offset of the zone within the name. */
+  #deny(zone: number, input: Uint8Array, at: number, output: Uint8Array, out: number): number {
+    const entry = zone === NO_ZONE ? 0 : this.#findWithTail(zone, 0, ZONE_TAIL_BYTES);
+    if (entry === 0 || !this.#marks.isMissing()) return 0;
+    this.#chooseSoa(entry);
+    const length = this.#write(input, at, output, out, this.#recursionFlag | RCODE.NXDOMAIN);
+    // A rate-limited reply has another response code.
+    if (length === 0 || length > LARGE_BYTES) return 0;
+    // The record was encoded after a question for the apex, so the labels before the zone move each pointer's target.
+    const mname = shiftPointer(output, out + HEADER + this.#nameLength + 4, zone) + RECORD_FIELD_BYTES;
+    shiftPointer(output, shiftPointer(output, mname, zone), zone);
+    return length;
+  }
+
   /**
    * Selects the records for the reply by setting their offset (`#recordsOffset`), number (`#recordCount`) and size in
    * bytes (`#recordBytes`). If `#recordCount` is 0, the other two fields describe the SOA record. Returns false if the
    * main thread must answer.
    */
   #chooseRecords(entry: number, type: number): boolean {
-    const words = this.#words;
-    const head = words[entry] ?? 0;
-    const counts = words[entry + 1] ?? 0;
-    const first = (entry + ENTRY_WORDS) * 4 + (head & 0xffff);
+    if (type === TYPE.A || type === TYPE.AAAA) return this.#chooseAddresses(entry, type) || this.#chooseSoa(entry);
+    return type < TYPE.IXFR && ((this.#words[entry] ?? 0) & OTHER_TYPES) === 0 && this.#chooseSoa(entry);
+  }
+
+  /** Like Docker, answers only A, AAAA and MX queries for a short name, and sends no SOA record. */
+  #chooseShortName(entry: number, type: number): boolean {
+    if (type !== TYPE.A && type !== TYPE.AAAA && type !== TYPE.MX) return false;
+    return this.#chooseAddresses(entry, type) || this.#choose(0, 0, 0);
+  }
+
+  /** Returns false if the entry has no address of the type. */
+  #chooseAddresses(entry: number, type: number): boolean {
+    const counts = this.#words[entry + 1] ?? 0;
+    const first = (entry + ENTRY_WORDS) * 4 + ((this.#words[entry] ?? 0) & 0xffff);
     const second = first + (counts & 0xffff) * A_BYTES;
     if (type === TYPE.A && (counts & 0xffff) > 0) return this.#choose(first, counts & 0xffff, A_BYTES);
-    if (type === TYPE.AAAA && counts >>> 16 > 0) return this.#choose(second, counts >>> 16, AAAA_BYTES);
-    const address = type === TYPE.A || type === TYPE.AAAA;
-    if (!address && (type >= TYPE.IXFR || (head & OTHER_TYPES) !== 0)) return false;
-    const soa = words[entry + 2] ?? 0;
-    return this.#choose((soa + 1) * 4, 0, words[soa] ?? 0);
+    return type === TYPE.AAAA && counts >>> 16 > 0 && this.#choose(second, counts >>> 16, AAAA_BYTES);
+  }
+
+  #chooseSoa(entry: number): true {
+    const soa = this.#words[entry + 2] ?? 0;
+    return this.#choose((soa + 1) * 4, 0, this.#words[soa] ?? 0);
   }
 
   #choose(from: number, count: number, size: number): true {
@@ -140,7 +209,7 @@ export class Responder {
     const length = this.#nameLength;
     // A single label can be a short name for one client and an external name for another.
     if (length > 1 && length === (this.#name[0] ?? 0) + 2) return 0;
-    const entry = this.#find(this.#hashQuestion(nameHash, input, end, flags), length + KEY_TAIL_BYTES);
+    const entry = this.#find(this.#hashQuestion(nameHash, input, end, flags), 0, length + KEY_TAIL_BYTES);
     if (entry === 0) return 0;
     const words = this.#words;
     const age = Math.max(0, Atomics.load(words, CONTROL.seconds) - (words[entry + 1] ?? 0));
@@ -226,7 +295,17 @@ export class Responder {
     return true;
   }
 
-  #find(hash: number, nameBytes: number): number {
+  /** Looks up the part of the name that begins at `start`, followed by a tail. */
+  #findWithTail(start: number, tail: number, tailBytes: number): number {
+    const end = this.#nameLength + tailBytes;
+    putKeyTail(this.#name, this.#nameLength, tail, tailBytes);
+    let hash = FNV_OFFSET_BASIS;
+    for (let index = start; index < end; index++) hash = Math.imul(hash ^ (this.#name[index] ?? 0), FNV_PRIME);
+    return this.#find(hash, start, end - start);
+  }
+
+  /** Returns the entry whose key is in `#name` at `start`, or 0. */
+  #find(hash: number, start: number, keyBytes: number): number {
     const words = this.#words;
     const slots = Atomics.load(words, CONTROL.slots);
     const first = (slots >>> 5) * REGION_WORDS;
@@ -234,16 +313,17 @@ export class Responder {
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
       const entry = Atomics.load(words, first + slot * 2 + 1);
       if (entry === EMPTY) return 0;
-      if (entry !== REMOVED && words[first + slot * 2] === hash && this.#matchesKey(entry, nameBytes)) return entry;
+      if (entry !== REMOVED && words[first + slot * 2] === hash && this.#matchesKey(entry, start, keyBytes))
+        return entry;
     }
   }
 
-  #matchesKey(entry: number, nameBytes: number): boolean {
-    if (((this.#words[entry] ?? 0) & 0xffff) !== nameBytes) return false;
+  #matchesKey(entry: number, start: number, keyBytes: number): boolean {
+    if (((this.#words[entry] ?? 0) & 0xffff) !== keyBytes) return false;
     const bytes = this.#bytes;
     const name = this.#name;
     const from = (entry + ENTRY_WORDS) * 4;
-    for (let index = 0; index < nameBytes; index++) if (bytes[from + index] !== name[index]) return false;
+    for (let index = 0; index < keyBytes; index++) if (bytes[from + index] !== name[start + index]) return false;
     return true;
   }
 
@@ -279,6 +359,17 @@ export class Responder {
     output[at + 8] = 0;
     put16(output, at + 9, 0);
     return length + OPT_BYTES;
+  }
+}
+
+/** Adds `distance` to the compression pointer that ends the name at `start`, if any. Returns the end of the name. */
+function shiftPointer(message: Uint8Array, start: number, distance: number): number {
+  for (let at = start; ; at += (message[at] ?? 0) + 1) {
+    const size = message[at] ?? 0;
+    if (size === 0) return at + 1;
+    if (size < 0xc0) continue;
+    put16(message, at, u16(message, at) + distance);
+    return at + 2;
   }
 }
 

@@ -3,14 +3,16 @@ import type { AnswerTable } from "../forward/cache.ts";
 import type { Question } from "../forward/question.ts";
 import type { Name } from "../name.ts";
 import { SIZE_CLASSES, sizeClass, wordsOfClass } from "../store/size-class.ts";
+import type { Zone } from "../zone.ts";
 import type { NameData } from "../zones.ts";
 import { answerBytes, encodeAnswer, encodeAnswerKey } from "./answer-entry.ts";
-import { EntryBuilder, sizeOfEntry, writeEntry } from "./entry.ts";
+import { EntryBuilder, type LocalEntry, sizeOfEntry, writeEntry } from "./entry.ts";
 import {
   A_BYTES,
   AAAA_BYTES,
   ANSWER_ENTRY,
   ARENA,
+  CONTAINER_TAIL_BYTES,
   CONTROL,
   EMPTY,
   ENTRY_WORDS,
@@ -19,11 +21,16 @@ import {
   IDLE,
   LIFETIME_BITS,
   MAX_WORKERS,
+  NO_SOA,
   REGION_WORDS,
   REMOVED,
+  ZONE_TAIL_BYTES,
 } from "./layout.ts";
+import { MarkSet, type SlotAllocator } from "./marks.ts";
 
 const FIRST_SLOTS_LOG2 = 10;
+/** Small blocks are reclaimed in batches of this size. */
+const RECLAIM_BATCH = 64;
 
 /** An unlinked block that a worker may still be reading. */
 interface RetiredBlock {
@@ -39,6 +46,8 @@ interface RetiredBlock {
  */
 export class SharedTable implements AnswerTable {
   readonly memory: SharedArrayBuffer;
+  readonly nameMarks: MarkSet;
+  readonly domainMarks: MarkSet;
   readonly #words: Int32Array;
   readonly #bytes: Uint8Array;
   readonly #entries = new EntryBuilder((soa) => this.#shareSoa(soa));
@@ -49,6 +58,7 @@ export class SharedTable implements AnswerTable {
   #retired: RetiredBlock[] = [];
   #arenaEnd = ARENA;
   #liveEntries = 0;
+  #zoneEntries = 0;
   #usedSlots = 0;
 
   /** `bytes` is the amount of memory to reserve. */
@@ -57,14 +67,20 @@ export class SharedTable implements AnswerTable {
     this.#words = new Int32Array(this.memory);
     this.#bytes = new Uint8Array(this.memory);
     for (let worker = 0; worker < MAX_WORKERS; worker++) this.#words[CONTROL.workers + worker] = IDLE;
-    const slots = this.#allocateSlots(FIRST_SLOTS_LOG2);
+    const slots = this.#allocateSlots(2 * 2 ** FIRST_SLOTS_LOG2);
     if (slots === undefined) throw new Error(`the DNS table size of ${bytes} bytes is too small`);
     this.#setSlots(FIRST_SLOTS_LOG2, slots);
+    const allocator: SlotAllocator = {
+      allocate: (words) => this.#allocateSlots(words),
+      retire: (offset, words) => this.#retire(offset, words),
+    };
+    this.nameMarks = new MarkSet(this.#words, CONTROL.nameMarks, allocator);
+    this.domainMarks = new MarkSet(this.#words, CONTROL.domainMarks, allocator);
   }
 
-  /** Number of live entries. */
+  /** Number of names and cached responses. */
   get size(): number {
-    return this.#liveEntries;
+    return this.#liveEntries - this.#zoneEntries;
   }
 
   /** The number of bytes from the start of the table to the end of the last block ever allocated. */
@@ -74,13 +90,29 @@ export class SharedTable implements AnswerTable {
 
   /** Publishes a name. Removes its entry instead if `data` is undefined, is a CNAME, or does not fit. */
   put(name: Name, data: NameData | undefined): void {
-    const { key, keyBytes } = this.#entries.keyOf(name);
-    if (keyBytes === 0) return;
-    const entry = data === undefined ? undefined : this.#entries.entryOf(name, data);
-    const offset = entry === undefined ? undefined : this.#allocate(Math.ceil(sizeOfEntry(entry) / 4));
-    if (entry !== undefined && offset !== undefined) writeEntry(entry, this.#words, this.#bytes, offset);
-    this.#linkEntry(key, keyBytes, offset);
-    this.#reclaimRetiredBlocks();
+    const key = this.#entries.keyOf(name);
+    if (key.keyBytes > 0) this.#putEntry(key, data && this.#entries.entryOf(name, data));
+  }
+
+  /** Publishes the SOA record with which the workers deny a zone's missing names, or removes it. */
+  putZone(name: Name, zone: Zone | undefined): void {
+    const apex = zone && this.#entries.entryOf(name, { zone, sets: [] });
+    const key = this.#entries.keyOf(name, 0, ZONE_TAIL_BYTES);
+    const before = this.#liveEntries;
+    if (key.keyBytes > 0) this.#putEntry(key, apex && { ...apex, ...key });
+    this.#zoneEntries += this.#liveEntries - before;
+  }
+
+  /** Publishes or removes a name that only one container can resolve. `container` is its socket's descriptor. */
+  putShortName(name: Name, container: number, records: Pick<LocalEntry, "a" | "aaaa"> | undefined): void {
+    const key = this.#entries.keyOf(name, container, CONTAINER_TAIL_BYTES);
+    if (key.keyBytes > 0) this.#putEntry(key, records && { ...key, ...records, soa: NO_SOA, otherTypes: true });
+  }
+
+  /** The workers deny names only while the marks are current. */
+  setMarksCurrent(isCurrent: boolean): void {
+    const wasCurrent = ((this.#words[CONTROL.marksVersion] ?? 0) & 1) === 0;
+    if (isCurrent !== wasCurrent) Atomics.add(this.#words, CONTROL.marksVersion, 1);
   }
 
   putAnswer(question: Question, answer: Answer, receivedAtSeconds: number): void {
@@ -112,6 +144,13 @@ export class SharedTable implements AnswerTable {
   /** Publishes the monotonic time to the workers. */
   setSeconds(seconds: number): void {
     Atomics.store(this.#words, CONTROL.seconds, seconds);
+  }
+
+  #putEntry({ key, keyBytes }: Pick<LocalEntry, "key" | "keyBytes">, entry: LocalEntry | undefined): void {
+    const offset = entry === undefined ? undefined : this.#allocate(Math.ceil(sizeOfEntry(entry) / 4));
+    if (entry !== undefined && offset !== undefined) writeEntry(entry, this.#words, this.#bytes, offset);
+    this.#linkEntry(key, keyBytes, offset);
+    this.#reclaimRetiredBlocks();
   }
 
   #shareSoa(soa: Uint8Array): number | undefined {
@@ -181,7 +220,7 @@ export class SharedTable implements AnswerTable {
     const { first, log2, mask } = this.#slots();
     if (this.#usedSlots * 4 < (mask + 1) * 3) return;
     const newLog2 = this.#liveEntries * 2 > mask ? log2 + 1 : log2;
-    const region = this.#allocateSlots(newLog2);
+    const region = this.#allocateSlots(2 * 2 ** newLog2);
     if (region === undefined) return;
     const newMask = 2 ** newLog2 - 1;
     for (let index = 0; index <= mask; index++) {
@@ -221,8 +260,9 @@ export class SharedTable implements AnswerTable {
     Atomics.store(this.#words, CONTROL.slots, ((region / REGION_WORDS) << 5) | log2);
   }
 
-  #allocateSlots(log2: number): number | undefined {
-    const words = 2 ** (log2 + 1);
+  #allocateSlots(words: number): number | undefined {
+    // Marks retire no other blocks, so their slot arrays would pile up before a batch is complete.
+    this.#reclaimRetiredBlocks(1);
     const offset = this.#allocate(words);
     if (offset === undefined) return undefined;
     this.#words.fill(EMPTY, offset, offset + words);
@@ -246,8 +286,8 @@ export class SharedTable implements AnswerTable {
     this.#retired.push({ epoch: Atomics.add(this.#words, CONTROL.epoch, 1), offset, words });
   }
 
-  #reclaimRetiredBlocks(): void {
-    if (this.#retired.length < 64) return;
+  #reclaimRetiredBlocks(minBlocks = RECLAIM_BATCH): void {
+    if (this.#retired.length < minBlocks) return;
     let oldest = Number.POSITIVE_INFINITY;
     for (let worker = 0; worker < MAX_WORKERS; worker++) {
       const epoch = Atomics.load(this.#words, CONTROL.workers + worker);

@@ -3,7 +3,7 @@ import { DatagramPoll } from "../../kernel/sockets/datagram-poll.ts";
 import { clearWakeSignal } from "../../kernel/system/wake-signal.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { LARGE_BYTES, RateLimit } from "../rate.ts";
-import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, SOCKET_ROW } from "./layout.ts";
+import { CONTROL, IDLE, MAX_WAITING, POLL_TAG } from "./layout.ts";
 import { QueryRing } from "./query-ring.ts";
 import { Responder } from "./responder.ts";
 
@@ -13,15 +13,18 @@ export interface WorkerStart {
   /** Zero-based worker index. */
   readonly worker: number;
   readonly recursion: boolean;
-  /** Memory of the {@link QueryRing} that carries queries to the main thread. */
-  readonly deferredQueryMemory: SharedArrayBuffer;
-  /** The main thread raises this signal after a stop request or a new socket. */
-  readonly wakeSignal: number;
+  /** Memory of the two {@link QueryRing}s to the main thread. A flood on one kind of socket cannot fill the other. */
+  readonly nodeQueryMemory: SharedArrayBuffer;
+  readonly containerQueryMemory: SharedArrayBuffer;
+  /** The sockets, and a signal that the main thread raises after a stop request or a new checkpoint. */
+  readonly pollSet: number;
 }
 
-/** Notifies the main thread that queries are queued or that the worker has stopped. */
-export type WorkerEvent = "deferred" | "ended";
+/** Notifies the main thread that queries are queued, or that the worker has stopped or passed a checkpoint. */
+export type WorkerEvent = "deferred" | "ended" | number;
 
+const NO_SOCKET = -1;
+const MAX_READY_SOCKETS = 64;
 const BATCH = 64;
 /** Maximum query size. Legitimate queries are much shorter, and longer ones are dropped. */
 const SLOT_BYTES = 2048;
@@ -47,64 +50,72 @@ class QueryWorker {
   readonly #control: Int32Array;
   readonly #worker: number;
   readonly #responder: Responder;
-  readonly #deferredQueries: QueryRing;
+  readonly #nodeQueries: QueryRing;
+  readonly #containerQueries: QueryRing;
   readonly #batch = new DatagramBatch(BATCH, SLOT_BYTES);
-  /** The wake signal, followed by the sockets. */
-  readonly #poll = new DatagramPoll(1 + MAX_SOCKETS);
+  readonly #poll: DatagramPoll;
   readonly #rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
   #shouldPause = false;
+  /** The node's socket from which the last batch came, unless that batch was empty. */
+  #busySocket = NO_SOCKET;
+  #checkpoint = 0;
 
-  constructor({ memory, worker, recursion, deferredQueryMemory, wakeSignal }: WorkerStart) {
+  constructor({ memory, worker, recursion, nodeQueryMemory, containerQueryMemory, pollSet }: WorkerStart) {
     this.#control = new Int32Array(memory);
     this.#worker = worker;
     this.#responder = new Responder(memory, recursion);
-    this.#deferredQueries = new QueryRing(deferredQueryMemory);
-    this.#poll.add(wakeSignal);
+    this.#nodeQueries = new QueryRing(nodeQueryMemory);
+    this.#containerQueries = new QueryRing(containerQueryMemory);
+    this.#poll = new DatagramPoll(pollSet, MAX_READY_SOCKETS);
   }
 
   serve(): void {
-    const { fds } = this.#poll;
-    let isBusy = false;
     while (Atomics.load(this.#control, CONTROL.stop) === 0) {
-      this.#addNewSockets();
-      // While queries arrive on a single socket, a blocking receive saves the poll call.
-      if (isBusy && fds.length === 2) isBusy = this.#answerBatch(fds[1] ?? -1, true) > 0;
-      else isBusy = this.#poll.wait() && this.#answerReady();
+      this.#reportCheckpoint();
+      // While queries arrive on the only socket, a blocking receive saves the poll call.
+      if (this.#busySocket !== NO_SOCKET && Atomics.load(this.#control, CONTROL.sockets + this.#worker) === 1)
+        this.#answerBatch(this.#busySocket, false, true);
+      else this.#answerReady(this.#poll.wait());
       if (this.#shouldPause) this.#poll.sleep(PAUSE_MICROSECONDS);
       this.#shouldPause = false;
     }
     // The sockets no longer receive queries. Answer the ones already queued.
-    this.#addNewSockets();
-    for (const fd of fds.slice(1)) while (this.#answerBatch(fd, false) > 0);
+    while (this.#answerReady(this.#poll.wait(0)));
   }
 
-  /** Picks up new sockets. Sockets are never removed while workers run. */
-  #addNewSockets(): void {
-    const row = CONTROL.sockets + this.#worker * SOCKET_ROW;
-    const count = Atomics.load(this.#control, row);
-    while (this.#poll.fds.length <= count) this.#poll.add(this.#control[row + this.#poll.fds.length] ?? -1);
+  /** From here on, the worker uses no socket that left the poll set before the main thread set the checkpoint. */
+  #reportCheckpoint(): void {
+    const checkpoint = Atomics.load(this.#control, CONTROL.checkpoints + this.#worker);
+    if (checkpoint === this.#checkpoint) return;
+    this.#checkpoint = checkpoint;
+    this.#busySocket = NO_SOCKET;
+    notifyMainThread(checkpoint);
   }
 
-  /** Returns true if there was a query. */
-  #answerReady(): boolean {
-    const { fds } = this.#poll;
-    if (this.#poll.isReady(0)) clearWakeSignal(fds[0] ?? -1);
+  /** Answers one batch from each readable socket. Returns true if there was a query. */
+  #answerReady(ready: number): boolean {
     let received = 0;
-    for (let index = 1; index < fds.length; index++)
-      if (this.#poll.isReady(index)) received += this.#answerBatch(fds[index] ?? -1, false);
+    for (let index = 0; index < ready; index++) {
+      const fd = this.#poll.fdAt(index);
+      const tag = this.#poll.tagAt(index);
+      if (tag === POLL_TAG.wakeSignal) clearWakeSignal(fd);
+      else received += this.#answerBatch(fd, tag === POLL_TAG.container, false);
+    }
     return received > 0;
   }
 
   /** Returns the number of queries received. */
-  #answerBatch(fd: number, wait: boolean): number {
+  #answerBatch(fd: number, isContainer: boolean, wait: boolean): number {
     const batch = this.#batch;
     const received = batch.receive(fd, wait);
     let hasDeferred = false;
+    this.#busySocket = received > 0 && !isContainer ? fd : NO_SOCKET;
     Atomics.store(this.#control, CONTROL.workers + this.#worker, Atomics.load(this.#control, CONTROL.epoch));
     for (let index = 0; index < received; index++) {
-      const reply = this.#respond(index);
+      const reply = isContainer ? this.#respondInContainer(fd, index) : this.#respond(index);
       if (reply > 0) batch.reply(index, reply);
-      else if (batch.lengthOf(index) > 0) hasDeferred = this.#deferQuery(fd, index) || hasDeferred;
+      else if (batch.lengthOf(index) > 0)
+        hasDeferred = (isContainer ? this.#deferContainerQuery(fd, index) : this.#deferQuery(fd, index)) || hasDeferred;
     }
     Atomics.store(this.#control, CONTROL.workers + this.#worker, IDLE);
     if (batch.nextReply > 0) {
@@ -113,7 +124,8 @@ class QueryWorker {
       if (received > PAUSE_THRESHOLD && received < BATCH && messages * 1.25 <= received) this.#shouldPause = true;
       Atomics.add(this.#control, CONTROL.answered + this.#worker, batch.nextReply);
     }
-    if (hasDeferred && this.#deferredQueries.requestWakeup()) notifyMainThread("deferred");
+    const ring = isContainer ? this.#containerQueries : this.#nodeQueries;
+    if (hasDeferred && ring.requestWakeup()) notifyMainThread("deferred");
     return received;
   }
 
@@ -127,17 +139,34 @@ class QueryWorker {
     return allowed ? reply : this.#responder.truncate(output, out);
   }
 
+  /** Only the container can reach its socket, so replies need no rate limit. */
+  #respondInContainer(fd: number, index: number): number {
+    const batch = this.#batch;
+    const at = batch.offsetOf(index);
+    const out = batch.offsetOf(batch.nextReply);
+    return this.#responder.respondInContainer(fd, batch.input, at, batch.lengthOf(index), batch.output, out);
+  }
+
   /** Queues a query for the main thread. If the queue is full, drops the query and returns false. */
   #deferQuery(fd: number, index: number): boolean {
     const control = this.#control;
-    const batch = this.#batch;
     if (Atomics.load(control, CONTROL.waiting) >= MAX_WAITING) return false;
     Atomics.add(control, CONTROL.waiting, 1);
-    const at = batch.offsetOf(index);
-    const from = batch.sourceOffset(index);
-    if (this.#deferredQueries.put(fd, batch.input, at, batch.lengthOf(index), batch.sources, from)) return true;
+    if (this.#enqueue(this.#nodeQueries, fd, index)) return true;
     Atomics.sub(control, CONTROL.waiting, 1);
     return false;
+  }
+
+  /** Like `#deferQuery`, but a flood drops only the queries of the container that sends it. */
+  #deferContainerQuery(fd: number, index: number): boolean {
+    const ring = this.#containerQueries;
+    return ring.claim(fd, this.#batch.lengthOf(index)) && this.#enqueue(ring, fd, index);
+  }
+
+  #enqueue(ring: QueryRing, fd: number, index: number): boolean {
+    const batch = this.#batch;
+    const at = batch.offsetOf(index);
+    return ring.put(fd, batch.input, at, batch.lengthOf(index), batch.sources, batch.sourceOffset(index));
   }
 }
 

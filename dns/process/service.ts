@@ -1,6 +1,5 @@
 import { type ListenerReport, reportListeners } from "../../lib/listeners/stats.ts";
 import { formatEndpoint } from "../../lib/net/endpoint.ts";
-import type { Alias } from "../answer.ts";
 import { type Endpoint, tryParseScopedUpstream } from "../endpoint.ts";
 import { TABLE_BYTES } from "../fast/layout.ts";
 import type { ForwardExplanation, Forwarder } from "../forward/forwarder.ts";
@@ -42,8 +41,6 @@ export class DnsService {
   readonly #zones = new ZoneReplica();
   readonly #shortNames: ShortNameService;
   readonly #settings = createTable<ServerSettings>(() => this.#applySettings());
-  /** The server shares this list, so it changes in place. */
-  readonly #aliases: Alias[] = [];
   readonly #listen = new Set<string>();
   #serving: { readonly server: DnsServer; readonly forwarder: Forwarder } | undefined;
   #sandboxes: SandboxControl | undefined;
@@ -90,7 +87,7 @@ export class DnsService {
     const server = new DnsServer({
       listen: [],
       zones: this.#zones,
-      authority: { aliases: this.#aliases, rewrite: (query) => this.#rewriteQuery(query), isLoading },
+      authority: { aliases: [], rewrite: (query) => this.#rewriteQuery(query), isLoading },
       forward: forwarder,
       workers,
       openSocket: this.#environment.openSocket,
@@ -149,7 +146,8 @@ export class DnsService {
   #applySettings(): void {
     if (this.#serving === undefined) return;
     const { aliases, forwardZones, listen } = this.#requireSettings();
-    this.#aliases.splice(0, this.#aliases.length, ...aliases);
+    this.#serving.server.setAliases(aliases);
+    this.#shortNames.applySettings();
     this.#serving.forwarder.setZones(
       forwardZones.map((zone): ForwardZone => ({ ...zone, upstreams: parseEndpoints(zone.upstreams) })),
     );

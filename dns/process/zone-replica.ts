@@ -1,7 +1,7 @@
 import type { Name } from "../name.ts";
 import type { DnsRecord } from "../record.ts";
 import { createDcosZone, type Zone } from "../zone.ts";
-import { findEnclosingZone, type NameData, type ServedZones, Zones } from "../zones.ts";
+import { type ExistenceChange, findEnclosingZone, type NameData, type ServedZones, Zones } from "../zones.ts";
 import { createTable, type WritableTable } from "./tables.ts";
 
 /**
@@ -10,7 +10,9 @@ import { createTable, type WritableTable } from "./tables.ts";
  */
 export class ZoneReplica implements ServedZones {
   readonly #store = new Zones([]);
-  readonly zones = createTable<Zone>();
+  /** The zones that `trackExistence` has not reported yet. */
+  #changedZones: Name[] | undefined;
+  readonly zones = createTable<Zone>((name) => this.#changedZones?.push(name));
   readonly records: WritableTable<readonly DnsRecord[]> = {
     keys: () => this.#store.origins(),
     get: (origin) => this.#store.recordsOf(origin),
@@ -50,6 +52,15 @@ export class ZoneReplica implements ServedZones {
 
   follow(name: Name): boolean {
     return this.#store.follow(name);
+  }
+
+  trackExistence(): () => ExistenceChange | undefined {
+    const takeFromStore = this.#store.trackExistence();
+    this.#changedZones = [...this.zones.keys()];
+    return () => {
+      const name = this.#changedZones?.pop();
+      return name === undefined ? takeFromStore() : { kind: "zone", name, exists: this.zones.get(name) !== undefined };
+    };
   }
 
   #withZone(name: Name, data: NameData | undefined): NameData | undefined {

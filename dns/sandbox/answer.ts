@@ -3,6 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../../lib/scheduling/time-limit.ts";
 import { RCODE, TYPE } from "../codes.ts";
+import type { ContainerSocket } from "../fast/container-socket.ts";
 import { decodeQuery, type Query, readRecord, u16 } from "../message.ts";
 import type { Name } from "../name.ts";
 import type { RecordWaits } from "../record-waits.ts";
@@ -45,6 +46,8 @@ export interface NameSources {
 
 export interface ContainerAnswersOptions extends NameSources {
   readonly client: () => DnsClient;
+  /** Returns the socket whose worker answers some of the container's queries before they reach this class. */
+  readonly fastPath?: () => Pick<ContainerSocket, "publishShortName" | "withdrawShortNames" | "watchLabel"> | undefined;
   /** Queries the runtime's resolver. Returns undefined on failure. */
   readonly relay: (message: Uint8Array, transport: Transport) => Promise<Uint8Array | undefined>;
   /** Lists the subnets of the container's networks that use another driver. */
@@ -131,7 +134,10 @@ export class ContainerAnswers {
     await waits.awaitName(client(), query.name, send, this.#searchDomains);
     const found = this.#lookUp(query);
     if (found !== undefined) return this.#answerShortName(request, found);
-    if (isSingleLabel(query.name)) this.#deniedLabel = query.name;
+    if (isSingleLabel(query.name)) {
+      this.#deniedLabel = query.name;
+      this.#options.fastPath?.()?.watchLabel(query.name);
+    }
     return reply;
   }
 
@@ -166,10 +172,24 @@ export class ContainerAnswers {
 
   #answerShortName(request: Request, found: ShortNameAddresses): Response {
     const probe = found.isLocal ? undefined : this.#probeRuntime(request.query);
-    if (probe === undefined) return encode(request, buildAddressReply(request.query, found));
-    return probe.then((isRuntimeName) =>
-      isRuntimeName ? this.#relay(request) : encode(request, buildAddressReply(request.query, found)),
-    );
+    if (probe === undefined) {
+      this.#publish(request.query.name, found);
+      return encode(request, buildAddressReply(request.query, found));
+    }
+    return probe.then((isRuntimeName) => {
+      if (isRuntimeName) return this.#relay(request);
+      // The name or the container's networks may have changed during the probe.
+      const current = this.#probes.get(request.query.name) === probe ? this.#lookUp(request.query) : undefined;
+      if (current !== undefined) this.#publish(request.query.name, current);
+      return encode(request, buildAddressReply(request.query, found));
+    });
+  }
+
+  /** Lets the worker repeat an answer. If the answer has no local container, it is valid only as long as the probes. */
+  #publish(name: Name, found: ShortNameAddresses): void {
+    const { shortNames, client, fastPath, clock } = this.#options;
+    const lifetimeMs = found.isLocal ? undefined : Math.max(0, this.#probesExpireAt - clock.monotonic());
+    if (shortNames.knows(client())) fastPath?.()?.publishShortName(name, found, lifetimeMs);
   }
 
   /**
@@ -195,6 +215,7 @@ export class ContainerAnswers {
     const { listOtherSubnets, clock } = this.#options;
     if (clock.monotonic() >= this.#probesExpireAt || this.#probes.size >= MAX_PROBES) {
       this.#probes.clear();
+      this.#options.fastPath?.()?.withdrawShortNames();
       this.#otherSubnets = listOtherSubnets();
       this.#probesExpireAt = clock.monotonic() + PROBE_CACHE_MS;
     }

@@ -4,6 +4,7 @@ import { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
 import { pollUntil, sleep } from "../../lib/scheduling/poll.ts";
 import type { Services } from "../../lib/services.ts";
 import type { Transport } from "../respond.ts";
+import type { DnsServer } from "../server.ts";
 import type { DnsClient } from "../short-names.ts";
 import { type AnswerMessage, listenTcp, type TcpServer } from "../tcp.ts";
 import type { SandboxAccess } from "./access.ts";
@@ -16,6 +17,7 @@ const DRAIN_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 10;
 
 export interface SandboxServerOptions extends NameSources, Pick<Services, "log" | "clock"> {
+  readonly cluster: Pick<DnsServer, "serves" | "answer" | "serveContainer">;
   readonly accessSandbox: (id: number) => SandboxAccess;
 }
 
@@ -34,47 +36,53 @@ export interface SandboxControl {
   closeSandbox(id: number): Promise<void>;
 }
 
+export interface SandboxServers extends SandboxControl {
+  /** Makes the workers forget the short names of the selected containers. Call whenever those names may change. */
+  withdrawShortNames(isAffected: (client: DnsClient) => boolean): void;
+}
+
 /** Answers the queries of containers on sockets that a privileged process has opened. */
-export function createSandboxServers(options: SandboxServerOptions): SandboxControl {
+export function createSandboxServers(options: SandboxServerOptions): SandboxServers {
   const limiter = new ConnectionLimiter("container-dns", options.clock);
   const servers = new Map<number, SandboxServer>();
   return {
-    openSandbox: (sandbox) =>
+    openSandbox: async (sandbox) =>
       servers.getOrInsertComputed(sandbox.id, () => new SandboxServer(options, sandbox)).open(limiter),
-    async updateSandbox({ id, client }) {
-      const server = servers.get(id);
-      if (server !== undefined) server.client = client;
-    },
+    updateSandbox: async ({ id, client }) => servers.get(id)?.setClient(client),
     drainSandbox: async (id) => servers.get(id)?.drain(),
     async closeSandbox(id) {
       servers.get(id)?.close();
       servers.delete(id);
     },
+    withdrawShortNames(isAffected) {
+      for (const server of servers.values()) server.withdrawShortNames(isAffected);
+    },
   };
 }
 
 class SandboxServer {
-  client: DnsClient;
+  #client: DnsClient;
   readonly #id: number;
   readonly #options: SandboxServerOptions;
   readonly #access: SandboxAccess;
   readonly #relay: Relay;
   readonly #answers: ContainerAnswers;
-  readonly #udp = new UdpListener((message) => this.#answer(message, "udp"));
   readonly #tcpTurns = new TurnQueue<() => void>((answer) => answer());
+  #udp: UdpListener | undefined;
   #tcp: TcpServer | undefined;
   #pending = 0;
 
   constructor(options: SandboxServerOptions, { id, client }: SandboxClient) {
     const access = options.accessSandbox(id);
-    this.client = client;
+    this.#client = client;
     this.#id = id;
     this.#options = options;
     this.#access = access;
     this.#relay = new Relay({ connect: (transport) => access.connectRelay(transport), clock: options.clock });
     this.#answers = new ContainerAnswers({
       ...options,
-      client: () => this.client,
+      client: () => this.#client,
+      fastPath: () => this.#udp?.socket,
       relay: (message, transport) => this.#relay.exchange(message, transport),
       // The privileged half releases a container first, and may do so while a query is pending.
       listOtherSubnets: () => tryOr(() => access.listOtherSubnets(), []).map((text) => parsePrefix(text)),
@@ -82,24 +90,35 @@ class SandboxServer {
     });
   }
 
-  async open(limiter: ConnectionLimiter): Promise<void> {
+  open(limiter: ConnectionLimiter): void {
     const admit: ConnectionLimiter["admit"] = (_address, close) =>
-      limiter.admit(this.client.addresses[0] ?? `container ${this.#id}`, close);
+      limiter.admit(this.#client.addresses[0] ?? `container ${this.#id}`, close);
     const answer: AnswerMessage = (message) => this.#answerInTurn(message);
     this.#tcp = listenTcp(this.#access.takeListener("tcp"), 0, answer, this.#options.clock, { admit });
-    await this.#udp.listen(this.#access.takeListener("udp"));
+    const fd = this.#access.takeListener("udp");
+    this.#udp = new UdpListener(this.#options.cluster, fd, (message) => this.#answer(message, "udp"));
+  }
+
+  setClient(client: DnsClient): void {
+    this.#client = client;
+    this.#udp?.socket.withdrawShortNames();
+  }
+
+  withdrawShortNames(isAffected: (client: DnsClient) => boolean): void {
+    if (this.#udp?.socket.hasShortNames === true && isAffected(this.#client)) this.#udp.socket.withdrawShortNames();
   }
 
   async drain(): Promise<void> {
     const { clock } = this.#options;
-    // The first pause lets the event loop read the queries that are still in the socket.
-    await sleep(clock, DRAIN_POLL_MS);
-    const isIdle = (): boolean => this.#pending + this.#udp.queued + this.#tcpTurns.length === 0;
-    await pollUntil(clock, DRAIN_TIMEOUT_MS, isIdle, DRAIN_POLL_MS);
+    const deadline = clock.monotonic() + DRAIN_TIMEOUT_MS;
+    // The pause lets the event loop read the queries that are still in the TCP sockets.
+    await Promise.all([sleep(clock, DRAIN_POLL_MS), this.#udp?.socket.flush(DRAIN_TIMEOUT_MS)]);
+    const isIdle = (): boolean => this.#pending + (this.#udp?.queued ?? 0) + this.#tcpTurns.length === 0;
+    await pollUntil(clock, deadline - clock.monotonic(), isIdle, DRAIN_POLL_MS);
   }
 
   close(): void {
-    this.#udp.close();
+    this.#udp?.close();
     this.#tcp?.stop();
     this.#relay.close();
   }

@@ -1,77 +1,58 @@
-import { adoptUdp } from "../../kernel/sockets/adopt.ts";
-import { setDiscarding } from "../../kernel/sockets/options.ts";
+import type { ContainerSocket } from "../fast/container-socket.ts";
+import type { DeferredQuery } from "../fast/query-ring.ts";
+import type { DnsServer } from "../server.ts";
 import type { AnswerMessage } from "../tcp.ts";
 import { TurnQueue } from "./turn-queue.ts";
 
 /** Larger datagrams are dropped, which bounds the queue's memory. Real queries have under 500 bytes. */
 const MAX_QUERY_BYTES = 1500;
 
-interface Datagram {
-  readonly message: Uint8Array;
-  readonly port: number;
-  readonly address: string;
-}
-
 /**
- * Serves DNS over UDP on the main thread, with a bounded share of each event loop iteration. Bun reads a socket until
- * it is empty, so a flood would block the loop. While the queue is full, the kernel therefore discards new queries.
+ * Serves DNS over UDP in one container. A worker reads the socket, and the queries that it cannot answer get a bounded
+ * share of each event loop iteration. While their queue is full, the kernel discards new queries.
  */
 export class UdpListener {
+  readonly socket: ContainerSocket;
   readonly #answer: AnswerMessage;
-  readonly #queue = new TurnQueue<Datagram>(
-    (datagram) => this.#serve(datagram),
+  readonly #queue = new TurnQueue<DeferredQuery>(
+    (query) => this.#serve(query),
     () => this.#setDiscarding(false),
   );
-  #socket: Bun.udp.Socket<"uint8array"> | undefined;
-  #fd = -1;
   #isDiscarding = false;
 
-  constructor(answer: AnswerMessage) {
+  /** Takes ownership of a bound socket. */
+  constructor(server: Pick<DnsServer, "serveContainer">, fd: number, answer: AnswerMessage) {
     this.#answer = answer;
+    this.socket = server.serveContainer(fd, (query) => this.#receive(query));
   }
 
   get queued(): number {
     return this.#queue.length;
   }
 
-  /** Takes ownership of a bound socket. */
-  async listen(fd: number): Promise<void> {
-    this.#fd = fd;
-    this.#socket = await adoptUdp(fd, {
-      data: (_socket, message, port, address) => this.#receive({ message, port, address }),
-      // An ICMP error concerns one client, and the socket remains usable.
-      error() {},
-    });
-  }
-
   close(): void {
     this.#queue.clear();
-    this.#socket?.close();
-    this.#socket = undefined;
+    this.socket.close();
   }
 
-  #receive(datagram: Datagram): void {
-    if (datagram.message.length > MAX_QUERY_BYTES) return;
-    if (!this.#queue.add(datagram)) this.#setDiscarding(true);
+  #receive(query: DeferredQuery): void {
+    if (query.message.length > MAX_QUERY_BYTES) return;
+    if (!this.#queue.add(query)) this.#setDiscarding(true);
   }
 
-  #serve(datagram: Datagram): void {
-    const reply = this.#answer(datagram.message);
-    if (reply instanceof Promise) void reply.then((message) => this.#send(message, datagram));
-    else this.#send(reply, datagram);
+  #serve({ message, source }: DeferredQuery): void {
+    const reply = this.#answer(message);
+    if (reply instanceof Promise) void reply.then((late) => this.#send(late, source));
+    else this.#send(reply, source);
   }
 
   #setDiscarding(isDiscarding: boolean): void {
-    if (this.#socket === undefined || isDiscarding === this.#isDiscarding) return;
+    if (isDiscarding === this.#isDiscarding) return;
     this.#isDiscarding = isDiscarding;
-    setDiscarding(this.#fd, isDiscarding);
+    this.socket.setDiscarding(isDiscarding);
   }
 
-  #send(reply: Uint8Array | undefined, { port, address }: Datagram): void {
-    try {
-      if (reply !== undefined) this.#socket?.send(reply, port, address);
-    } catch {
-      // The container's firewall rejected the reply. The client times out, as with any lost datagram.
-    }
+  #send(reply: Uint8Array | undefined, to: Uint8Array): void {
+    if (reply !== undefined) this.socket.send(reply, to);
   }
 }

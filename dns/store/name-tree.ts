@@ -86,6 +86,10 @@ export class NameTree {
     return this.#index.map((node) => this.nameOf(node));
   }
 
+  nodes(): Generator<number> {
+    return this.#index.map((node) => node);
+  }
+
   #internParent(name: Name): number {
     const cached = this.#parents.get(name);
     if (cached !== undefined) return cached;

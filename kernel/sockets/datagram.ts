@@ -64,6 +64,11 @@ export function closeDatagram(fd: number): void {
   trySystemCall("close", fd);
 }
 
+/** Returns true if a datagram waits to be read, and leaves it in the queue. */
+export function hasQueuedDatagram(fd: number): boolean {
+  return trySystemCall("recvfrom", fd, null, 0, MSG.PEEK | MSG.DONTWAIT, null) >= 0;
+}
+
 /** Returns a socket's local port. */
 export function readLocalPort(fd: number): number {
   const address = new Uint8Array(SOCKADDR_BYTES);

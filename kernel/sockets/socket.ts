@@ -36,7 +36,7 @@ export const SO = {
   NETNS_COOKIE: 71,
 } as const;
 
-export const MSG = { TRUNC: 0x20, DONTWAIT: 0x40, NOSIGNAL: 0x4000, WAITFORONE: 0x10000 } as const;
+export const MSG = { PEEK: 2, TRUNC: 0x20, DONTWAIT: 0x40, NOSIGNAL: 0x4000, WAITFORONE: 0x10000 } as const;
 
 /** Size of struct sockaddr_in6, which is also enough for sockaddr_in. */
 export const SOCKADDR_BYTES = 28;

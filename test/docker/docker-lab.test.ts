@@ -14,7 +14,7 @@ import { eventually, mountsWith } from "../support/lab/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import { describeDockers } from "../support/machine/docker-engines.ts";
 import { imageScript, nameServer } from "../support/machine/image.ts";
-import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
 const ADDRESSES = '{{with index .NetworkSettings.Networks "dcos"}}{{.IPAddress}} {{.GlobalIPv6Address}}{{end}}';
@@ -353,6 +353,7 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
     const dockerAddress = (host: number) => members.find(({ name }) => name === `docker${host}`)?.addresses[0] ?? "";
     const resolvesRemote = () => eventually(HANG_MS, () => lookUp("docker2"), includes(dockerAddress(2)));
     const includes = (address: string) => (text: string) => text.split("\n").includes(`Address: ${address}`);
+    const LOOKUPS = 20;
     const MARKER = ["sleep", "86399"];
     before(() => docker(1, "exec", "--detach", "docker1", ...MARKER));
 
@@ -368,6 +369,30 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
       const options = ["--rm", "--network", "dcos", "--dns-search", "lan.test"];
       const output = await docker(1, "run", ...options, IMAGE, "busybox", "wget", "-qO-", "http://docker2");
       expect(output).to.equal("docker2");
+    });
+
+    it("come from a worker thread, like existing and missing cluster names, and follow changes", async () => {
+      const task = "quick.docker.containerip.dcos.thisdcos.directory";
+      const countFastAnswers = async (): Promise<number> => {
+        const metrics = await onHost(1, "curl", "-sSf", "http://127.0.0.1:62080/metrics");
+        return Number(/^dcos_net_dns_fast_answers_total (\d+)/m.exec(metrics)?.[1]);
+      };
+      const expectFast = (name: string, line: string) =>
+        retry(async () => {
+          const before = await countFastAnswers();
+          const script = `for i in $(busybox seq ${LOOKUPS}); do busybox nslookup -type=a ${name}.; done; true`;
+          const output = await onHost(1, "docker", "exec", "docker1", "sh", "-c", script);
+          expect(output.split(line)).to.have.length(LOOKUPS + 1);
+          expect((await countFastAnswers()) - before, name).to.be.at.least(LOOKUPS);
+        });
+      await expectFast(task, "NXDOMAIN");
+      const options = ["--name", "quick", "--label", "dcos.task=quick", "--network", "dcos"];
+      await docker(2, "run", "--detach", ...options, IMAGE, "sleep", "1000");
+      const [address = ""] = (await docker(2, "inspect", "--format", ADDRESSES, "quick")).split(" ");
+      for (const name of [task, "quick"]) await expectFast(name, `Address: ${address}\n`);
+      await docker(2, "rm", "--force", "quick");
+      await expectFast(task, "NXDOMAIN");
+      await retry(async () => expect(await lookUp("quick")).to.not.satisfy(includes(address)));
     });
 
     itAtFullLevel("resolve without the agent, and fall back to Docker's resolver without the DNS process", async () => {

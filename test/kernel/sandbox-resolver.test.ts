@@ -19,17 +19,19 @@ import {
 } from "../../dns/sandbox/resolver.ts";
 import { createSandboxServers } from "../../dns/sandbox/servers.ts";
 import { QUERIES_PER_TURN } from "../../dns/sandbox/turn-queue.ts";
+import { DnsServer } from "../../dns/server.ts";
 import { listenTcp } from "../../dns/tcp.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
+import { openContainerSocket } from "../support/dns/loopback-containers.ts";
 import { decoded, queryBytes } from "../support/dns/messages.ts";
-import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../support/dns/sandbox-names.ts";
+import { CLUSTER_NAME, clusterZones, containerFact, nameSources, summarize } from "../support/dns/sandbox-names.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { type Namespace, Namespaces } from "../support/kernel/namespaces.ts";
 import { needsRoot } from "../support/needs-root.ts";
-import { TEST_LIMIT_MS, until } from "../support/wait.ts";
+import { HANG_MS, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const ADDRESS = "127.0.0.11";
 const FACTS = [
@@ -61,8 +63,16 @@ describe("the resolver inside a network namespace", function () {
   let namespaces: Namespaces;
   let undo: (() => unknown)[];
   let problem: string | undefined;
+  let server: DnsServer | undefined;
 
-  before(needsRoot);
+  before(async function () {
+    needsRoot.call(this);
+    const options = { listen: [], authority: { aliases: [] }, forward: undefined, workers: 1, tableBytes: 1 << 20 };
+    server = new DnsServer({ ...options, zones: clusterZones(), clock: systemClock, log });
+    // A starting worker opens descriptors, which the tests must not count.
+    await server.serveContainer(openContainerSocket().fd, () => {}).flush(HANG_MS);
+  });
+  after(() => server?.stop());
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "sandbox-"));
     namespaces = new Namespaces(kernel, directory);
@@ -78,8 +88,9 @@ describe("the resolver inside a network namespace", function () {
 
   function startResolver(changes: Partial<SandboxResolverOptions> = {}, names = nameSources(FACTS)): SandboxResolver {
     const accessSandbox = (id: number) => resolver.accessSandbox(id);
+    const cluster = { ...names.cluster, serveContainer: (server ?? expect.fail()).serveContainer.bind(server) };
     const resolver: SandboxResolver = new SandboxResolver({
-      servers: createSandboxServers({ ...names, accessSandbox, clock: changes.clock ?? systemClock, log }),
+      servers: createSandboxServers({ ...names, cluster, accessSandbox, clock: changes.clock ?? systemClock, log }),
       table: containerTable("a"),
       kernel,
       clock: systemClock,
@@ -105,7 +116,7 @@ describe("the resolver inside a network namespace", function () {
   async function furnish({ kernel: inner }: Namespace) {
     inner.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     const tcp = inner.enter(() => listenTcp(ADDRESS, 53, answerAsRuntime));
-    const server = await inner.enter(() =>
+    const udp = await inner.enter(() =>
       Bun.udpSocket({
         hostname: ADDRESS,
         port: 53,
@@ -126,7 +137,7 @@ describe("the resolver inside a network namespace", function () {
         socket: { data: (_socket, reply) => waiting.get(reply.readUInt16BE(0))?.(summarize(reply)) },
       }),
     );
-    undo.push(() => [client.close(), server.close(), tcp.stop()]);
+    undo.push(() => [client.close(), udp.close(), tcp.stop()]);
     return {
       udp: (name: string) =>
         new Promise<string>((resolve) => {
@@ -247,28 +258,34 @@ describe("the resolver inside a network namespace", function () {
     resolver.detach("one-red");
   });
 
-  it("serves other containers during a flood, and the flooding container afterwards", async () => {
-    const loud = namespaces.open("loud");
-    const [one, two] = [await furnish(loud), await furnish(namespaces.open("two"))];
-    await startResolver().attachAll([endpoint("loud", "red"), endpoint("two", "blue")]);
-    const script = `
+  for (const [thread, query] of [
+    ["a worker", queryBytes("db", "A")],
+    ["the main thread", queryBytes(CLUSTER_NAME, "ANY")],
+  ] as const) {
+    it(`serves other containers during a flood of ${thread}, and the flooding container afterwards`, async () => {
+      const loud = namespaces.open("loud");
+      const [one, two] = [await furnish(loud), await furnish(namespaces.open("two"))];
+      await startResolver().attachAll([endpoint("loud", "red"), endpoint("two", "blue")]);
+      const script = `
       const socket = await Bun.udpSocket({ connect: { hostname: "${ADDRESS}", port: 53 } });
-      const batch = Array(256).fill(Uint8Array.of(${queryBytes("db", "A").join()}));
+      const batch = Array(256).fill(Uint8Array.of(${query.join()}));
       for (let round = 0; ; round++) socket.sendMany(batch) && round === 20 && console.log("flooding");`;
-    const flood = loud.kernel.enter(() => Bun.spawn([process.execPath, "-e", script]));
-    undo.push(() => flood.kill());
-    await flood.stdout.getReader().read();
-    for (let count = 0; count < 200; count++) expect(await two.udp("db")).to.equal("NOERROR 10.2.2.2");
-    flood.kill();
-    await flood.exited;
-    let reply: string | undefined;
-    await until(() => {
-      void one.udp("db").then((text) => {
-        reply = text;
-      });
-      return reply === "NOERROR 10.1.2.2";
-    }, "the flooding container gets answers again");
-  });
+      const flood = loud.kernel.enter(() => Bun.spawn([process.execPath, "-e", script]));
+      undo.push(() => flood.kill());
+      await flood.stdout.getReader().read();
+      for (let count = 0; count < 100; count++)
+        expect([await two.udp("db"), await two.udp("a.test")]).to.deep.equal(["NOERROR 10.2.2.2", RUNTIME_ANSWER]);
+      flood.kill();
+      await flood.exited;
+      let reply: string | undefined;
+      await until(() => {
+        void one.udp("db").then((text) => {
+          reply = text;
+        });
+        return reply === "NOERROR 10.1.2.2";
+      }, "the flooding container gets answers again");
+    });
+  }
 
   it("lets other work run between the queries that a container pipelines over TCP", async () => {
     const { kernel: inner } = namespaces.open("loud");

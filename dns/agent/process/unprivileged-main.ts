@@ -6,7 +6,7 @@ import { systemClock as clock } from "../../../lib/clock.ts";
 import { messageOf, stackOf } from "../../../lib/error.ts";
 import { releaseMemory, scheduleRelease } from "../../../lib/host/memory-release.ts";
 import { createLog } from "../../../lib/log.ts";
-import { preloadWorker } from "../../fast/workers.ts";
+import { preloadWorker } from "../../fast/worker-thread.ts";
 import { CHANNEL_SOCKET, Channel, type Implementation, type ServerMethods } from "../../process/channel.ts";
 import { DnsService, type ServiceEnvironment } from "../../process/service.ts";
 import type { Update } from "../../process/tables.ts";

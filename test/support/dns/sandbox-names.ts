@@ -2,6 +2,7 @@ import { RecordWaits } from "../../../dns/record-waits.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { NameSources } from "../../../dns/sandbox/answer.ts";
 import { ShortNames } from "../../../dns/short-names.ts";
+import type { Zones } from "../../../dns/zones.ts";
 import type { EndpointFact } from "../../../facts/fact.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { decoded, localZones } from "./messages.ts";
@@ -14,10 +15,16 @@ export function containerFact(owner: string, name: string, overlay: string, ...a
   return { kind: "endpoint", owner, body } as unknown as EndpointFact;
 }
 
-/** Returns the names of node `n1`: the containers on closed networks, and a zone in which `CLUSTER_NAME` is 11.0.0.1. */
-export function nameSources(facts: readonly EndpointFact[]): NameSources & { readonly shortNames: ShortNames } {
+/** Returns zones in which `CLUSTER_NAME` is 11.0.0.1. */
+export function clusterZones(): Zones {
   const zones = localZones();
   zones.put("test", [{ name: CLUSTER_NAME, ttl: 5, data: { type: "A", address: "11.0.0.1" } }]);
+  return zones;
+}
+
+/** Returns the names of node `n1`: the containers on closed networks, and {@link clusterZones}. */
+export function nameSources(facts: readonly EndpointFact[]): NameSources & { readonly shortNames: ShortNames } {
+  const zones = clusterZones();
   const shortNames = new ShortNames(
     { self: "n1", isClosed: () => true },
     facts.map((fact) => [fact.body.id, fact]),

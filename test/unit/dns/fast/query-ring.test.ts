@@ -54,6 +54,14 @@ describe("the query ring", () => {
     expect(put(queries, queryOf(0, MAX_LENGTH))).to.equal(true);
   });
 
+  it("gives each socket a share, which a drain renews", () => {
+    const queries = new QueryRing();
+    while (queries.claim(7, MAX_LENGTH)) expect(put(queries, queryOf(7, MAX_LENGTH))).to.equal(true);
+    expect([queries.claim(8, MAX_LENGTH), put(queries, queryOf(8, MAX_LENGTH))]).to.deep.equal([true, true]);
+    expect([...queries.take()]).to.have.length(16);
+    expect(queries.claim(7, MAX_LENGTH)).to.equal(true);
+  });
+
   it("requests only one wakeup until it is drained", () => {
     const queries = new QueryRing();
     put(queries, queryOf(1, 40));
