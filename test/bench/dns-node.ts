@@ -17,7 +17,6 @@ const LOAD: Load = { seconds: 2, sockets: 8, inFlight: 160 };
 const MAX_ADDED_MB = 15;
 /** Both processes release their start-up memory after 30 s. */
 const SETTLE_MS = 45_000;
-/** A worker thread answers for existing names, and the main thread for missing ones. */
 const KINDS = { existing: "task", missing: "missing" } as const;
 
 interface Node {

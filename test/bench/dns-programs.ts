@@ -23,8 +23,14 @@ export const PROGRAMS: readonly Program[] = [
   { name: "coredns", command: COREDNS.path, start: startCoreDnsLocal, forward: startCoreDnsForward },
 ];
 
-/** Starts Knot with one UDP worker and a zone of `names` records. */
-export function startKnot(directory: string, port: number, names: number, ttl = 5): Bun.Subprocess {
+/** Starts Knot with one UDP worker and a zone of `names` records. `enter` is the prefix of the command. */
+export function startKnot(
+  directory: string,
+  port: number,
+  names: number,
+  ttl = 5,
+  enter: readonly string[] = [],
+): Bun.Subprocess {
   const configuration = `
 server:
     rundir: "${directory}"
@@ -40,7 +46,7 @@ zone:
     zonefile-sync: -1
     journal-content: none
 `;
-  return spawnQuietly("knotd", "-c", writeConfig(directory, "knot.conf", configuration));
+  return spawnQuietly(...enter, "knotd", "-c", writeConfig(directory, "knot.conf", configuration));
 }
 
 /** Starts single-threaded Unbound as a caching forwarder. */

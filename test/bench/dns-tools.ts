@@ -50,13 +50,16 @@ export async function startDnsServer(...given: readonly (string | number)[]): Pr
   return { server, port: Number(await line()), line };
 }
 
-/** Runs dnsperf once. `server` is the server's process or processes, and `enter` the prefix of the command. */
+/**
+ * Runs dnsperf once. `server` is the server's process or processes, and `enter` the prefix of the command. If `rcode` is
+ * given, throws unless all responses have it.
+ */
 export async function runDnsperf(
   queries: string,
   port: number,
   server: number | readonly number[],
   load = PIPELINED,
-  { address = "127.0.0.1", enter = [] as readonly string[] } = {},
+  { address = "127.0.0.1", enter = [] as readonly string[], rcode = "" } = {},
 ): Promise<Run> {
   const readCpuMs = (): number => [server].flat().reduce((sum, pid) => sum + cpuTimeMs(pid), 0);
   const before = readCpuMs();
@@ -69,6 +72,7 @@ export async function runDnsperf(
   const completed = Number(/Queries completed:\s+(\d+)/.exec(report)?.[1] ?? 0);
   const rate = Number(/Queries per second:\s+([\d.]+)/.exec(report)?.[1] ?? 0);
   if (completed === 0 || rate === 0) throw new Error(`dnsperf completed no queries: ${report}`);
+  if (rcode !== "" && !report.includes(` ${rcode} ${completed} (`)) throw new Error(`expected ${rcode}: ${report}`);
   return { elapsed: 1e6 / rate, processor: (readCpuMs() - before) / (completed / 1000) };
 }
 
