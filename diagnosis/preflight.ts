@@ -8,6 +8,7 @@ import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from
 import type { Kernel } from "../kernel/kernel.ts";
 import { ScratchNamespaces } from "../kernel/netns/scratch.ts";
 import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../kernel/netns/trial-network.ts";
+import { AGENT_TABLE } from "../kernel/packet-path/identifiers.ts";
 import { tryDataplane } from "../l4lb/agent/trial.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../l4lb/dataplanes/nftables.ts";
@@ -68,7 +69,7 @@ const OVERLAY_CHECKS: readonly Check[] = [
     required: true,
     remedy: "use a kernel with CONFIG_IP_MULTIPLE_TABLES",
     attempt: (kernel) =>
-      kernel.apply([{ do: "rule.add", rule: { family: 4, from: parsePrefix("192.0.2.0/24"), table: 42 } }]),
+      kernel.apply([{ do: "rule.add", rule: { family: 4, from: parsePrefix("192.0.2.0/24"), table: AGENT_TABLE } }]),
   },
   {
     name: "IPv4 forwarding",

@@ -1,11 +1,6 @@
 import type { Ip, Prefix } from "../lib/address.ts";
 import type { FdbEntry, Link, Neighbor, Route, Rule } from "./kernel.ts";
-
-/** Routing table for traffic from containers to other nodes' underlay addresses. DC/OS uses the same number. */
-export const AGENT_TABLE = 42;
-/** Routing table for the routes that bypass the tunnel. */
-export const DIRECT_TABLE = 4171;
-export const MAIN_TABLE = 254;
+import { MAIN_TABLE } from "./packet-path/identifiers.ts";
 
 /**
  * The keys in this file match desired kernel objects to observed objects. A pass with 4,000 peers builds 20,000 keys,

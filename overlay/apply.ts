@@ -4,7 +4,7 @@ import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "../cni/managed-files.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
-import { MAIN_TABLE } from "../kernel/object-keys.ts";
+import { MAIN_TABLE } from "../kernel/packet-path/identifiers.ts";
 import { readRouteVersion } from "../kernel/routing/route-version.ts";
 import type { Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";

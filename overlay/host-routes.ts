@@ -1,5 +1,6 @@
 import type { Route } from "../kernel/kernel.ts";
-import { AGENT_TABLE, MAIN_TABLE, metricOfRoute, routeKey } from "../kernel/object-keys.ts";
+import { metricOfRoute, routeKey } from "../kernel/object-keys.ts";
+import { AGENT_TABLE, MAIN_TABLE } from "../kernel/packet-path/identifiers.ts";
 import { contains, formatIp, formatPrefix, networkPrefix, overlaps } from "../lib/address.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { type DesiredState, KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "./table.ts";

@@ -1,5 +1,5 @@
 import type { Kernel, Link, LinkAddress, Route, StepwiseReader } from "../kernel/kernel.ts";
-import { AGENT_TABLE, MAIN_TABLE } from "../kernel/object-keys.ts";
+import { AGENT_TABLE, MAIN_TABLE } from "../kernel/packet-path/identifiers.ts";
 import { runSteps, type Steps } from "../lib/scheduling/steps.ts";
 import type { KernelState, PeerState } from "./plan.ts";
 import { type DesiredState, ROUTE_PROTOCOL } from "./table.ts";

@@ -13,7 +13,8 @@ import type {
   Rule,
   VxlanSpec,
 } from "../kernel/kernel.ts";
-import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
+import { addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
+import { AGENT_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
 import { equalIp, firstAddress, hostPrefix, sameIp } from "../lib/address.ts";
 import { runSteps, type Steps } from "../lib/scheduling/steps.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
@@ -27,7 +28,6 @@ import {
   OVER_IPV6,
   OWNER_ALIAS,
   ROUTE_PROTOCOL,
-  RULE_PRIORITY,
   type Sysctl,
 } from "./table.ts";
 
@@ -77,7 +77,7 @@ export interface Plan {
  * - routes in the main table and table 42 that have ROUTE_PROTOCOL or use the tunnel device, except kernel routes;
  * - permanent neighbors and all FDB entries on the tunnel device;
  * - addresses on the tunnel device and managed bridges, except link-local addresses;
- * - rules for table 42 at RULE_PRIORITY;
+ * - rules for table 42 at RULE_PRIORITIES.overlay;
  * - VXLAN devices and empty bridges that have OWNER_ALIAS;
  * - the isolation table.
  * The scope of the desired state can exclude bridges and the entries of unknown peers.
@@ -317,7 +317,7 @@ function planRules(desired: DesiredState, observed: KernelState): Operation[] {
     const key = ruleKey(rule);
     const needed = desired.rules.has(key) && !present.has(key);
     present.add(key);
-    if (needed || rule.table !== AGENT_TABLE || rule.priority !== RULE_PRIORITY) continue;
+    if (needed || rule.table !== AGENT_TABLE || rule.priority !== RULE_PRIORITIES.overlay) continue;
     operations.push({ do: "rule.delete", rule });
   }
   const additions = [...desired.rules].flatMap(([key, rule]): Operation[] =>

@@ -1,11 +1,9 @@
 import type { Kernel, Operation, Rule } from "../kernel/kernel.ts";
-import { AGENT_TABLE, MAIN_TABLE, ruleKey } from "../kernel/object-keys.ts";
+import { ruleKey } from "../kernel/object-keys.ts";
+import { AGENT_TABLE, MAIN_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
 import { listUnreachableRoutes } from "./observe.ts";
 import { isOwnLink } from "./plan.ts";
-import { KERNEL_PROTOCOL, RULE_PRIORITY } from "./table.ts";
-
-/** The priority of the kernel's rule for the main table. */
-const MAIN_RULE_PRIORITY = 32_766;
+import { KERNEL_PROTOCOL } from "./table.ts";
 
 /**
  * Returns a tunnel that the agent managed in the DC/OS mode to the DC/OS daemon, without interrupting traffic. Removes
@@ -52,15 +50,15 @@ function resetTunnel(kernel: Kernel, dev: string): void {
 }
 
 function isOwnRule({ table, priority }: Rule): boolean {
-  return table === AGENT_TABLE && priority === RULE_PRIORITY;
+  return table === AGENT_TABLE && priority === RULE_PRIORITIES.overlay;
 }
 
 /** Adds a copy of the rule at the priority that the kernel would choose if the agent's rules did not exist. */
 function addDcosRule(kernel: Kernel, rule: Rule): void {
   const others = kernel.rules(4).filter((each) => !isOwnRule(each));
   if (others.some((each) => ruleKey(each) === ruleKey(rule))) return;
-  const next = Math.min(MAIN_RULE_PRIORITY, ...others.flatMap(({ priority }) => priority || [])) - 1;
+  const next = Math.min(RULE_PRIORITIES.main, ...others.flatMap(({ priority }) => priority || [])) - 1;
   // The copy must not look like one of the agent's rules.
-  const priority = next === RULE_PRIORITY ? next - 1 : next;
+  const priority = next === RULE_PRIORITIES.overlay ? next - 1 : next;
   kernel.apply([{ do: "rule.add", rule: { ...rule, priority, protocol: KERNEL_PROTOCOL } }]);
 }

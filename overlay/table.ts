@@ -12,7 +12,8 @@ import { createExclusionLister, listRanges, listRuleSources } from "../cluster/n
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
 import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
-import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
+import { addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
+import { AGENT_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
 import {
   type Family,
   firstAddress,
@@ -46,8 +47,6 @@ export const ROUTE_PROTOCOL = 171;
 export const DCOS_ROUTE_PROTOCOL = 3;
 /** RTPROT_KERNEL, used for connected routes and policy rules. */
 export const KERNEL_PROTOCOL = 2;
-/** The priority that marks managed policy rules. Precedes the main table's rule (32766). */
-export const RULE_PRIORITY = 32_042;
 /** Alias prefix of every created or adopted link. */
 export const OWNER_ALIAS = "dcos-net overlay";
 export const IPV4_FORWARDING = "net/ipv4/ip_forward";
@@ -355,7 +354,7 @@ function addRule(draft: StateMaps, from: Prefix, { isTunnelOnly }: OverlayScope)
     family: from.ip.family,
     from,
     table: AGENT_TABLE,
-    ...(isTunnelOnly ? {} : { priority: RULE_PRIORITY }),
+    ...(isTunnelOnly ? {} : { priority: RULE_PRIORITIES.overlay }),
     protocol: KERNEL_PROTOCOL,
   };
   draft.rules.set(ruleKey(rule), rule);

@@ -1,7 +1,8 @@
 import type { Cluster, ClusterNode, Overlay } from "../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../cluster/networks/subnet.ts";
 import type { Operation } from "../kernel/kernel.ts";
-import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
+import { addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
+import { AGENT_TABLE } from "../kernel/packet-path/identifiers.ts";
 import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { isEncryptedPeer } from "./encryption/routing.ts";

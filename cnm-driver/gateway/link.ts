@@ -1,4 +1,5 @@
 import type { Kernel, Link, Route, Rule } from "../../kernel/kernel.ts";
+import { CONTAINER_RULE_PRIORITIES, DRAIN_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { SocketDiag } from "../../kernel/sockets/diag.ts";
 import { equalIp, hostPrefix, type Ip, parsePrefix } from "../../lib/address.ts";
 import { tryOr } from "../../lib/error.ts";
@@ -7,8 +8,6 @@ import { GATEWAY_NETWORK } from "./network.ts";
 const DEFAULT_ROUTE = { 4: parsePrefix("0.0.0.0/0"), 6: parsePrefix("::/0") } as const;
 /** Higher than Docker's metrics, because Docker fails if its own default route already exists. */
 const METRIC = { 4: 100, 6: 1100 } as const;
-/** The routing table, and the rule's priority, for the connections that started on the link. */
-const DRAIN_TABLE = 32_170;
 
 /** A container's link to Docker's gateway network. */
 export interface GatewayLink {
@@ -88,5 +87,5 @@ export function finishDraining(
 }
 
 function buildDrainRule(address: Ip): Rule {
-  return { family: 4, from: hostPrefix(address), table: DRAIN_TABLE, priority: DRAIN_TABLE };
+  return { family: 4, from: hostPrefix(address), table: DRAIN_TABLE, priority: CONTAINER_RULE_PRIORITIES.gatewayDrain };
 }

@@ -1,4 +1,5 @@
 import type { Kernel, Route } from "../../kernel/kernel.ts";
+import { CONTAINER_RULE_PRIORITIES, RIVAL_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { type Family, hostPrefix, type Ip } from "../../lib/address.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import type { EngineEndpoint } from "../engine.ts";
@@ -9,8 +10,6 @@ import type { EngineEndpoint } from "../engine.ts";
 const DOCKER_METRIC = { 4: 0, 6: 1024 } as const;
 /** Higher than the driver's metrics. The route takes effect again if the driver's networks are disconnected. */
 const DEMOTED_METRIC = { 4: 200, 6: 1200 } as const;
-/** The routing table, and the rule's priority, for the connections that use the rival's address. */
-const RIVAL_TABLE = 32_171;
 
 /** The properties by which Docker orders a container's networks. */
 export interface Candidate extends Pick<EngineEndpoint, "network" | "priority" | "hasIpv6"> {
@@ -45,7 +44,10 @@ export function demoteRival(container: Kernel, dev: string, family: Family): voi
   container.apply([
     ...earlier.map((rule) => ({ do: "rule.delete", rule }) as const),
     ...own.map((each) => ({ do: "route.replace", route: { ...each, table: RIVAL_TABLE } }) as const),
-    { do: "rule.add", rule: { family, from: hostPrefix(address), table: RIVAL_TABLE, priority: RIVAL_TABLE } },
+    {
+      do: "rule.add",
+      rule: { family, from: hostPrefix(address), table: RIVAL_TABLE, priority: CONTAINER_RULE_PRIORITIES.gatewayRival },
+    },
     { do: "route.replace", route: { ...route, priority: DEMOTED_METRIC[family] } },
     { do: "route.delete", route },
   ]);

@@ -1,7 +1,7 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { DIRECT_TABLE, MAIN_TABLE } from "../../kernel/object-keys.ts";
+import { DIRECT_TABLE, MAIN_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { readFib } from "../../kernel/routing/fib.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/routing/route-lookup.ts";
 import { formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";

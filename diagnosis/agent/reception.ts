@@ -1,13 +1,13 @@
 import { programInfoById } from "../../kernel/bpf/program.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { readLinkFlags } from "../../kernel/links/state.ts";
+import { LOCAL_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { decideRoute, readFib } from "../../kernel/routing/fib.ts";
 import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
 import type { Observations } from "../observations.ts";
 
-const LOCAL_TABLE = 255;
 const LOOPBACK_INDEX = 1;
 
 type Reception = Pick<Observations, "undeliveredAddresses" | "uplinkProgram">;

@@ -1,5 +1,6 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { PortRedirect } from "../../kernel/nft/port-redirect.ts";
+import { MARKS } from "../../kernel/packet-path/identifiers.ts";
 import { readLocalPort } from "../../kernel/sockets/datagram.ts";
 import { SocketDiag } from "../../kernel/sockets/diag.ts";
 import { bindSocket, connectMarked, openSocket } from "../../kernel/sockets/options.ts";
@@ -12,8 +13,6 @@ import type { DnsClient } from "../short-names.ts";
 import { DOCKER_RESOLVER, type SandboxAccess } from "./access.ts";
 import type { SandboxControl } from "./servers.ts";
 
-/** Marks relayed queries, so that the redirect lets them pass. */
-const RELAY_MARK = 0xdc050035;
 /** A container controls the number of its addresses and sockets. */
 const MAX_LISTED = 256;
 
@@ -53,7 +52,7 @@ export class Sandbox implements SandboxAccess {
     // The redirect does not wait for the server, because the sockets queue a starting container's first queries.
     this.#inner.enter(() => {
       const to = { udp: this.#listen("udp"), tcp: this.#listen("tcp") };
-      this.#redirect = new PortRedirect({ table, ...DOCKER_RESOLVER, to, bypassMark: RELAY_MARK });
+      this.#redirect = new PortRedirect({ table, ...DOCKER_RESOLVER, to, bypassMark: MARKS.dnsRelay });
     });
     await servers.openSandbox({ id: this.id, client: this.#client() });
   }
@@ -86,7 +85,7 @@ export class Sandbox implements SandboxAccess {
   }
 
   connectRelay(transport: Transport): number {
-    return this.#inner.enter(() => connectMarked(transport, DOCKER_RESOLVER.ip, DOCKER_RESOLVER.port, RELAY_MARK));
+    return this.#inner.enter(() => connectMarked(transport, DOCKER_RESOLVER.ip, DOCKER_RESOLVER.port, MARKS.dnsRelay));
   }
 
   listOtherSubnets(): string[] {

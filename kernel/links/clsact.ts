@@ -2,6 +2,7 @@ import { fromCString } from "../../lib/formats/bytes.ts";
 import type { Kernel, Link } from "../kernel.ts";
 import { type Attributes, MessageWriter, readAttributes, readU32 } from "../netlink/attribute.ts";
 import { NETLINK_ROUTE, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "../netlink/netlink.ts";
+import { TC_HANDLES } from "../packet-path/identifiers.ts";
 
 /** Constants from linux/rtnetlink.h, linux/pkt_sched.h and linux/pkt_cls.h. */
 const RTM = { newQdisc: 36, deleteQdisc: 37, getQdisc: 38, newFilter: 44, deleteFilter: 45, getFilter: 46 } as const;
@@ -14,8 +15,7 @@ const CLSACT_HANDLE = 0xffff0000;
 /** ETH_P_ALL in network byte order. */
 const ALL_PROTOCOLS = 0x0300;
 
-/** The upper half of a filter's handle names the part of dcos-net that manages the filter. */
-export const FIRST_HANDLE = { rangeFilter: 0xdc050000, flowCache: 0xdc060000 } as const;
+export const FIRST_HANDLE = TC_HANDLES;
 
 export type Direction = "ingress" | "egress";
 export const DIRECTIONS: readonly Direction[] = ["ingress", "egress"];
@@ -31,7 +31,7 @@ export interface FilterId {
 
 export interface Filter extends FilterId {
   /** Undefined for the filters of other programs. */
-  readonly owner: keyof typeof FIRST_HANDLE | undefined;
+  readonly owner: keyof typeof TC_HANDLES | undefined;
   /** The {@link TCA_BPF} attributes of a managed filter. */
   readonly options: Attributes;
 }
@@ -114,7 +114,7 @@ export function encodeFilterDelete(link: LinkId, filter: FilterId): Uint8Array {
 }
 
 function findOwner(handle: number): Filter["owner"] {
-  return (["rangeFilter", "flowCache"] as const).find((owner) => FIRST_HANDLE[owner] >>> 16 === handle >>> 16);
+  return (["rangeFilter", "flowCache"] as const).find((owner) => TC_HANDLES[owner] >>> 16 === handle >>> 16);
 }
 
 function readKind(attributes: Attributes): string {

@@ -8,16 +8,15 @@ import {
   encodeClsactDelete,
   encodeFilter,
   encodeFilterDelete,
-  FIRST_HANDLE,
   type Filter,
   type LinkId,
   listFilters,
   TCA_BPF,
   withRouteSocket,
 } from "../links/clsact.ts";
+import { TC_HANDLES, TC_PRIORITIES } from "../packet-path/identifiers.ts";
 import { compileClassic } from "./program.ts";
 
-const PRIORITY = 42;
 /** Keeps a program within the buffer of MessageWriter. */
 const RANGES_PER_FILTER = 32;
 
@@ -44,15 +43,15 @@ export function setClsactFilter(kernel: Kernel, link: LinkId, ranges: readonly P
 
 function planFilters(link: LinkId, direction: Direction, programs: readonly Uint8Array[], present: readonly Filter[]) {
   const writes = programs.flatMap((program, index) => {
-    const handle = FIRST_HANDLE.rangeFilter + index;
+    const handle = TC_HANDLES.rangeFilter + index;
     const found = present.find((filter) => filter.handle === handle)?.options.get(TCA_BPF.program);
     if (Bun.deepEquals(found, program)) return [];
-    return encodeFilter(link, { direction, priority: PRIORITY, handle }, (options) =>
+    return encodeFilter(link, { direction, priority: TC_PRIORITIES.rangeFilter, handle }, (options) =>
       options.attributeU16(TCA_BPF.length, program.length / 8).attribute(TCA_BPF.program, program),
     );
   });
   const removals = present
-    .filter(({ handle }) => handle >= FIRST_HANDLE.rangeFilter + programs.length)
+    .filter(({ handle }) => handle >= TC_HANDLES.rangeFilter + programs.length)
     .map((filter) => encodeFilterDelete(link, filter));
   return [...writes, ...removals];
 }

@@ -3,6 +3,7 @@ import { closeProgram, loadProgram } from "../bpf/program.ts";
 import type { Kernel } from "../kernel.ts";
 import { DIRECTIONS, type LinkId } from "../links/clsact.ts";
 import { attachTcx, detachTcx, listTcxPrograms, type TcxHook } from "../links/tcx.ts";
+import { TCX_POSITIONS } from "../packet-path/identifiers.ts";
 import { compileExtended } from "./program.ts";
 
 /** The rest of a managed program's name is a hash of its instructions. */
@@ -25,7 +26,7 @@ export function setTcxFilter(kernel: Kernel, link: LinkId, ranges: readonly Pref
     if (isMissing) {
       const program = loadProgram({ name, hook: "traffic", instructions });
       try {
-        attachTcx(hook, program, "first");
+        attachTcx(hook, program, TCX_POSITIONS.rangeFilter);
       } finally {
         closeProgram(program);
       }

@@ -1,4 +1,5 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
+import { IPVS_PORT_TABLE, LOCAL_TABLE, RULE_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
 import { FAMILIES, type Family, hostPrefix, type Ip } from "../../lib/address.ts";
 import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../../lib/dcos/names.ts";
 import { hasErrno } from "../../lib/error.ts";
@@ -7,10 +8,6 @@ import { type ServiceKey, serviceName } from "../service.ts";
 /** The first kernel whose routing rules match ports. Older kernels ignore the selector and match the whole address. */
 export const PORT_RULES_SINCE = [4, 17] as const;
 
-const TABLE = 62_172;
-const LOCAL_TABLE = 255;
-/** Right after the local table, so that no other rule takes a service's packets. */
-const PRIORITY = 172;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
 const RULE_PROTOCOL = 2;
 
@@ -30,7 +27,7 @@ export class IpvsPortRules {
     const present = new Map(this.#readRules().map((key) => [serviceName(key), key]));
     const missing = keys.filter((key) => !present.delete(serviceName(key)));
     const families = new Set(keys.map(({ ip }) => ip.family));
-    const routes = this.kernel.routes({ table: TABLE, local: true });
+    const routes = this.kernel.routes({ table: IPVS_PORT_TABLE, local: true });
     const outdated = [...families]
       .map((family) => this.#buildRoute(family))
       .filter((route) => !routes.some((each) => Bun.deepEquals([each.dst, each.source], [route.dst, route.source])));
@@ -43,7 +40,7 @@ export class IpvsPortRules {
     ]);
     for (const error of errors) if (error !== undefined) throw error;
     return [
-      ...outdated.map(({ dst }) => `IPv${dst.ip.family} route in table ${TABLE}`),
+      ...outdated.map(({ dst }) => `IPv${dst.ip.family} route in table ${IPVS_PORT_TABLE}`),
       ...missing.map((key) => `routing rule for ${serviceName(key)}`),
     ];
   }
@@ -67,7 +64,7 @@ export class IpvsPortRules {
 
   /** Replaces the rules with local routes for the whole addresses, which releases before 0.3.0 maintain. */
   convertToRoutes(): void {
-    const defaults = this.kernel.routes({ table: TABLE, local: true });
+    const defaults = this.kernel.routes({ table: IPVS_PORT_TABLE, local: true });
     this.kernel.apply(
       this.#readRules().map(({ ip }): Operation => {
         const source = defaults.find(({ dst }) => dst.ip.family === ip.family)?.source;
@@ -94,18 +91,27 @@ export class IpvsPortRules {
 
   #readRules(): ServiceKey[] {
     return FAMILIES.flatMap((family) => this.kernel.rules(family)).flatMap(({ table, priority, to, toPort }) =>
-      table === TABLE && priority === PRIORITY && to && toPort ? { ip: to.ip, ...toPort } : [],
+      table === IPVS_PORT_TABLE && priority === RULE_PRIORITIES.ipvsPorts && to && toPort
+        ? { ip: to.ip, ...toPort }
+        : [],
     );
   }
 
   #buildRoute(family: Family): Route {
     const source = this.sourceOf(family);
     const dst = { ip: { family, value: 0n }, length: 0 };
-    return { dst, dev: VIP_DEVICE, table: TABLE, local: true, protocol: VIP_ROUTE_PROTOCOL, ...(source && { source }) };
+    return {
+      dst,
+      dev: VIP_DEVICE,
+      table: IPVS_PORT_TABLE,
+      local: true,
+      protocol: VIP_ROUTE_PROTOCOL,
+      ...(source && { source }),
+    };
   }
 }
 
 function buildRule({ protocol, ip, port }: ServiceKey): Rule {
   const selector = { family: ip.family, to: hostPrefix(ip), toPort: { protocol, port } };
-  return { ...selector, table: TABLE, priority: PRIORITY, protocol: RULE_PROTOCOL };
+  return { ...selector, table: IPVS_PORT_TABLE, priority: RULE_PRIORITIES.ipvsPorts, protocol: RULE_PROTOCOL };
 }

@@ -1,13 +1,12 @@
 import type { Kernel, LinkSpec, Operation, Route } from "../../kernel/kernel.ts";
+import { FENCE_TABLE, LOCAL_TABLE, MAIN_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { formatIp, hostPrefix, type Ip } from "../../lib/address.ts";
 import { VIP_DEVICE, VIP_DEVICE_ALIAS, VIP_ROUTE_PROTOCOL } from "../../lib/dcos/names.ts";
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 import { runSteps, type Steps } from "../../lib/scheduling/steps.ts";
 
-const MAIN_TABLE = 254;
-const LOCAL_TABLE = 255;
-/** The routing table of ../fence.ts. */
-export const FENCE_TABLE = 62_173;
+export { FENCE_TABLE };
+
 /**
  * How long an address stays on the device after its last service. Clients keep sending while a deployment replaces the
  * last task, and their packets must not follow the default route.

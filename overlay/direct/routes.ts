@@ -1,15 +1,15 @@
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
-import { DIRECT_TABLE, ipKey, routeKey, ruleKey, subtract } from "../../kernel/object-keys.ts";
+import { ipKey, routeKey, ruleKey, subtract } from "../../kernel/object-keys.ts";
+import { DIRECT_TABLE, RULE_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
 import { halves, hostPrefix, offsetIp } from "../../lib/address.ts";
-import { KERNEL_PROTOCOL, ROUTE_PROTOCOL, RULE_PRIORITY } from "../table.ts";
+import { KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "../table.ts";
 import type { DirectPath } from "./paths.ts";
 import { type DirectRange, needsProbeRoute } from "./ranges.ts";
 
 // Direct routes only override the tunnel's routes, which stay in the main table. Whatever removes a direct route
 // therefore returns its traffic to the tunnel.
 
-const PRIORITY = RULE_PRIORITY - 1;
 const OWN = { table: DIRECT_TABLE, protocol: ROUTE_PROTOCOL } as const;
 
 export interface DirectObjects {
@@ -27,7 +27,12 @@ export const NO_OBJECTS: DirectObjects = { rules: [], routes: [] };
 export function buildRangeObjects(direct: DirectRange): DirectObjects {
   const { network, range, subnet, probe } = direct;
   // systemd-networkd deletes the rules that it did not create, unless their protocol is `kernel`.
-  const common = { family: probe.family, table: DIRECT_TABLE, priority: PRIORITY, protocol: KERNEL_PROTOCOL };
+  const common = {
+    family: probe.family,
+    table: DIRECT_TABLE,
+    priority: RULE_PRIORITIES.direct,
+    protocol: KERNEL_PROTOCOL,
+  };
   const [cni, docker] = [bridgeName("m", network), bridgeName("d", network)];
   const rules = [cni, docker].map((incoming): Rule => ({ ...common, from: subnet, to: range, incoming }));
   if (!needsProbeRoute(direct)) return { rules, routes: [] };
@@ -54,7 +59,7 @@ export function readDirectObjects(kernel: Kernel): DirectObjects {
   const rules = [...kernel.rules(4), ...(hasIpv6 ? kernel.rules(6) : [])];
   const routes = [false, true].flatMap((throws) => kernel.routes({ table: DIRECT_TABLE, throws }));
   return {
-    rules: rules.filter(({ table, priority }) => table === DIRECT_TABLE && priority === PRIORITY),
+    rules: rules.filter(({ table, priority }) => table === DIRECT_TABLE && priority === RULE_PRIORITIES.direct),
     routes: routes.filter(({ protocol }) => protocol === ROUTE_PROTOCOL),
   };
 }

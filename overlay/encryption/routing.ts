@@ -1,7 +1,8 @@
 import type { EncryptedRouting, EncryptionSetup } from "../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import type { Link, Route } from "../../kernel/kernel.ts";
-import { MAIN_TABLE, prefixKey } from "../../kernel/object-keys.ts";
+import { prefixKey } from "../../kernel/object-keys.ts";
+import { MAIN_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
 import { isWireguardLink, WIREGUARD_DEVICE } from "./model.ts";
 

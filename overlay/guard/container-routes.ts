@@ -1,5 +1,6 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
 import { subtract } from "../../kernel/object-keys.ts";
+import { CONTAINER_RULE_PRIORITIES, FIRST_INTERFACE_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import {
   contains,
   FAMILIES,
@@ -21,9 +22,6 @@ export interface ContainerPort {
   readonly destinations: readonly Prefix[];
 }
 
-/** An interface's routing table has this number plus the interface's index. */
-const FIRST_TABLE = 171_000_000;
-const RULE_PRIORITY = 32_171;
 /** Differs from the metrics of the runtimes' routes, which therefore never collide with these routes. */
 const METRIC = 4171;
 /** The container controls its addresses, so their number must be bounded. */
@@ -40,7 +38,7 @@ const EVERYWHERE = {
 export function routeContainer(container: Kernel, ports: readonly ContainerPort[]): void {
   const { routes, rules } = computeRouting(container, ports);
   const ownRules = FAMILIES.flatMap((family) => container.rules(family)).filter(
-    ({ priority, table }) => priority === RULE_PRIORITY && table > FIRST_TABLE,
+    ({ priority, table }) => priority === CONTAINER_RULE_PRIORITIES.interfaces && table > FIRST_INTERFACE_TABLE,
   );
   const tables = [...new Set(ownRules.map(({ table }) => table))];
   const ownRoutes = [...container.routes(), ...tables.flatMap((table) => container.routes({ table }))].filter(
@@ -65,7 +63,7 @@ function computeRouting(container: Kernel, ports: readonly ContainerPort[]): { r
   for (const { index, gateways, destinations } of ports) {
     const link = container.linkAt(index);
     if (link?.up !== true) continue;
-    const [dev, table] = [link.name, FIRST_TABLE + index];
+    const [dev, table] = [link.name, FIRST_INTERFACE_TABLE + index];
     const addresses = container.addresses(dev).filter(({ scope }) => scope === "global");
     for (const { address } of addresses.slice(0, MAX_ADDRESSES)) {
       const gateway = gateways.find(({ ip }) => contains(address, ip))?.ip;
@@ -74,14 +72,14 @@ function computeRouting(container: Kernel, ports: readonly ContainerPort[]): { r
       addRoute({ dst: networkPrefix(address), dev, table });
       addRoute({ dst: EVERYWHERE[family], gateway, dev, table });
       for (const dst of destinations) if (dst.ip.family === family) addRoute({ dst, gateway, dev });
-      rules.push({ family, from: hostPrefix(address.ip), table, priority: RULE_PRIORITY });
+      rules.push({ family, from: hostPrefix(address.ip), table, priority: CONTAINER_RULE_PRIORITIES.interfaces });
     }
   }
   return { routes: [...routes.values()], rules };
 }
 
 function formatRoute({ dst, gateway, dev, table = 0 }: Route): string {
-  return `${formatPrefix(dst)} ${gateway && formatIp(gateway)} ${dev} ${table > FIRST_TABLE ? table : "main"}`;
+  return `${formatPrefix(dst)} ${gateway && formatIp(gateway)} ${dev} ${table > FIRST_INTERFACE_TABLE ? table : "main"}`;
 }
 
 function formatRule({ from, table }: Rule): string {

@@ -40,6 +40,8 @@ const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 const KERNEL_USERS =
   /^(?:overlay\/(?:apply|leftovers|flow-cache\/)|dns\/(?:apply|server|fast\/worker|sandbox\/)|l4lb\/dataplanes\/)/;
 const KERNEL_TYPES = /^kernel\/(?:kernel|nft\/nftables|conntrack\/conntrack|ipvs\/ipvs|links\/wireguard)\.ts$/;
+/** The registry and the rule builder only describe a desired state. */
+const PACKET_PATH_MODEL = /^kernel\/packet-path\/(?:identifiers\.ts|hooks\.ts|raw-rules\.ts|rules\/)/;
 /** The model of a workload, without the adapters that fill it, and the helper that interprets drains. */
 const MODEL = /^(?:inventory\/(?!adapters\/)|facts\/drained\.ts$)/;
 /** The web UI is compiled for browsers, so it shares only these types and formats with the agent. */
@@ -112,6 +114,7 @@ function mayImport(path: string, target: string, { typeOnly }: Import): boolean 
 }
 
 function isSharedModel(path: string, target: string, typeOnly: boolean): boolean {
+  if (PACKET_PATH_MODEL.test(target)) return /^(?:overlay|dns|l4lb)\//.test(path);
   if (target.startsWith("kernel/"))
     return KERNEL_USERS.test(path) || (/^(?:overlay|dns|l4lb)\//.test(path) && typeOnly && KERNEL_TYPES.test(target));
   if (path.startsWith("overlay/")) return target === "facts/fact.ts" && typeOnly;

@@ -2,7 +2,7 @@ import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { removeLink } from "../../../agent/host/remove-link.ts";
 import { PROBE_LINK_PREFIX } from "../../../firewall/agent-ports.ts";
-import { DIRECT_TABLE } from "../../../kernel/object-keys.ts";
+import { DIRECT_TABLE } from "../../../kernel/packet-path/identifiers.ts";
 import { NO_OBJECTS, planDirectObjects, readDirectObjects } from "../routes.ts";
 
 /** The links normally disappear with the agent, but the routes and rules outlive a killed agent. */

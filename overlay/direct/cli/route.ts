@@ -1,5 +1,5 @@
 import type { Kernel } from "../../../kernel/kernel.ts";
-import { DIRECT_TABLE } from "../../../kernel/object-keys.ts";
+import { DIRECT_TABLE } from "../../../kernel/packet-path/identifiers.ts";
 import { lookUpRoutes } from "../../../kernel/routing/route-lookup.ts";
 import { contains, formatIp, formatPrefix, halves, type Ip, offsetIp, type Prefix } from "../../../lib/address.ts";
 import { readDirectObjects } from "../routes.ts";

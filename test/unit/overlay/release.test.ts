@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import type { Kernel, Rule } from "../../../kernel/kernel.ts";
-import { AGENT_TABLE } from "../../../kernel/object-keys.ts";
+import { AGENT_TABLE, RULE_PRIORITIES } from "../../../kernel/packet-path/identifiers.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
 import { restoreTunnel } from "../../../overlay/release.ts";
-import { OWNER_ALIAS, RULE_PRIORITY } from "../../../overlay/table.ts";
+import { OWNER_ALIAS } from "../../../overlay/table.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
-function rule(subnet: string, priority = RULE_PRIORITY, table = AGENT_TABLE): Rule {
+function rule(subnet: string, priority = RULE_PRIORITIES.overlay, table = AGENT_TABLE): Rule {
   const from = parsePrefix(subnet);
   return { family: from.ip.family, from, table, priority };
 }

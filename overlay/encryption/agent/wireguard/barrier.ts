@@ -1,6 +1,7 @@
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import type { Kernel, Link } from "../../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../../kernel/nft/managed-table.ts";
+import { TC_PRIORITIES } from "../../../../kernel/packet-path/identifiers.ts";
 import { findFilteredLinks, setRangeFilter } from "../../../../kernel/range-filter/range-filter.ts";
 import { messageOf } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
@@ -8,6 +9,8 @@ import { listUplinks } from "../../../underlay.ts";
 import { buildBarrierTable, listPrivateRanges } from "../../barrier-table.ts";
 import { ENCRYPTION_TABLE, type EncryptionProblem } from "../../model.ts";
 import { listUnderlayAddresses } from "../../routing.ts";
+
+const FILTER_REMEDY = `use Linux 4.5 or later with sch_ingress and cls_bpf, and leave tc filter priority ${TC_PRIORITIES.rangeFilter} free`;
 
 /**
  * Keeps unencrypted container traffic off the uplinks while encryption is required. The traffic filters survive a
@@ -37,7 +40,7 @@ export class PlaintextBarrier {
     this.#isRemoved = false;
     this.problem = undefined;
     let uplinks: Link[] = [];
-    this.#attempt("use Linux 4.5 or later with sch_ingress and cls_bpf, and leave tc filter priority 42 free", () => {
+    this.#attempt(FILTER_REMEDY, () => {
       uplinks = findUplinks(this.#kernel, self);
       filterUplinks(this.#kernel, this.#log, cluster, self, uplinks);
     });

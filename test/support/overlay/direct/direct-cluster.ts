@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { DIRECT_TABLE } from "../../../../kernel/object-keys.ts";
+import { DIRECT_TABLE } from "../../../../kernel/packet-path/identifiers.ts";
 import { formatIp } from "../../../../lib/address.ts";
 import type { DirectReport } from "../../../../overlay/direct/report.ts";
 import type { VipContainer } from "../../l4lb/vip-lab.ts";
