@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import type { LedgerEntries, LedgerStore } from "../kernel/nft/chain-ledger.ts";
+import type { LedgerEntries, LedgerStore } from "../kernel/packet-path/drift/chain-ledger.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { StateFile } from "../lib/storage/state-file.ts";
 

@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import type { Kernel } from "../kernel/kernel.ts";
-import { listTableAndCopy } from "../kernel/nft/protected-table.ts";
+import { listTableAndCopy } from "../kernel/packet-path/drift/protected-table.ts";
 import { tryOr } from "../lib/error.ts";
 import { replaceSmallJson } from "../lib/storage/errors.ts";
 import type { Files } from "../lib/storage/files.ts";

@@ -1,4 +1,4 @@
-import { ManagedTable } from "../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { startTimer } from "../lib/scheduling/controller.ts";

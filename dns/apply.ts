@@ -1,7 +1,7 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { describeOperation } from "../kernel/netlink/encode.ts";
-import { ManagedTable } from "../kernel/nft/managed-table.ts";
-import type { RawRules } from "../kernel/nft/raw-rules.ts";
+import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
+import type { RawRules } from "../kernel/packet-path/raw-rules.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import { DEVICE_KINDS, type DeviceKind, type DeviceState, listManagedDevices, planDevice } from "./device.ts";

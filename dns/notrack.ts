@@ -1,4 +1,4 @@
-import { buildRawChain, buildRawObjects, RAW_HOOKS, type RawRules } from "../kernel/nft/raw-rules.ts";
+import { buildRawChain, buildRawObjects, RAW_HOOKS, type RawRules } from "../kernel/packet-path/raw-rules.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
 
 /** The nftables table owned by the DNS server. */

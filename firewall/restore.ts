@@ -1,5 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import type { ManagedTable } from "../kernel/nft/managed-table.ts";
+import type { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
 import { extractChainLines } from "./chain-listing.ts";
 import { buildRebuildCommands, type FirewallTable, isRevisionOf, readTable } from "./commands.ts";
 import { Holders } from "./holder.ts";

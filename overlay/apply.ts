@@ -3,7 +3,7 @@ import type { Cluster } from "../cluster/networks/cluster.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "../cni/managed-files.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { ManagedTable } from "../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
 import { MAIN_TABLE } from "../kernel/packet-path/identifiers.ts";
 import { readRouteVersion } from "../kernel/routing/route-version.ts";
 import type { Prefix } from "../lib/address.ts";

@@ -1,7 +1,7 @@
 import { EXCLUSIVE_SCOPE } from "../cluster/networks/scope.ts";
 import { planCniFileChanges } from "../cni/managed-files.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { ManagedTable } from "../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import { observe, readHostNetwork } from "./observe.ts";

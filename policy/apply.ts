@@ -1,7 +1,7 @@
 import type { Request } from "../kernel/netlink/netlink.ts";
-import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
-import type { ProtectedTable } from "../kernel/nft/protected-table.ts";
+import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
+import type { ProtectedTable } from "../kernel/packet-path/drift/protected-table.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import { runSliced } from "../lib/scheduling/time-slice.ts";

@@ -1,6 +1,6 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { tryOr } from "../../lib/error.ts";
 import { isDcosMode } from "../config/dcos-mode.ts";
 import type { Host } from "./host.ts";

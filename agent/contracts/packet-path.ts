@@ -1,4 +1,4 @@
-import type { RawRules } from "../../kernel/nft/raw-rules.ts";
+import type { RawRules } from "../../kernel/packet-path/raw-rules.ts";
 import type { Host } from "../cleanup/host.ts";
 import { ExtensionPoint } from "../extension-point.ts";
 import { StateSlot } from "../http/state-slot.ts";

@@ -6,7 +6,7 @@ import { Holders } from "../../firewall/holder.ts";
 import { isCanaryOwner, isDockerOwner } from "../../firewall/owner.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 
 /**
  * The nftables tables for masquerading, host ports and MAC spoof checks. A table counts as in use if it has entries,

@@ -9,7 +9,7 @@ import { FirewallRecords } from "../../firewall/records.ts";
 import { readTableState, restoreTable } from "../../firewall/restore.ts";
 import { planRestore, type TableState } from "../../firewall/restore-plan.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";

@@ -1,6 +1,6 @@
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { Nftables } from "../../kernel/nft/nftables.ts";
 import type { TimedSetReader } from "../../kernel/nft/timed-set.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";

@@ -1,7 +1,7 @@
 import { listMasters } from "../../facts/node-queries.ts";
 import type { FactView } from "../../facts/view.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { RawRules } from "../../kernel/nft/raw-rules.ts";
+import type { RawRules } from "../../kernel/packet-path/raw-rules.ts";
 import { formatIp, type Ip, type Prefix, parseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";

@@ -1,6 +1,6 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
-import { PortRedirect } from "../../kernel/nft/port-redirect.ts";
 import { MARKS } from "../../kernel/packet-path/identifiers.ts";
+import { PortRedirect } from "../../kernel/packet-path/port-redirect.ts";
 import { readLocalPort } from "../../kernel/sockets/datagram.ts";
 import { SocketDiag } from "../../kernel/sockets/diag.ts";
 import { bindSocket, connectMarked, openSocket } from "../../kernel/sockets/options.ts";

@@ -1,6 +1,6 @@
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 
 export function listRollbackEffects({ config, kernel: { nftables }, overlays }: RollbackContext): RollbackEffect[] {

@@ -104,7 +104,8 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
         return readElements(getSocket(), family, table, set, types);
       }),
     chains: (family, table) => ignoreMissing(() => readChains(getSocket(), family, table)),
-    anchorNat: () => enter((require("./nat-anchor.ts") as typeof import("./nat-anchor.ts")).openNatAnchor),
+    anchorNat: () =>
+      enter((require("../packet-path/nat-anchor.ts") as typeof import("../packet-path/nat-anchor.ts")).openNatAnchor),
     findNewStateRule: (isOwnTable) =>
       (require("./state-rules.ts") as typeof import("./state-rules.ts")).findNewStateRule(getSocket(), isOwnTable),
     table: (family, table) => ignoreMissing(() => runText(library(), `list table ${family} ${table}\n`)),

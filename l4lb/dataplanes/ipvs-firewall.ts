@@ -1,7 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { FAMILIES, type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";

@@ -1,6 +1,6 @@
 import type { IpvsDestinationState, IpvsOperation, IpvsServiceState } from "../../kernel/ipvs/ipvs.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
+import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { catchNetError, hasErrno, NetError } from "../../lib/error.ts";
 import { isReleaseAtLeast } from "../../lib/host/kernel-release.ts";

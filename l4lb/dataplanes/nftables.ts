@@ -1,7 +1,7 @@
 import type { Kernel, Watch } from "../../kernel/kernel.ts";
-import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
+import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { CANARY_VIP, VIP_DEVICE } from "../../lib/dcos/names.ts";

@@ -1,7 +1,7 @@
 import { release } from "node:os";
 import { basename, dirname } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { LedgerStore } from "../../kernel/nft/chain-ledger.ts";
+import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";

@@ -1,5 +1,5 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
-import { buildRawChain, buildRawObjects, type RawRules } from "../../kernel/nft/raw-rules.ts";
+import { buildRawChain, buildRawObjects, type RawRules } from "../../kernel/packet-path/raw-rules.ts";
 import { FAMILIES, formatIp, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { ADDRESS_TYPE, buildChain } from "../filter-commands.ts";
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { FEATURES } from "../../bin/features.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { findFilteredLinks } from "../../kernel/range-filter/range-filter.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";

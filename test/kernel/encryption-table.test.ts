@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { ClusterNode } from "../../cluster/networks/cluster.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { buildBarrierTable } from "../../overlay/encryption/barrier-table.ts";
 import { ENCRYPTION_TABLE } from "../../overlay/encryption/model.ts";
 import { needsRoot } from "../support/needs-root.ts";

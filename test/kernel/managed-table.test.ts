@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { openLedgerFiles } from "../../agent/ledger-files.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { probe } from "../../kernel/sockets/probe.ts";
 import { createIpvsFirewall } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { parseIp } from "../../lib/address.ts";

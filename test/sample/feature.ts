@@ -3,7 +3,7 @@ import { integer, since } from "../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 
 const TABLE = "dcos_sample";

@@ -2,7 +2,7 @@ import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { Route } from "../../../kernel/kernel.ts";
-import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import type { Prefix } from "../../../lib/address.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";

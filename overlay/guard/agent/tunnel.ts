@@ -7,7 +7,7 @@ import type { ClusterSource, KnownCluster } from "../../../cluster/source.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
-import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import { AUDIT_INTERVAL_MS } from "../../../kernel/routing/route-version.ts";
 import { formatIp, ipFromBytes, parseIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";

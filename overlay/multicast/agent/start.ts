@@ -5,7 +5,7 @@ import { MULTICAST_FEATURE } from "../../../cluster/membership/node-features.ts"
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Link, LinkAddress } from "../../../kernel/kernel.ts";
-import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import { contains } from "../../../lib/address.ts";
 import { hasNoChanges } from "../../../lib/collections/delta.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
-import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { buildIsolationCommands, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";

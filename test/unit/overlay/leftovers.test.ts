@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { OverlayReconciler } from "../../../overlay/apply.ts";

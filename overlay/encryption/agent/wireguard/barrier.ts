@@ -1,6 +1,6 @@
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import type { Kernel, Link } from "../../../../kernel/kernel.ts";
-import { ManagedTable } from "../../../../kernel/nft/managed-table.ts";
+import { ManagedTable } from "../../../../kernel/packet-path/drift/managed-table.ts";
 import { TC_PRIORITIES } from "../../../../kernel/packet-path/identifiers.ts";
 import { findFilteredLinks, setRangeFilter } from "../../../../kernel/range-filter/range-filter.ts";
 import { messageOf } from "../../../../lib/error.ts";

@@ -1,7 +1,7 @@
 import type { Cancel } from "../../lib/clock.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink/netlink.ts";
-import { encodeBatchFrame, encodeCommands, encodeTable, redirectRequest, TABLE_IS_OWNED } from "./batch.ts";
+import { encodeBatchFrame, encodeCommands, encodeTable, redirectRequest, TABLE_IS_OWNED } from "../nft/batch.ts";
 
 /**
  * `nft -f` rejects a whole file that names a table which another process owns. nft drops the trailing space when it

@@ -1,5 +1,5 @@
-import { memoLast } from "../../lib/collections/memo.ts";
-import type { Nftables } from "./nftables.ts";
+import { memoLast } from "../../../lib/collections/memo.ts";
+import type { Nftables } from "../../nft/nftables.ts";
 
 /** Like `TableWatcher`, but compares the table's contents after each change of the ruleset. Needs no socket. */
 export class ContentWatcher {

@@ -1,4 +1,4 @@
-import type { NftDigest, NftOutline } from "./nftables.ts";
+import type { NftDigest, NftOutline } from "../../nft/nftables.ts";
 
 export interface LedgerEntries {
   readonly tableHandle: string;

@@ -2,9 +2,9 @@ import { type Ip, ipBytes } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { NESTED } from "../netlink/attribute.ts";
 import { NETLINK_NETFILTER, Netlink, type Request } from "../netlink/netlink.ts";
-import { encodeBatchFrame, encodeCommands, encodeRule, encodeTable, TABLE_IS_OWNED } from "./batch.ts";
-import { expression, integerExpression, REG_1, u32, type Write } from "./expression.ts";
-import { compare } from "./rule.ts";
+import { encodeBatchFrame, encodeCommands, encodeRule, encodeTable, TABLE_IS_OWNED } from "../nft/batch.ts";
+import { expression, integerExpression, REG_1, u32, type Write } from "../nft/expression.ts";
+import { compare } from "../nft/rule.ts";
 
 // Constants are from linux/netfilter/nf_tables.h.
 const BASE_NETWORK = 1;

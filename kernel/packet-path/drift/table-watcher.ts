@@ -1,4 +1,4 @@
-import type { Nftables, NftWatch } from "./nftables.ts";
+import type { Nftables, NftWatch } from "../../nft/nftables.ts";
 
 /**
  * The watch is suspended during a transaction with at least this many elements, because the kernel sends one

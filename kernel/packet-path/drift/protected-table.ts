@@ -1,7 +1,13 @@
-import { hasErrno } from "../../lib/error.ts";
-import type { Request } from "../netlink/netlink.ts";
-import { encodeTable, encodeTableRemoval, redirectRequest, TABLE_IS_OWNED, TABLE_IS_PERSISTENT } from "./batch.ts";
-import type { Nftables } from "./nftables.ts";
+import { hasErrno } from "../../../lib/error.ts";
+import type { Request } from "../../netlink/netlink.ts";
+import {
+  encodeTable,
+  encodeTableRemoval,
+  redirectRequest,
+  TABLE_IS_OWNED,
+  TABLE_IS_PERSISTENT,
+} from "../../nft/batch.ts";
+import type { Nftables } from "../../nft/nftables.ts";
 
 /**
  * A table that other programs cannot change or flush while this process runs, and that stays in effect after the

@@ -1,9 +1,9 @@
-import { memoLast } from "../../lib/collections/memo.ts";
-import { messageOf, tryOr } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import { memoLast } from "../../../lib/collections/memo.ts";
+import { messageOf, tryOr } from "../../../lib/error.ts";
+import type { Log } from "../../../lib/log.ts";
+import type { Nftables, NftOutline } from "../../nft/nftables.ts";
 import { ChainLedger, type LedgerStore } from "./chain-ledger.ts";
 import { ContentWatcher } from "./content-watcher.ts";
-import type { Nftables, NftOutline } from "./nftables.ts";
 import { createProtectedTable, listTableAndCopy, type ProtectedTable } from "./protected-table.ts";
 import { TableWatcher } from "./table-watcher.ts";
 
