@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import type { Kernel } from "../kernel/kernel.ts";
 import { listTableAndCopy } from "../kernel/packet-path/drift/protected-table.ts";
+import type { Table } from "../kernel/packet-path/rules/syntax.ts";
 import { tryOr } from "../lib/error.ts";
 import { replaceSmallJson } from "../lib/storage/errors.ts";
 import type { Files } from "../lib/storage/files.ts";
@@ -10,9 +11,9 @@ const SCHEMA = v.object({ netns: v.string(), tables: v.array(v.string()) });
 type Saved = v.InferOutput<typeof SCHEMA>;
 
 /** Parses an entry of a feature's `tables`. */
-export function parseTableKey(key: string): { family: string; name: string } {
+export function parseTableKey(key: string): Table {
   const [name = key, family = "inet"] = key.split(" ").reverse();
-  return { family, name };
+  return { family: family as Table["family"], name };
 }
 
 /** Records which tables the agent leaves in the kernel, so that `status` notices their loss while no agent runs. */

@@ -8,7 +8,12 @@ import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from
 import type { Kernel } from "../kernel/kernel.ts";
 import { ScratchNamespaces } from "../kernel/netns/scratch.ts";
 import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../kernel/netns/trial-network.ts";
+import { OTHER_HOOKS } from "../kernel/packet-path/hooks.ts";
 import { AGENT_TABLE } from "../kernel/packet-path/identifiers.ts";
+import { addDormantTable, addTable, applyCommands, buildChain } from "../kernel/packet-path/rules/commands.ts";
+import { SOURCE_MAC } from "../kernel/packet-path/rules/fields.ts";
+import { drop, is } from "../kernel/packet-path/rules/statements.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { tryDataplane } from "../l4lb/agent/trial.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../l4lb/dataplanes/nftables.ts";
@@ -19,7 +24,7 @@ import { isReleaseAtLeast, type KernelVersion } from "../lib/host/kernel-release
 import { listDcosVipChecks } from "./preflight-dcos.ts";
 
 /** Returns the nftables commands that publish a container's host port. */
-function buildHostPortCommands(number: number, address: string, overrides: Partial<HostPortsRequest>): string[] {
+function buildHostPortCommands(number: number, address: string, overrides: Partial<HostPortsRequest>): Command[] {
   const entries = buildHostPortEntries({
     owner: { network: "preflight", containerId: `preflight-${number}`, ifname: "eth0" },
     addresses: [parsePrefix(address)],
@@ -93,7 +98,7 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     needed: "host ports, masquerade, isolated overlays",
     required: true,
     remedy: "install the package libnftables1; load or build the kernel module nf_tables",
-    attempt: (kernel) => kernel.nftables.run(["add table inet pf_table"]),
+    attempt: (kernel) => applyCommands(kernel.nftables, [addTable({ family: "inet", name: "pf_table" })]),
   },
   {
     name: LIBNFTABLES,
@@ -101,7 +106,7 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     required: false,
     remedy: "install the package libnftables1 or nftables",
     // Only the library can parse this command. Simpler commands are sent directly over netlink.
-    attempt: (kernel) => kernel.nftables.run(["add table inet pf_library { flags dormant ; }"]),
+    attempt: (kernel) => applyCommands(kernel.nftables, [addDormantTable({ family: "inet", name: "pf_library" })]),
   },
   {
     name: "masquerade",
@@ -123,7 +128,7 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     required: false,
     remedy: "install libnftables 1.0.6 or newer",
     attempt: (kernel) =>
-      kernel.nftables.run(buildHostPortCommands(8081, "198.18.0.2/24", { excludeDevices: ["pf-bridge"] })),
+      applyCommands(kernel.nftables, buildHostPortCommands(8081, "198.18.0.2/24", { excludeDevices: ["pf-bridge"] })),
   },
   {
     name: "conditions in the language of nft",
@@ -161,12 +166,7 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     needed: "the CNI key macspoofchk",
     required: false,
     remedy: "load or build the kernel module nft_meta_bridge, or do not use macspoofchk",
-    attempt: (kernel) =>
-      kernel.nftables.run([
-        "add table bridge pf_mac",
-        "add chain bridge pf_mac incoming { type filter hook prerouting priority 0 ; }",
-        "add rule bridge pf_mac incoming ether saddr 02:00:00:00:00:01 drop",
-      ]),
+    attempt: tryBridgeFilter,
   },
   {
     name: "bridge VLAN filtering",
@@ -200,17 +200,26 @@ function tryTunnel(network: TrialNetwork): void {
   network.connect(server.ip, SERVER_PORT);
 }
 
+function tryBridgeFilter({ nftables }: Kernel): void {
+  const table = { family: "bridge", name: "pf_mac" } as const;
+  const rules = [[is(SOURCE_MAC, "02:00:00:00:00:01"), drop]];
+  applyCommands(nftables, [addTable(table), ...buildChain(table, "incoming", rules, OTHER_HOOKS.preflight)]);
+}
+
 function tryMasquerade(network: TrialNetwork): void {
   // Without a default route, the server can reply only if the source address was masqueraded.
   network.server.apply([{ do: "route.delete", route: { dst: parsePrefix("0.0.0.0/0") } }]);
   const owner = { network: "preflight", containerId: "client", ifname: "eth0" };
   const entries = buildMasqueradeEntries({ owner, addresses: [parsePrefix(`${CLIENT}/24`)], excludes: [] });
-  network.host.nftables.run(entries.flatMap((entry) => buildAddCommands(entry, undefined)));
+  applyCommands(
+    network.host.nftables,
+    entries.flatMap((entry) => buildAddCommands(entry, undefined)),
+  );
   network.connect(SERVER, SERVER_PORT);
 }
 
 function tryHostPort(network: TrialNetwork, overrides: Partial<HostPortsRequest> = {}): void {
-  network.host.nftables.run(buildHostPortCommands(8080, `${SERVER}/24`, overrides));
+  applyCommands(network.host.nftables, buildHostPortCommands(8080, `${SERVER}/24`, overrides));
   network.connect(GATEWAY, 8080);
 }
 

@@ -1,10 +1,36 @@
 import type { Mac } from "../kernel/kernel.ts";
-import { formatIp, type Ip } from "../lib/address.ts";
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { formatRule } from "../kernel/packet-path/rules/commands.ts";
+import {
+  ARP_SENDER_ADDRESS,
+  ARP_SENDER_MAC,
+  DESTINATION,
+  ETHER_TYPE,
+  ICMPV6_TYPE,
+  INPUT_LINK,
+  rawField,
+  SOURCE,
+  SOURCE_MAC,
+} from "../kernel/packet-path/rules/fields.ts";
+import {
+  accept,
+  dispatch,
+  drop,
+  goto,
+  inSet,
+  is,
+  isAnyOf,
+  isNoneOf,
+  isNot,
+  notInSet,
+} from "../kernel/packet-path/rules/statements.ts";
+import { formatIp, type Ip, parsePrefix } from "../lib/address.ts";
 import type { FirewallChain, FirewallElement, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner } from "./owner.ts";
 
 /** The target address of a neighbor advertisement (RFC 4861 section 4.4). nft 1.0.6 has no name for this field. */
-const TARGET = "@th,64,128";
+const TARGET = rawField("transport", 8, 16);
+const DISCOVERY = ["nd-neighbor-solicit", "nd-neighbor-advert", "mld-listener-report", "mld2-listener-report"] as const;
 
 /** Restricts each bound bridge port to the MAC address and the IP addresses of its container. */
 export const ADDRESS_BINDING: FirewallTable = {
@@ -12,38 +38,35 @@ export const ADDRESS_BINDING: FirewallTable = {
   name: "dcos_bind",
   since: "0.3.0",
   sets: [
-    { name: "bound_ports", kind: "set", type: "ifname" },
-    { name: "macs", kind: "set", type: "ifname . ether_addr" },
-    { name: "sources4", kind: "set", type: "ifname . ether_addr . ipv4_addr" },
-    { name: "sources6", kind: "map", type: "ifname : verdict", requiredChainPrefix: "ipv6-" },
+    { name: "bound_ports", key: ["ifname"] },
+    { name: "macs", key: ["ifname", "ether_addr"] },
+    { name: "sources4", key: ["ifname", "ether_addr", "ipv4_addr"] },
+    { name: "sources6", key: ["ifname"], data: "verdict", requiredChainPrefix: "ipv6-" },
   ],
-  chains: [
+  listChains: () => [
     {
       // Link-local addresses serve only neighbor discovery, because other rules know containers by their own addresses.
       name: "link_local",
-      rules: [
-        "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld-listener-report, mld2-listener-report } accept",
-        "drop",
-      ],
+      rules: [[isAnyOf(ICMPV6_TYPE, DISCOVERY), accept], [drop]],
     },
     {
       name: "from_port",
       rules: [
-        "iifname . ether saddr != @macs drop",
-        // `ether type` shows a VLAN tag, whereas the matches below would look behind it.
-        "ether type != { ip, ip6, arp } drop",
-        "iifname . arp saddr ether . arp saddr ip @sources4 accept",
-        "ether type ip6 iifname vmap @sources6",
-        "drop",
+        [notInSet([INPUT_LINK, SOURCE_MAC], "macs"), drop],
+        // The EtherType shows a VLAN tag, whereas the matches below would look behind it.
+        [isNoneOf(ETHER_TYPE, ["ip", "ip6", "arp"]), drop],
+        [inSet([INPUT_LINK, ARP_SENDER_MAC, ARP_SENDER_ADDRESS], "sources4"), accept],
+        [is(ETHER_TYPE, "ip6"), dispatch([INPUT_LINK], "sources6")],
+        [drop],
       ],
     },
     {
       name: "prerouting",
-      hook: "type filter hook prerouting priority -300;",
+      hook: HOOKS.addressBinding.prerouting,
       rules: [
         // Most packets need only this lookup.
-        "ether type ip iifname . ether saddr . ip saddr @sources4 accept",
-        "iifname @bound_ports goto from_port",
+        [is(ETHER_TYPE, "ip"), inSet([INPUT_LINK, SOURCE_MAC, SOURCE[4]], "sources4"), accept],
+        [inSet([INPUT_LINK], "bound_ports"), goto("from_port")],
       ],
     },
   ],
@@ -65,17 +88,17 @@ export function buildBindingEntry(owner: Owner, port: string, mac: Mac, addresse
 
 /** Each container needs its own chain, because nft 1.0.6 cannot look up {@link TARGET} in a set of addresses. */
 function buildIpv6Chain(addresses: readonly Ip[], linkLocal: Ip): FirewallChain {
-  const isForeignTarget = [...addresses, linkLocal].map(({ value }) => `${TARGET} != 0x${value.toString(16)}`);
+  const isForeignTarget = [...addresses, linkLocal].map(({ value }) => isNot(TARGET, value));
   const rules = [
-    `icmpv6 type nd-neighbor-advert ${isForeignTarget.join(" ")} drop`,
-    `ip6 saddr ${formatIp(linkLocal)} goto link_local`,
+    [is(ICMPV6_TYPE, "nd-neighbor-advert"), ...isForeignTarget, drop],
+    [is(SOURCE[6], linkLocal), goto("link_local")],
     ...addresses.flatMap((ip) => [
-      `ip6 saddr ${formatIp(ip)} ip6 daddr != fe80::/10 accept`,
-      `ip6 saddr ${formatIp(ip)} goto link_local`,
+      [is(SOURCE[6], ip), isNot(DESTINATION[6], parsePrefix("fe80::/10")), accept],
+      [is(SOURCE[6], ip), goto("link_local")],
     ]),
-    "drop",
+    [drop],
   ];
-  return { name: `ipv6-${digest(rules.join())}`, rules };
+  return { name: `ipv6-${digest(rules.map(formatRule).join())}`, rules };
 }
 
 /** Returns the address that Linux derives from a MAC address by default (RFC 4291 appendix A). */

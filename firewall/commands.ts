@@ -1,4 +1,17 @@
 import type { Nftables, NftElement } from "../kernel/nft/nftables.ts";
+import type { Hook } from "../kernel/packet-path/hooks.ts";
+import {
+  addChain,
+  addTable,
+  buildChain,
+  deleteChain,
+  deleteTable,
+  formatRule,
+  refillChain,
+} from "../kernel/packet-path/rules/commands.ts";
+import { addDirectSet, changeElement, type DirectSet } from "../kernel/packet-path/rules/sets.ts";
+import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
+import { NetError } from "../lib/error.ts";
 import type { Release } from "../lib/releases.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
@@ -13,23 +26,14 @@ export interface FirewallTable {
   readonly family: "ip" | "ip6" | "bridge";
   readonly name: string;
   readonly sets: readonly FirewallSet[];
-  /** A chain may jump only to chains listed before it. */
-  readonly chains: readonly {
-    readonly name: string;
-    /** `type … hook … priority …;` of a base chain. */
-    readonly hook?: string;
-    readonly rules: readonly string[];
-  }[];
+  /** A chain may jump only to chains listed before it. Most plugin calls do not need the chains. */
+  readonly listChains: () => readonly (FirewallChain & { readonly hook?: Hook })[];
   /** Describes an element for messages, for example `host port 8080/tcp`. */
   readonly describe: (element: FirewallElement) => string;
 }
 
 /** A set or map whose elements belong to containers. */
-export interface FirewallSet {
-  readonly name: string;
-  readonly kind: "set" | "map";
-  /** nft's data types: `ipv4_addr : verdict`. */
-  readonly type: string;
+export interface FirewallSet extends DirectSet {
   /**
    * The set can have elements only while the table has a chain whose name starts with this prefix. Without such
    * a chain, `readTable` skips the set.
@@ -49,7 +53,16 @@ export interface FirewallChain {
    * kernel as an empty marker chain named `name.revision`.
    */
   readonly revision?: string;
+  readonly rules: readonly Rule[];
+}
+
+/** A chain as a record stores it, with its rules in nft syntax. */
+export interface RecordedChain extends Omit<FirewallChain, "rules"> {
   readonly rules: readonly string[];
+}
+
+export function recordChain({ name, revision, rules }: FirewallChain): RecordedChain {
+  return { name, ...(revision !== undefined && { revision }), rules: rules.map(formatRule) };
 }
 
 /** A set or map element in nft syntax. Verdicts have the form `goto chain`. */
@@ -85,13 +98,13 @@ export interface FirewallEntry {
  * Returns the commands that add an entry. `existingChains` is undefined if the table is missing. The transaction fails
  * with EEXIST if another container holds one of the keys.
  */
-export function buildAddCommands(entry: FirewallEntry, existingChains: readonly string[] | undefined): string[] {
-  const ref = tableRef(entry.table);
+export function buildAddCommands(entry: FirewallEntry, existingChains: readonly string[] | undefined): Command[] {
+  const { table } = entry;
   const comment = ownerComment(entry.owner);
   return [
-    ...(existingChains === undefined ? buildTableCommands(entry.table) : []),
-    ...entry.chains.flatMap((chain) => buildChainCommands(ref, chain, existingChains ?? [])),
-    ...entry.elements.map((element) => buildElementCommand(ref, element, comment)),
+    ...(existingChains === undefined ? buildTableCommands(table) : []),
+    ...entry.chains.flatMap((chain) => buildChainCommands(table, chain, existingChains ?? [])),
+    ...entry.elements.map((element) => buildElementCommand(table, element, comment)),
   ];
 }
 
@@ -103,28 +116,32 @@ export function buildRebuildCommands(
   table: FirewallTable,
   chains: readonly FirewallChain[],
   elements: readonly OwnedElement[],
-): string[] {
-  const ref = tableRef(table);
-  const removal = [`add table ${ref}`, `delete table ${ref}`];
+): Command[] {
+  const removal = [addTable(table), deleteTable(table)];
   if (elements.length === 0) return removal;
   return [
     ...removal,
     ...buildTableCommands(table),
-    ...chains.flatMap((chain) => buildChainCommands(ref, chain, [])),
-    ...elements.map((element) => buildElementCommand(ref, element, element.comment ?? "")),
+    ...chains.flatMap((chain) => buildChainCommands(table, chain, [])),
+    ...elements.map((element) => buildElementCommand(table, element, element.comment ?? "")),
   ];
 }
 
-function buildElementCommand(ref: string, { set, key, data }: FirewallElement, comment: string): string {
-  const value = data.length === 0 ? "" : ` : ${formatFields(data)}`;
-  return `create element ${ref} ${set} { ${formatFields(key)} comment "${comment}"${value} }`;
+function buildElementCommand(table: FirewallTable, { set, key, data }: FirewallElement, comment: string): Command {
+  return changeElement("create", table, findSet(table, set), { key, data, comment });
+}
+
+function findSet(table: FirewallTable, name: string): FirewallSet {
+  const set = table.sets.find((each) => each.name === name);
+  if (set !== undefined) return set;
+  throw new NetError("invalid", { tried: `change table ${tableRef(table)}`, said: `the table has no set ${name}` });
 }
 
 /** Selects elements or records by their owner comment. */
 export type OwnerFilter = (owned: OwnedElement | Pick<OwnedElement, "comment">) => boolean;
 
 export interface Removal {
-  readonly commands: readonly string[];
+  readonly commands: readonly Command[];
   /** The remaining chains, or undefined if the table is deleted. */
   readonly remainingChains: readonly string[] | undefined;
 }
@@ -139,17 +156,15 @@ export function planRemoval(
   existingChains: readonly string[],
   isGone: (element: OwnedElement) => boolean,
 ): Removal {
-  const ref = tableRef(table);
   const removed = existingElements.filter(isGone);
-  if (removed.length === existingElements.length)
-    return { commands: [`delete table ${ref}`], remainingChains: undefined };
+  if (removed.length === existingElements.length) return { commands: [deleteTable(table)], remainingChains: undefined };
   const used = new Set(existingElements.filter((element) => !isGone(element)).flatMap(elementTarget));
   const orphans = new Set(removed.flatMap(elementTarget).filter((chain) => !used.has(chain)));
   const isOrphan = (chain: string) => orphans.has(chain) || [...orphans].some((orphan) => isRevisionOf(chain, orphan));
   return {
     commands: [
-      ...removed.map(({ set, key }) => `delete element ${ref} ${set} { ${formatFields(key)} }`),
-      ...existingChains.filter(isOrphan).map((chain) => `delete chain ${ref} ${chain}`),
+      ...removed.map(({ set, key }) => changeElement("delete", table, findSet(table, set), { key })),
+      ...existingChains.filter(isOrphan).map((chain) => deleteChain(table, chain)),
     ],
     remainingChains: existingChains.filter((chain) => !isOrphan(chain)),
   };
@@ -168,33 +183,28 @@ export function staleOwnerFilter(network: string, valid: readonly Omit<Owner, "n
   return ({ comment }) => comment?.startsWith(commentPrefix) === true && !comments.has(comment);
 }
 
-/** Returns the table reference used in nft commands: `family name`. */
+/** Returns `family name`, for messages. */
 export function tableRef(table: FirewallTable): string {
   return `${table.family} ${table.name}`;
 }
 
-function buildTableCommands(table: FirewallTable): string[] {
-  const ref = tableRef(table);
+function buildTableCommands(table: FirewallTable): Command[] {
   return [
-    `add table ${ref}`,
-    ...table.sets.map(({ name, kind, type }) => `add ${kind} ${ref} ${name} { type ${type}; }`),
-    ...table.chains.flatMap(({ name, hook, rules }) => [
-      `add chain ${ref} ${name}${hook === undefined ? "" : ` { ${hook} }`}`,
-      ...rules.map((rule) => `add rule ${ref} ${name} ${rule}`),
-    ]),
+    addTable(table),
+    ...table.sets.map((set) => addDirectSet(table, set)),
+    ...table.listChains().flatMap(({ name, hook, rules }) => buildChain(table, name, rules, hook)),
   ];
 }
 
-function buildChainCommands(ref: string, chain: FirewallChain, existingChains: readonly string[]): string[] {
+function buildChainCommands(table: FirewallTable, chain: FirewallChain, existingChains: readonly string[]): Command[] {
   const { name, rules } = chain;
   const marker = chainMarker(chain);
   if (existingChains.includes(name) && existingChains.includes(marker)) return [];
   return [
-    `add chain ${ref} ${name}`,
-    `flush chain ${ref} ${name}`,
-    ...rules.map((rule) => `add rule ${ref} ${name} ${rule}`),
-    ...existingChains.filter((other) => isRevisionOf(other, name)).map((other) => `delete chain ${ref} ${other}`),
-    ...(marker === name ? [] : [`add chain ${ref} ${marker}`]),
+    addChain(table, name),
+    ...refillChain(table, name, rules),
+    ...existingChains.filter((other) => isRevisionOf(other, name)).map((other) => deleteChain(table, other)),
+    ...(marker === name ? [] : [addChain(table, marker)]),
   ];
 }
 
@@ -202,7 +212,7 @@ function buildChainCommands(ref: string, chain: FirewallChain, existingChains: r
  * Returns the name of the marker chain, which exists only if the kernel has this revision of the rules. A chain without
  * a revision is its own marker.
  */
-export function chainMarker({ name, revision }: FirewallChain): string {
+export function chainMarker({ name, revision }: FirewallChain | RecordedChain): string {
   return revision === undefined ? name : `${name}.${revision}`;
 }
 
@@ -219,13 +229,6 @@ export function elementTarget(element: FirewallElement): string[] {
   const [verdict = ""] = element.data;
   return verdict.startsWith("goto ") ? [verdict.slice("goto ".length)] : [];
 }
-
-/** Quotes interface names, which may be nft keywords. Verdicts must remain unquoted. */
-function formatFields(fields: readonly string[]): string {
-  return fields.map((field) => (UNQUOTED_FIELD.test(field) ? field : `"${field}"`)).join(" . ");
-}
-
-const UNQUOTED_FIELD = /^(goto \S+|[0-9.]+|[0-9a-f:]*:[0-9a-f:.]*|tcp|udp|sctp)$/;
 
 /** Identifies an element by its set, key and value. */
 export function elementIdentity({ set, key, data }: FirewallElement): string {

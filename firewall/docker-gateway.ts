@@ -1,12 +1,31 @@
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import {
+  DESTINATION_TYPE,
+  destinationService,
+  INPUT_LINK,
+  ORIGINAL_DESTINATION,
+  OUTPUT_LINK,
+} from "../kernel/packet-path/rules/fields.ts";
+import { serviceType } from "../kernel/packet-path/rules/sets.ts";
+import {
+  dnatByMap,
+  drop,
+  goto,
+  hasState,
+  hasStatus,
+  inSet,
+  is,
+  masquerade,
+} from "../kernel/packet-path/rules/statements.ts";
 import type { FirewallEntry, FirewallTable } from "./commands.ts";
-import { HOST_PORTS, type PortMapping } from "./portmap-rules.ts";
+import { HOST_PORTS, type PortMapping, TRANSLATE_CHAIN } from "./portmap-rules.ts";
 
 const PORT_MAPS = ["ports", "bound"];
-const TO_HOST = "fib daddr type local goto translate";
+const TO_HOST = [is(DESTINATION_TYPE, "local"), goto(TRANSLATE_CHAIN)];
 
 /**
- * Sends the ports that Docker publishes on a container's gateway link to the container's overlay address. The chains
- * precede Docker's translation (-100). `links` redirects Docker's proxy, which serves the IPv6 clients.
+ * Sends the ports that Docker publishes on a container's gateway link to the container's overlay address. `links`
+ * redirects Docker's proxy, which serves the IPv6 clients.
  */
 export const DOCKER_PORTS: FirewallTable = {
   family: "ip",
@@ -14,21 +33,21 @@ export const DOCKER_PORTS: FirewallTable = {
   since: "0.4.0",
   sets: [
     ...HOST_PORTS[4].sets.filter(({ name }) => PORT_MAPS.includes(name)),
-    { name: "links", kind: "map", type: "ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service" },
-    { name: "proxied", kind: "set", type: "ipv4_addr" },
+    { name: "links", key: serviceType(4), data: ["ipv4_addr", "inet_service"] },
+    { name: "proxied", key: ["ipv4_addr"] },
   ],
-  chains: [
-    ...HOST_PORTS[4].chains.filter(({ name }) => name === "translate"),
-    { name: "prerouting", hook: "type nat hook prerouting priority -101;", rules: [TO_HOST] },
+  listChains: () => [
+    ...HOST_PORTS[4].listChains().filter(({ name }) => name === TRANSLATE_CHAIN),
+    { name: "prerouting", hook: HOOKS.dockerPorts.prerouting, rules: [TO_HOST] },
     {
       name: "output",
-      hook: "type nat hook output priority -101;",
-      rules: ["dnat ip to ip daddr . meta l4proto . th dport map @links", TO_HOST],
+      hook: HOOKS.dockerPorts.output,
+      rules: [[dnatByMap(4, destinationService(4), "links")], TO_HOST],
     },
     {
       name: "postrouting",
-      hook: "type nat hook postrouting priority 99;",
-      rules: ["ct status dnat ct original ip daddr @proxied masquerade"],
+      hook: HOOKS.dockerProxy.postrouting,
+      rules: [[hasStatus("dnat"), inSet([ORIGINAL_DESTINATION[4]], "proxied"), masquerade]],
     },
   ],
   describe: (element) =>
@@ -40,17 +59,17 @@ export const DOCKER_HOLD: FirewallTable = {
   family: "ip",
   name: "dcos_docker_hold",
   since: "0.4.0",
-  sets: [{ name: "bridges", kind: "set", type: "ifname" }],
-  chains: [
+  sets: [{ name: "bridges", key: ["ifname"] }],
+  listChains: () => [
     {
       name: "prerouting",
-      hook: "type filter hook prerouting priority -150;",
-      rules: ["iifname @bridges ct state new drop"],
+      hook: HOOKS.gatewayHoldInbound.prerouting,
+      rules: [[inSet([INPUT_LINK], "bridges"), hasState("new"), drop]],
     },
     {
       name: "postrouting",
-      hook: "type filter hook postrouting priority 0;",
-      rules: ["oifname @bridges ct state new drop"],
+      hook: HOOKS.gatewayHoldOutbound.postrouting,
+      rules: [[inSet([OUTPUT_LINK], "bridges"), hasState("new"), drop]],
     },
   ],
   describe: ({ key }) => `the block of ${key[0]}`,

@@ -1,5 +1,7 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
+import { applyCommands } from "../kernel/packet-path/rules/commands.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import {
@@ -14,6 +16,7 @@ import {
   type OwnerFilter,
   planRemoval,
   readTable,
+  recordChain,
   staleOwnerFilter,
   tableRef,
 } from "./commands.ts";
@@ -29,8 +32,7 @@ import {
   type Owner,
   ownerComment,
 } from "./owner.ts";
-import { FirewallRecords } from "./records.ts";
-import { restoreTable } from "./restore.ts";
+import { FirewallRecords, recordEntry } from "./records.ts";
 
 /**
  * Adds the entries, at most one per table, in a single transaction. If another container holds one of the keys, throws
@@ -67,7 +69,7 @@ interface Addition {
   readonly entry: FirewallEntry;
   /** The chains that exist before the change, or undefined if the table is missing. */
   readonly existingChains: readonly string[] | undefined;
-  readonly commands: readonly string[];
+  readonly commands: readonly Command[];
   /** The owner comments of the stale elements that the commands remove. */
   readonly replacedOwners: readonly string[];
 }
@@ -77,14 +79,17 @@ interface Addition {
  * agent later creates the missing records from the kernel's rules.
  */
 function commit(nft: Nftables, records: FirewallRecords, additions: readonly Addition[]): string[] {
-  nft.run(additions.flatMap(({ commands }) => commands));
+  applyCommands(
+    nft,
+    additions.flatMap(({ commands }) => commands),
+  );
   for (const { entry, existingChains, replacedOwners } of additions) {
     for (const owner of replacedOwners) records.remove(entry.table, owner);
     for (const chain of entry.chains) {
       if (chain.revision !== undefined && existingChains?.includes(chainMarker(chain)) === false)
-        records.reviseChain(entry.table, chain);
+        records.reviseChain(entry.table, recordChain(chain));
     }
-    if (entry.elements.length > 0) records.write(entry.table, ownerComment(entry.owner), entry);
+    if (entry.elements.length > 0) records.write(entry.table, ownerComment(entry.owner), recordEntry(entry));
   }
   return additions.flatMap(({ entry, replacedOwners }) =>
     replacedOwners.filter((owner) => owner !== ownerComment(entry.owner)),
@@ -96,6 +101,8 @@ function commit(nft: Nftables, records: FirewallRecords, additions: readonly Add
  * running container's host port.
  */
 function planAfterRestore(kernel: Kernel, records: FirewallRecords, entry: FirewallEntry): Addition {
+  // Few calls restore a table, so the plugins do not load this code at start-up.
+  const { restoreTable } = require("./restore.ts") as typeof import("./restore.ts");
   flushFlowsAfterRestore(kernel, entry.table, restoreTable(kernel, records, entry.table));
   return planReplacement(kernel, entry);
 }
@@ -131,7 +138,7 @@ export function checkFirewall(kernel: Kernel, entries: readonly FirewallEntry[],
     const contents = cache.get(table) ?? { chains: kernel.nftables.chains(table.family, table.name) ?? [] };
     cache.set(table, contents);
     const existingChains = contents.chains;
-    const missingChain = [...table.chains, ...chains].find(({ name }) => !existingChains.includes(name));
+    const missingChain = [...table.listChains(), ...chains].find(({ name }) => !existingChains.includes(name));
     if (missingChain !== undefined) throw missingEntryError(entry, `chain ${missingChain.name}`);
     contents.elements ??= readTable(kernel.nftables, table, existingChains);
     const own = new Set(contents.elements.filter(belongsTo(owner)).map(elementIdentity));
@@ -274,6 +281,6 @@ function removeElements(nft: Nftables, tables: readonly FirewallTable[], isGone:
     removed.push(...stale);
     return stale.length === 0 ? [] : planRemoval(table, existingElements, existingChains, isGone).commands;
   });
-  nft.run(commands);
+  applyCommands(nft, commands);
   return removed;
 }

@@ -1,5 +1,7 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import type { NftRule } from "../kernel/nft/nftables.ts";
+import { applyCommands, deleteChain, deleteRule, flushChain } from "../kernel/packet-path/rules/commands.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { Owner } from "./owner.ts";
 
@@ -63,11 +65,11 @@ function removeChains(kernel: Kernel, container: Container, callers: Readonly<Re
       FAMILIES.flatMap((family) => {
         if (listRules(kernel, family, chain).length === 0) return [];
         const calls = listRules(kernel, family, caller).filter(({ target }) => target === chain);
-        const chainRef = `chain ${family} ${TABLE} ${chain}`;
+        const table = { family, name: TABLE };
         return [
           ...calls.map((rule) => buildDeleteCommand(family, caller, rule)),
-          `flush ${chainRef}`,
-          `delete ${chainRef}`,
+          flushChain(table, chain),
+          deleteChain(table, chain),
         ];
       }),
     );
@@ -84,16 +86,16 @@ function listRules(kernel: Kernel, family: string, chain: string): NftRule[] {
   return kernel.nftables.rules(family, TABLE, chain);
 }
 
-function buildDeleteCommand(family: string, chain: string, { handle }: NftRule, table = TABLE): string {
-  return `delete rule ${family} ${table} ${chain} handle ${handle}`;
+function buildDeleteCommand(family: "ip" | "ip6", chain: string, { handle }: NftRule, name = TABLE): Command {
+  return deleteRule({ family, name }, chain, handle);
 }
 
-function removeRules(kernel: Kernel, find: () => string[]): void {
+function removeRules(kernel: Kernel, find: () => Command[]): void {
   for (let attempt = 1; ; attempt++) {
     const commands = find();
     if (commands.length === 0) return;
     try {
-      kernel.nftables.run(commands);
+      applyCommands(kernel.nftables, commands);
       return;
     } catch (error) {
       if (attempt === TRIES || !hasErrno(error, "ENOENT")) throw error;

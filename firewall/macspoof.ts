@@ -1,4 +1,7 @@
 import type { Mac } from "../kernel/kernel.ts";
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { INPUT_LINK, SOURCE_MAC } from "../kernel/packet-path/rules/fields.ts";
+import { drop, inSet, notInSet } from "../kernel/packet-path/rules/statements.ts";
 import type { FirewallEntry, FirewallTable } from "./commands.ts";
 import type { Owner } from "./owner.ts";
 
@@ -8,14 +11,14 @@ export const MAC_SPOOF: FirewallTable = {
   name: "dcos_macspoof",
   since: "eb7dac5",
   sets: [
-    { name: "guarded", kind: "set", type: "ifname" },
-    { name: "allowed", kind: "set", type: "ifname . ether_addr" },
+    { name: "guarded", key: ["ifname"] },
+    { name: "allowed", key: ["ifname", "ether_addr"] },
   ],
-  chains: [
+  listChains: () => [
     {
       name: "prerouting",
-      hook: "type filter hook prerouting priority -300;",
-      rules: ["iifname @guarded iifname . ether saddr != @allowed drop"],
+      hook: HOOKS.macSpoofing.prerouting,
+      rules: [[inSet([INPUT_LINK], "guarded"), notInSet([INPUT_LINK, SOURCE_MAC], "allowed"), drop]],
     },
   ],
   describe: ({ key: [port] }) => `MAC spoofing protection for bridge port ${port}`,

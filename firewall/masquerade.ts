@@ -1,3 +1,8 @@
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { type Address, DESTINATION, IP_KEYWORD, SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE } from "../kernel/packet-path/rules/sets.ts";
+import { dispatch, hasAddress, leaveChain, masquerade } from "../kernel/packet-path/rules/statements.ts";
+import type { Rule } from "../kernel/packet-path/rules/syntax.ts";
 import {
   type Family,
   formatIp,
@@ -9,7 +14,7 @@ import {
   tryParseIp,
   tryParsePrefix,
 } from "../lib/address.ts";
-import type { FirewallChain, FirewallEntry, FirewallTable } from "./commands.ts";
+import type { FirewallChain, FirewallEntry, FirewallTable, RecordedChain } from "./commands.ts";
 import { digest, type Owner, shorten } from "./owner.ts";
 import { prefixName, removeCoveredPrefixes } from "./prefix.ts";
 
@@ -17,21 +22,16 @@ import { prefixName, removeCoveredPrefixes } from "./prefix.ts";
  * The source NAT tables for `ipMasq`, by family. A single source address lookup selects the network's chain, which
  * masquerades traffic to all destinations that are not exempt.
  */
-export const MASQUERADE: Readonly<Record<Family, FirewallTable>> = { 4: buildTable("ip"), 6: buildTable("ip6") };
+export const MASQUERADE: Readonly<Record<Family, FirewallTable>> = { 4: buildTable(4), 6: buildTable(6) };
 
-function buildTable(family: "ip" | "ip6"): FirewallTable {
-  const address = family === "ip" ? "ipv4_addr" : "ipv6_addr";
+function buildTable(family: Family): FirewallTable {
   return {
-    family,
+    family: IP_KEYWORD[family],
     name: "dcos_masquerade",
     since: "eb7dac5",
-    sets: [{ name: "containers", kind: "map", type: `${address} : verdict` }],
-    chains: [
-      {
-        name: "postrouting",
-        hook: "type nat hook postrouting priority 100;",
-        rules: [`${family} saddr vmap @containers`],
-      },
+    sets: [{ name: "containers", key: [ADDRESS_TYPE[family]], data: "verdict" }],
+    listChains: () => [
+      { name: "postrouting", hook: HOOKS.masquerade.postrouting, rules: [[dispatch([SOURCE[family]], "containers")]] },
     ],
     describe: ({ key: [container] }) => `masquerading of address ${container}`,
   };
@@ -79,7 +79,7 @@ export function buildMasqueradeEntries({ owner, addresses, excludes }: Masquerad
 }
 
 /** Returns the destinations that a network's chain does not masquerade. nft lists a single address without a length. */
-export function listExemptions({ rules }: FirewallChain): Prefix[] {
+export function listExemptions({ rules }: RecordedChain): Prefix[] {
   return rules.flatMap((rule) => {
     const text = /^ip6? daddr (\S+) return$/.exec(rule)?.[1] ?? "";
     const ip = tryParseIp(text);
@@ -98,9 +98,10 @@ function buildMasqueradeChain(
   return {
     name: `network_${shorten(network, NETWORK_LIMIT)}_${names}`,
     revision: excludes.length === 0 ? "plain" : digest(excludes.map(formatPrefix).sort().join()),
-    rules: [
-      ...exceptions.map((prefix) => `${MASQUERADE[family].family} daddr ${formatPrefix(prefix)} return`),
-      "masquerade",
-    ],
+    rules: [...exceptions.map(buildExemption), [masquerade]],
   };
+}
+
+export function buildExemption(destination: Address): Rule {
+  return [hasAddress(DESTINATION, destination), leaveChain];
 }

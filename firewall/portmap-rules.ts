@@ -1,12 +1,43 @@
-import { type Family, formatIp, formatPrefix, type Ip, networkPrefix, type Prefix } from "../lib/address.ts";
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { formatRule } from "../kernel/packet-path/rules/commands.ts";
+import { externalSyntax } from "../kernel/packet-path/rules/external.ts";
+import {
+  type Address,
+  DESTINATION,
+  DESTINATION_PORT,
+  DESTINATION_TYPE,
+  destinationService,
+  INPUT_LINK,
+  IP_KEYWORD,
+  PROTOCOL,
+  SOURCE,
+} from "../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, serviceType } from "../kernel/packet-path/rules/sets.ts";
+import {
+  dispatch,
+  dnatByMap,
+  drop,
+  goto,
+  hasAddress,
+  hasStatus,
+  is,
+  isNot,
+  leaveChain,
+  masquerade,
+  notInSet,
+} from "../kernel/packet-path/rules/statements.ts";
+import type { Rule } from "../kernel/packet-path/rules/syntax.ts";
+import { type Family, formatIp, type Ip, networkPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { FirewallChain, FirewallElement, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner } from "./owner.ts";
 import { prefixName } from "./prefix.ts";
 
-const PORT = "inet_proto . inet_service";
-const PACKET_PORT = "meta l4proto . th dport";
-const TO_HOST = "fib daddr type local goto host_ports";
+const PORT = ["inet_proto", "inet_service"] as const;
+const PACKET_PORT = [PROTOCOL, DESTINATION_PORT];
+/** Looks up the port maps. */
+export const TRANSLATE_CHAIN = "translate";
+
 /** A host port that is forwarded to a container. */
 export interface PortMapping {
   /** 1 … 65535. */
@@ -22,64 +53,53 @@ export interface PortMapping {
  */
 const HAIRPIN_PREFIX = "hairpin";
 const CONDITION_PREFIX = "only";
-const LOOPBACK = "127.0.0.0/8";
-
-/** Prevents containers from using route_localnet to reach services on the host's 127.0.0.1 (CVE-2020-8558). */
-const GUARD = {
-  name: "guard",
-  hook: "type filter hook prerouting priority -300;",
-  rules: [`iifname != "lo" ip daddr ${LOOPBACK} drop`],
-} as const;
+const LOOPBACK = parsePrefix("127.0.0.0/8");
 
 /**
  * The host port tables, by family. Packets to a local address are looked up by protocol and port in `conditions`
  * (rarely used), `bound` (one host address) and `ports` (any host address), in that order. `hairpins` selects packets
  * that also need SNAT because the container's reply would otherwise bypass the translation.
  */
-export const HOST_PORTS: Readonly<Record<Family, FirewallTable>> = { 4: buildTable("ip"), 6: buildTable("ip6") };
+export const HOST_PORTS: Readonly<Record<Family, FirewallTable>> = { 4: buildTable(4), 6: buildTable(6) };
 
-function buildTable(family: "ip" | "ip6"): FirewallTable {
-  const address = family === "ip" ? "ipv4_addr" : "ipv6_addr";
-  const local = `${family} daddr . ${PACKET_PORT}`;
-  // The kernel never routes packets from ::1, so a translated client would wait instead of trying 127.0.0.1.
-  const fromHost = family === "ip" ? TO_HOST : `ip6 daddr != ::1 ${TO_HOST}`;
+function buildTable(family: Family): FirewallTable {
+  const service = serviceType(family);
+  const target = [ADDRESS_TYPE[family], "inet_service"] as const;
   return {
-    family,
+    family: IP_KEYWORD[family],
     name: "dcos_host_ports",
     since: "eb7dac5",
     sets: [
-      { name: "ports", kind: "map", type: `${PORT} : ${address} . inet_service` },
-      { name: "bound", kind: "map", type: `${address} . ${PORT} : ${address} . inet_service` },
-      { name: "hairpins", kind: "map", type: `${address} . ${PORT} : verdict`, requiredChainPrefix: HAIRPIN_PREFIX },
-      { name: "conditions", kind: "map", type: `${PORT} : verdict`, requiredChainPrefix: CONDITION_PREFIX },
-      {
-        name: "bound_conditions",
-        kind: "map",
-        type: `${address} . ${PORT} : verdict`,
-        requiredChainPrefix: CONDITION_PREFIX,
-      },
-      { name: "own", kind: "set", type: `${address} . ${PORT}`, requiredChainPrefix: CONDITION_PREFIX },
+      { name: "ports", key: PORT, data: target },
+      { name: "bound", key: service, data: target },
+      { name: "hairpins", key: service, data: "verdict", requiredChainPrefix: HAIRPIN_PREFIX },
+      { name: "conditions", key: PORT, data: "verdict", requiredChainPrefix: CONDITION_PREFIX },
+      { name: "bound_conditions", key: service, data: "verdict", requiredChainPrefix: CONDITION_PREFIX },
+      { name: "own", key: service, requiredChainPrefix: CONDITION_PREFIX },
     ],
-    chains: [
-      {
-        name: "translate",
-        rules: [`dnat ${family} to ${local} map @bound`, `dnat ${family} to ${PACKET_PORT} map @ports`],
-      },
-      {
-        name: "host_ports",
-        rules: [`${local} vmap @bound_conditions`, `${PACKET_PORT} vmap @conditions`, "goto translate"],
-      },
-      { name: "prerouting", hook: "type nat hook prerouting priority -100;", rules: [TO_HOST] },
-      { name: "output", hook: "type nat hook output priority -100;", rules: [fromHost] },
-      {
-        name: "postrouting",
-        hook: "type nat hook postrouting priority 99;",
-        rules: [`ct status dnat ${local} vmap @hairpins`],
-      },
-      ...(family === "ip" ? [GUARD] : []),
-    ],
+    listChains: () => buildChains(family),
     describe: describePort,
   };
+}
+
+function buildChains(family: Family): ReturnType<FirewallTable["listChains"]> {
+  const local = destinationService(family);
+  const toHost = [is(DESTINATION_TYPE, "local"), goto("host_ports")];
+  // The kernel never routes packets from ::1, so a translated client would wait instead of trying 127.0.0.1.
+  const fromHost = family === 4 ? toHost : [isNot(DESTINATION[6], parseIp("::1")), ...toHost];
+  // Prevents containers from using route_localnet to reach services on the host's 127.0.0.1 (CVE-2020-8558).
+  const guard = [isNot(INPUT_LINK, "lo"), is(DESTINATION[4], LOOPBACK), drop];
+  return [
+    { name: TRANSLATE_CHAIN, rules: [[dnatByMap(family, local, "bound")], [dnatByMap(family, PACKET_PORT, "ports")]] },
+    {
+      name: "host_ports",
+      rules: [[dispatch(local, "bound_conditions")], [dispatch(PACKET_PORT, "conditions")], [goto(TRANSLATE_CHAIN)]],
+    },
+    { name: "prerouting", hook: HOOKS.hostPorts.prerouting, rules: [toHost] },
+    { name: "output", hook: HOOKS.hostPorts.output, rules: [fromHost] },
+    { name: "postrouting", hook: HOOKS.hairpin.postrouting, rules: [[hasStatus("dnat"), dispatch(local, "hairpins")]] },
+    ...(family === 4 ? [{ name: "guard", hook: HOOKS.loopbackGuard.prerouting, rules: [guard] }] : []),
+  ];
 }
 
 function describePort({ set, key }: FirewallElement): string {
@@ -217,13 +237,14 @@ function buildHairpinChain(
   subnet: Prefix,
 ): FirewallChain | undefined {
   if (!snat) return undefined;
-  if (masqAll) return { name: `${HAIRPIN_PREFIX}_all-0`, rules: ["masquerade"] };
+  if (masqAll) return { name: `${HAIRPIN_PREFIX}_all-0`, rules: [[masquerade]] };
   const network = networkPrefix(subnet);
-  const senders = family === 4 ? [LOOPBACK, formatPrefix(network)] : [formatPrefix(network)];
-  return {
-    name: `${HAIRPIN_PREFIX}_${prefixName(network)}`,
-    rules: senders.map((sender) => `${HOST_PORTS[family].family} saddr ${sender} masquerade`),
-  };
+  const senders = family === 4 ? [LOOPBACK, network] : [network];
+  return { name: `${HAIRPIN_PREFIX}_${prefixName(network)}`, rules: senders.map(buildHairpinRule) };
+}
+
+export function buildHairpinRule(sender: Address): Rule {
+  return [hasAddress(SOURCE, sender), masquerade];
 }
 
 /** Builds the chain of conditions that packets must satisfy before DNAT. */
@@ -233,12 +254,15 @@ function buildConditionChain(
 ): FirewallChain | undefined {
   const condition = conditions[family];
   if (condition === undefined && excludeDevices.length === 0) return undefined;
-  const own = `${HOST_PORTS[family].family} saddr . ${PACKET_PORT}`;
   const rules = [
-    ...excludeDevices.map((device) => `iifname "${device}" ${own} != @own return`),
-    `${condition === undefined ? "" : `${condition} `}goto translate`,
+    ...excludeDevices.map((device) => buildDeviceExclusion(family, device)),
+    [...(condition === undefined ? [] : [externalSyntax(condition)]), goto(TRANSLATE_CHAIN)],
   ];
-  return { name: `${CONDITION_PREFIX}-${digest(rules.join())}`, rules };
+  return { name: `${CONDITION_PREFIX}-${digest(rules.map(formatRule).join())}`, rules };
+}
+
+export function buildDeviceExclusion(family: Family, device: string): Rule {
+  return [is(INPUT_LINK, device), notInSet([SOURCE[family], ...PACKET_PORT], "own"), leaveChain];
 }
 
 /** Removes duplicates. For example, two host ports for one container port share a hairpin element. */

@@ -1,7 +1,14 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { isObject } from "../lib/formats/object.ts";
 import type { Files } from "../lib/storage/files.ts";
-import type { FirewallChain, FirewallElement, FirewallTable, OwnerFilter } from "./commands.ts";
+import {
+  type FirewallElement,
+  type FirewallEntry,
+  type FirewallTable,
+  type OwnerFilter,
+  type RecordedChain,
+  recordChain,
+} from "./commands.ts";
 import { findLockDirectory, LOCK_DIRECTORY } from "./lock-directory.ts";
 
 const SUBDIRECTORY = "firewall";
@@ -15,13 +22,17 @@ const MAX_RECORD_BYTES = 64 << 20;
 
 /** The rules of one attachment in one table. */
 export interface FirewallRecord {
-  readonly chains: readonly FirewallChain[];
+  readonly chains: readonly RecordedChain[];
   readonly elements: readonly FirewallElement[];
   /**
    * The index of the attachment's host-side veth, added by the agent. The record is valid only for this link: an older
    * dcos-net release may attach the same container again, with another address, without updating the record.
    */
   readonly linkIndex?: number;
+}
+
+export function recordEntry({ chains, elements }: FirewallEntry): FirewallRecord {
+  return { chains: chains.map(recordChain), elements };
 }
 
 /** Stores one file for each table and owner comment. Writers must hold the firewall lock. */
@@ -91,7 +102,7 @@ export class FirewallRecords {
   }
 
   /** Stores a new revision of a shared chain in every record that uses the chain. */
-  reviseChain(table: FirewallTable, revised: FirewallChain): void {
+  reviseChain(table: FirewallTable, revised: RecordedChain): void {
     for (const owner of this.owners(table)) {
       const record = this.read(table, owner);
       if (!record?.chains.some(({ name, revision }) => name === revised.name && revision !== revised.revision))

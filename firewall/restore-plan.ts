@@ -4,10 +4,11 @@ import {
   chainMarker,
   elementIdentity,
   elementTarget,
-  type FirewallChain,
   type FirewallElement,
   type FirewallTable,
   type OwnedElement,
+  type RecordedChain,
+  recordChain,
   tableRef,
 } from "./commands.ts";
 import type { Holders } from "./holder.ts";
@@ -24,7 +25,7 @@ export interface TableState {
   readonly records: ReadonlyMap<string, FirewallRecord | undefined>;
   readonly holders: Holders;
   /** Reads a shared chain from the kernel. */
-  readonly readChain: (name: string) => FirewallChain;
+  readonly readChain: (name: string) => RecordedChain;
 }
 
 export interface RestorePlan {
@@ -33,7 +34,7 @@ export interface RestorePlan {
   /** New records for running containers that have rules but no record, such as containers of an older release. */
   readonly adopted: ReadonlyMap<string, FirewallRecord>;
   /** The desired shared chains. */
-  readonly chains: readonly FirewallChain[];
+  readonly chains: readonly RecordedChain[];
   /** The desired elements. */
   readonly elements: readonly OwnedElement[];
   readonly needsRebuild: boolean;
@@ -143,9 +144,9 @@ function resolveConflicts(
 }
 
 /** Returns the first definition of each chain that an element uses, preferring a definition that has rules. */
-function selectChains(records: readonly FirewallRecord[], elements: readonly FirewallElement[]): FirewallChain[] {
+function selectChains(records: readonly FirewallRecord[], elements: readonly FirewallElement[]): RecordedChain[] {
   const used = new Set(elements.flatMap(elementTarget));
-  const byName = new Map<string, FirewallChain>();
+  const byName = new Map<string, RecordedChain>();
   for (const chain of records.flatMap(({ chains }) => chains)) {
     if (used.has(chain.name) && (byName.get(chain.name)?.rules.length ?? 0) === 0) byName.set(chain.name, chain);
   }
@@ -156,10 +157,10 @@ function selectChains(records: readonly FirewallRecord[], elements: readonly Fir
  * Returns true if the table is active and all its chains are intact. Sets need no check, because a set cannot be
  * deleted while a rule refers to it.
  */
-function hasStructure({ table, outline }: TableState, shared: readonly FirewallChain[]): boolean {
+function hasStructure({ table, outline }: TableState, shared: readonly RecordedChain[]): boolean {
   if (outline === undefined || outline.dormant) return false;
   const present = new Map(outline.chains.map((chain) => [chain.name, chain]));
-  return [...table.chains, ...shared].every((chain) => {
+  return [...table.listChains().map(recordChain), ...shared].every((chain) => {
     const found = present.get(chain.name);
     if (found === undefined || found.dropping || found.isAltered || !present.has(chainMarker(chain))) return false;
     // `isAltered` applies only to a chain with the same comments as before.

@@ -1,8 +1,10 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import type { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
+import { applyCommands } from "../kernel/packet-path/rules/commands.ts";
 import { extractChainLines } from "./chain-listing.ts";
 import { buildRebuildCommands, type FirewallTable, isRevisionOf, readTable } from "./commands.ts";
 import { Holders } from "./holder.ts";
+import { reviveChain } from "./recorded-rules.ts";
 import type { FirewallRecords } from "./records.ts";
 import { planRestore, type RestorePlan, type TableState } from "./restore-plan.ts";
 
@@ -46,7 +48,8 @@ export function restoreTable(
   managed?: ManagedTable,
 ): RestorePlan {
   const plan = planRestore(readTableState(kernel, records, table, new Holders(kernel), managed));
-  if (plan.needsRebuild) kernel.nftables.run(buildRebuildCommands(table, plan.chains, plan.elements));
+  if (plan.needsRebuild)
+    applyCommands(kernel.nftables, buildRebuildCommands(table, plan.chains.map(reviveChain), plan.elements));
   managed?.acceptChains();
   for (const owner of plan.obsolete) records.remove(table, owner);
   for (const [owner, record] of plan.adopted) records.write(table, owner, record);

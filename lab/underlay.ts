@@ -1,5 +1,9 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { delayPackets } from "../kernel/links/qdisc.ts";
+import { OTHER_HOOKS } from "../kernel/packet-path/hooks.ts";
+import { addTable, applyCommands, buildChain } from "../kernel/packet-path/rules/commands.ts";
+import { SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import { is, masquerade } from "../kernel/packet-path/rules/statements.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
 import { linkHostLocks } from "./host-locks.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
@@ -86,11 +90,9 @@ async function putBehindRouter(context: LabContext, layout: LabLayout, node: Lab
     { do: "address.add", address: { dev: UNDERLAY_BRIDGE, address: parsePrefix(`${ROUTER.outside}/24`) } },
   ]);
   underlay.setSysctl("net/ipv4/ip_forward", "1");
-  underlay.nftables.run([
-    "add table ip router",
-    "add chain ip router outgoing { type nat hook postrouting priority srcnat ; }",
-    `add rule ip router outgoing ip saddr ${node.address} masquerade`,
-  ]);
+  const table = { family: "ip", name: "router" } as const;
+  const rules = [[is(SOURCE[4], parseIp(node.address)), masquerade]];
+  applyCommands(underlay.nftables, [addTable(table), ...buildChain(table, "outgoing", rules, OTHER_HOOKS.labRouter)]);
   const route = { dst: parsePrefix("10.77.0.0/24"), gateway: parseIp(ROUTER.inside) };
   const { netns } = nodeLayout(layout, node.name);
   await inNamespace(context.kernel, netns, (host) => host.apply([{ do: "route.add", route }]));

@@ -5,6 +5,7 @@ import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles 
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
 import { MAIN_TABLE } from "../kernel/packet-path/identifiers.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { readRouteVersion } from "../kernel/routing/route-version.ts";
 import type { Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";
@@ -385,7 +386,7 @@ export class OverlayReconciler {
     this.#table.put(desired.isolation, this.#fillServiceSets);
   }
 
-  readonly #fillServiceSets = (): string[] =>
+  readonly #fillServiceSets = (): Command[] =>
     this.#options.serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) ?? [];
 
   #updateMetrics(

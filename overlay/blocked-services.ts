@@ -1,11 +1,13 @@
 import type { Nftables } from "../kernel/nft/nftables.ts";
+import { updateSet } from "../kernel/packet-path/rules/agent-statements.ts";
+import { addSet, serviceType } from "../kernel/packet-path/rules/sets.ts";
+import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Ip, parseIp } from "../lib/address.ts";
-import { ADDRESS_TYPE, ISOLATION_TABLE, perFamily } from "./filter-commands.ts";
+import { type FamilyKey, IS_TCP_OR_UDP, ISOLATION_TABLE, OVERLAY_TABLE, selectKey } from "./filter-commands.ts";
 
 /** The sets in which the isolation rules record the servers of refused connections. */
 const BLOCKED_SETS = FAMILIES.map((family) => `blocked${family}`);
-const BLOCKED_MINUTES = 10;
-const MAX_BLOCKED = 1024;
+const LIMITS = { size: 1024, timeoutSeconds: 600 } as const;
 
 export interface BlockedService {
   readonly ip: Ip;
@@ -13,17 +15,15 @@ export interface BlockedService {
   readonly port: number;
 }
 
-export function buildBlockedSets(): string[] {
-  const options = `flags dynamic,timeout ; timeout ${BLOCKED_MINUTES}m ; size ${MAX_BLOCKED}`;
-  return FAMILIES.map(
-    (family) =>
-      `add set inet ${ISOLATION_TABLE} blocked${family} { type ${ADDRESS_TYPE[family]} . inet_proto . inet_service ; ${options} ; }`,
+export function buildBlockedSets(): Command[] {
+  return FAMILIES.map((family) =>
+    addSet(OVERLAY_TABLE, { name: `blocked${family}`, key: serviceType(family), dynamic: LIMITS }),
   );
 }
 
 /** The rules have no verdict, because a full set ends a rule early. */
-export function recordBlocked(service: string): string[] {
-  return perFamily(`meta l4proto { tcp, udp } update @blocked# { ${service} }`);
+export function recordBlocked(service: FamilyKey): Rule[] {
+  return FAMILIES.map((family) => [IS_TCP_OR_UDP, updateSet(selectKey(service, family), `blocked${family}`)]);
 }
 
 export function readBlockedServices(nftables: Nftables): BlockedService[] {

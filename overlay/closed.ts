@@ -1,16 +1,35 @@
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { INPUT_INDEX } from "../kernel/packet-path/rules/agent-fields.ts";
+import { hasDirection, hasTcpFlags, rejectWith, translate } from "../kernel/packet-path/rules/agent-statements.ts";
+import { DESTINATION, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import {
+  accept,
+  goto,
+  hasStatus,
+  inSet,
+  is,
+  jump,
+  leaveChain,
+  masquerade,
+  notInSet,
+} from "../kernel/packet-path/rules/statements.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES } from "../lib/address.ts";
 import {
+  ACCEPT_BRIDGED,
   ACCEPT_ICMP_ERRORS,
-  ADDRESS_TYPE,
-  addChain,
-  addSet,
+  ACCEPT_OWN_NETWORK,
+  addLinkSet,
+  addRangeSet,
   type Direction,
+  defineChain,
   type FilteredOverlay,
+  FROM_TUNNEL,
+  ifInSet,
   listBridges,
   listRanges,
   MID_STREAM,
   matchVip,
-  perFamily,
   REPLY,
   REQUEST,
 } from "./filter-commands.ts";
@@ -19,19 +38,22 @@ import {
  * Returns the sets and chains that enforce closed and internal overlays, or an empty list if there are none. The rules
  * also use the common sets and chains of overlay/isolation.ts.
  */
-export function buildClosedCommands(overlays: readonly FilteredOverlay[]): string[] {
+export function buildClosedCommands(overlays: readonly FilteredOverlay[]): Command[] {
   const closed = overlays.filter((overlay) => overlay.closed === true);
   if (closed.length === 0) return [];
   const internal = closed.filter((overlay) => overlay.internal === true);
   return [
-    addSet("closed_bridges", "ifname", false, closed.flatMap(listBridges)),
-    addSet("internal_bridges", "ifname", false, internal.flatMap(listBridges)),
+    addLinkSet("closed_bridges", closed.flatMap(listBridges)),
+    addLinkSet("internal_bridges", internal.flatMap(listBridges)),
     ...FAMILIES.flatMap((family) => [
-      addSet(`closed${family}`, ADDRESS_TYPE[family], true, listRanges(family, closed)),
-      addSet(`overlays${family}`, ADDRESS_TYPE[family], true, listRanges(family, overlays)),
+      addRangeSet("closed", family, listRanges(family, closed)),
+      addRangeSet("overlays", family, listRanges(family, overlays)),
     ]),
     // An open TCP connection would survive an ICMP error.
-    ...addChain("prohibit", ["tcp flags & syn == 0 goto send_reset", "reject with icmpx type admin-prohibited"]),
+    ...defineChain("prohibit", [
+      [hasTcpFlags(["syn"], "==", []), goto("send_reset")],
+      [rejectWith("admin-prohibited")],
+    ]),
     ...buildForwardChains(),
     ...buildMasqueradeChain(),
     ...(internal.length === 0 ? [] : buildInternalChains()),
@@ -43,42 +65,40 @@ export function buildClosedCommands(overlays: readonly FilteredOverlay[]): strin
  * used a virtual IP. Packets from the tunnel have therefore been checked already. Host processes and IPVS do not use
  * the forward hook of their own node.
  */
-function buildForwardChains(): string[] {
+function buildForwardChains(): Command[] {
   return [
     ...[REQUEST, REPLY].flatMap(buildDirectionChains),
-    ...addChain(
+    ...defineChain(
       "closed_forward",
       [
-        // With br_netfilter, this hook also sees bridged packets, such as neighbor discovery and multicast.
-        "iifname . oifname @same_bridge accept",
-        ...perFamily("iifname . IP daddr @own# accept"),
-        ...perFamily("iifname @tunnels oifname . IP saddr @own# accept"),
-        "ct status dnat accept",
+        ACCEPT_BRIDGED,
+        ...ACCEPT_OWN_NETWORK,
+        [hasStatus("dnat"), accept],
         ACCEPT_ICMP_ERRORS,
-        "ct direction reply goto closed_reply",
-        `iifname @closed_bridges ${MID_STREAM} goto prohibit`,
-        "goto closed_request",
+        [hasDirection("reply"), goto("closed_reply")],
+        [inSet([INPUT_LINK], "closed_bridges"), ...MID_STREAM, goto("prohibit")],
+        [goto("closed_request")],
       ],
-      "type filter hook forward priority filter - 5",
+      HOOKS.isolation.forward,
     ),
   ];
 }
 
-function buildDirectionChains(direction: Direction): string[] {
+function buildDirectionChains(direction: Direction): Command[] {
   const { name, clientLink, server } = direction;
-  const deny = `deny_${name}`;
+  const deny = goto(`deny_${name}`);
   return [
     // IPVS sets no status, and only its replies use this hook.
-    ...addChain(deny, [...(direction === REPLY ? matchVip("accept") : []), "goto prohibit"]),
-    ...addChain(`from_closed_${name}`, [
-      ...perFamily(`${clientLink} . ${server} @own# accept`),
-      `${clientLink} @internal_bridges goto ${deny}`,
-      ...perFamily(`${server} @overlays# goto ${deny}`),
+    ...defineChain(`deny_${name}`, [...(direction === REPLY ? matchVip(accept) : []), [goto("prohibit")]]),
+    ...defineChain(`from_closed_${name}`, [
+      ...ifInSet([clientLink, server], "own", accept),
+      [inSet([clientLink], "internal_bridges"), deny],
+      ...ifInSet([server], "overlays", deny),
     ]),
-    ...addChain(`closed_${name}`, [
-      `${clientLink} @closed_bridges goto from_closed_${name}`,
-      `${clientLink} @tunnels accept`,
-      ...perFamily(`${server} @closed# goto ${deny}`),
+    ...defineChain(`closed_${name}`, [
+      [inSet([clientLink], "closed_bridges"), goto(`from_closed_${name}`)],
+      [inSet([clientLink], "tunnels"), accept],
+      ...ifInSet([server], "closed", deny),
     ]),
   ];
 }
@@ -87,58 +107,57 @@ function buildDirectionChains(direction: Direction): string[] {
  * Gives a connection that enters or leaves a closed overlay the address of the server's gateway, so that replies leave
  * through the interface that received the request. A container on an internal overlay has no other route back, and a
  * container on several overlays would reply through another one. Outside clients of a published port keep their
- * address. The chain runs between the source NAT of virtual IPs (90) and that of host ports (99).
+ * address.
  */
-function buildMasqueradeChain(): string[] {
-  return addChain(
+function buildMasqueradeChain(): Command[] {
+  return defineChain(
     "closed_postrouting",
     [
-      "oifname != @bridges return",
+      [notInSet([OUTPUT_LINK], "bridges"), leaveChain],
       // Local and bridged packets have no input interface.
-      "iif 0 return",
-      "oifname . ip saddr @own4 return",
-      "oifname . ip6 saddr @own6 return",
-      "ip saddr @closed4 masquerade",
-      "ip6 saddr @closed6 masquerade",
-      "oifname != @closed_bridges return",
-      "iifname @tunnels masquerade",
-      "oifname @internal_bridges masquerade",
-      "ip saddr @overlays4 masquerade",
-      "ip6 saddr @overlays6 masquerade",
+      [is(INPUT_INDEX, 0), leaveChain],
+      ...ifInSet([OUTPUT_LINK, SOURCE], "own", leaveChain),
+      ...ifInSet([SOURCE], "closed", masquerade),
+      [notInSet([OUTPUT_LINK], "closed_bridges"), leaveChain],
+      [FROM_TUNNEL, masquerade],
+      [inSet([OUTPUT_LINK], "internal_bridges"), masquerade],
+      ...ifInSet([SOURCE], "overlays", masquerade),
     ],
-    "type nat hook postrouting priority 95",
+    HOOKS.closedNetworks.postrouting,
   );
 }
 
-function buildInternalChains(): string[] {
+function buildInternalChains(): Command[] {
   return [
-    // Translating an address to itself after virtual IPs (-110) keeps host ports (-100) from matching.
-    ...addChain(
+    // Translating an address to itself keeps host ports from matching.
+    ...defineChain(
       "internal_prerouting",
-      ["iifname != @internal_bridges return", "dnat ip to ip daddr", "dnat ip6 to ip6 daddr"],
-      "type nat hook prerouting priority -105",
+      [
+        [notInSet([INPUT_LINK], "internal_bridges"), leaveChain],
+        ...FAMILIES.map((family) => [translate("dnat", family, DESTINATION)]),
+      ],
+      HOOKS.internalNetworks.prerouting,
     ),
-    ...addChain("from_internal", [
+    ...defineChain("from_internal", [
       ACCEPT_ICMP_ERRORS,
-      "ct direction reply accept",
-      "jump host_request",
-      "goto prohibit",
+      [hasDirection("reply"), accept],
+      [jump("host_request")],
+      [goto("prohibit")],
     ]),
-    ...addChain("to_internal", [
-      "ct direction reply jump host_reply",
-      "ct direction reply goto prohibit",
-      `${MID_STREAM} goto prohibit`,
+    ...defineChain("to_internal", [
+      [hasDirection("reply"), jump("host_reply")],
+      [hasDirection("reply"), goto("prohibit")],
+      [...MID_STREAM, goto("prohibit")],
     ]),
-    ...addChain(
+    ...defineChain(
       "internal_output",
-      ["oifname @internal_bridges goto to_internal"],
-      "type filter hook output priority filter - 5",
+      [[inSet([OUTPUT_LINK], "internal_bridges"), goto("to_internal")]],
+      HOOKS.isolation.output,
     ),
-    // IPVS (99) and its firewall (110) consume their packets first.
-    ...addChain(
+    ...defineChain(
       "internal_input",
-      ["iifname @internal_bridges goto from_internal"],
-      "type filter hook input priority 115",
+      [[inSet([INPUT_LINK], "internal_bridges"), goto("from_internal")]],
+      HOOKS.internalInput.input,
     ),
   ];
 }

@@ -1,15 +1,18 @@
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import { findProjectBroadcast, listRanges } from "../cluster/networks/ranges.ts";
-import { FAMILIES, type Family, formatIp, formatPrefix, hostPrefix, type Prefix } from "../lib/address.ts";
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { translate } from "../kernel/packet-path/rules/agent-statements.ts";
+import { buildChain } from "../kernel/packet-path/rules/commands.ts";
+import { DESTINATION, OUTPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import { accept, goto, is, isAnyOf, isNoneOf, masquerade } from "../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule, Table } from "../kernel/packet-path/rules/syntax.ts";
+import { FAMILIES, type Family, hostPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/net/address-runs.ts";
 import { placeCanary } from "./canary.ts";
-import { forAddressFamily } from "./filter-commands.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 
 export const EGRESS_TABLE = "dcos_egress";
-/** Follows the masquerading of virtual IPs (90), and precedes that of host ports (99) and containers (100). */
-const PRIORITY = 95;
 
 type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed">;
 
@@ -23,7 +26,7 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  * With `keepsSource`, containers also keep their address when they connect to another node through the tunnel. That
  * node would otherwise take them for this node, which its policies may admit.
  */
-export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, keepsSource: boolean): string[] {
+export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, keepsSource: boolean): Command[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
   const self = cluster.nodes.find(({ name }) => name === node);
   const subnets = [...(self?.subnets.values() ?? [])];
@@ -32,34 +35,30 @@ export function buildEgressCommands({ cluster, node, claimed, routes }: EgressIn
     .filter(({ dst, protocol }) => protocol !== ROUTE_PROTOCOL && ranges.some((range) => covers(range, dst)))
     .map(({ dst }) => dst);
   const broadcasts = cluster.overlays.flatMap((overlay) => findProjectBroadcast(overlay) ?? []).map(hostPrefix);
-  const rules = FAMILIES.flatMap((family) => {
-    const [from, to, except] = [sources, ranges, [...claimed, ...routed, ...broadcasts]].map((each) =>
-      formatFamily(each, family),
-    );
-    if (!from || !to || !except) return [];
-    return forAddressFamily(`IP daddr { ${to} } IP daddr != { ${except} } IP saddr { ${from} } masquerade`, family);
+  const rules = FAMILIES.flatMap((family): Rule[] => {
+    const [from, to] = [mergeFamily(sources, family), mergeFamily(ranges, family)];
+    const except = mergeFamily([...claimed, ...routed, ...broadcasts], family);
+    if (from.length === 0 || to.length === 0 || except.length === 0) return [];
+    const destination = DESTINATION[family];
+    return [[isAnyOf(destination, to), isNoneOf(destination, except), isAnyOf(SOURCE[family], from), masquerade]];
   });
   // Translating the source to itself keeps later chains from masquerading the connection.
-  const tunneled = FAMILIES.flatMap((family) => {
-    const from = formatFamily(sources, family);
-    return keepsSource && from ? forAddressFamily(`IP saddr { ${from} } snat IP to IP saddr`, family) : [];
+  const tunneled = FAMILIES.flatMap((family): Rule[] => {
+    const from = mergeFamily(sources, family);
+    return keepsSource && from.length > 0 ? [[isAnyOf(SOURCE[family], from), translate("snat", family, SOURCE)]] : [];
   });
   // The canary checks the containers' masquerading with a connection to another node.
   const canary = tunneled.length > 0 && self !== undefined ? placeCanary(cluster, self)?.v4 : undefined;
-  if (canary !== undefined) tunneled.unshift(`ip saddr ${formatIp(canary)} accept`);
+  if (canary !== undefined) tunneled.unshift([is(SOURCE[4], canary), accept]);
   if (rules.length + tunneled.length === 0) return [];
-  const table = `inet ${EGRESS_TABLE}`;
-  const toTunnel = listTunnelDevices(cluster.vni).map((name) => `oifname "${name}" goto tunnel`);
+  const table: Table = { family: "inet", name: EGRESS_TABLE };
+  const toTunnel = listTunnelDevices(cluster.vni).map((name) => [is(OUTPUT_LINK, name), goto("tunnel")]);
   return [
-    `add chain ${table} tunnel`,
-    ...tunneled.map((rule) => `add rule ${table} tunnel ${rule}`),
-    `add chain ${table} postrouting { type nat hook postrouting priority ${PRIORITY} ; }`,
-    ...[...toTunnel, ...rules].map((rule) => `add rule ${table} postrouting ${rule}`),
+    ...buildChain(table, "tunnel", tunneled),
+    ...buildChain(table, "postrouting", [...toTunnel, ...rules], HOOKS.egress.postrouting),
   ];
 }
 
-function formatFamily(prefixes: readonly Prefix[], family: Family): string {
-  return mergePrefixes(prefixes.filter(({ ip }) => ip.family === family))
-    .map(formatPrefix)
-    .join(", ");
+function mergeFamily(prefixes: readonly Prefix[], family: Family): Prefix[] {
+  return mergePrefixes(prefixes.filter(({ ip }) => ip.family === family));
 }

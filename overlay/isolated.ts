@@ -1,20 +1,51 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import { overlayRange } from "../cluster/networks/subnet.ts";
-import { FAMILIES, type Family, formatIp, formatPrefix, networkPrefix } from "../lib/address.ts";
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { ADDRESS_FAMILY, INPUT_KIND, OUTPUT_KIND, SOURCE_TYPE } from "../kernel/packet-path/rules/agent-fields.ts";
+import { hasDirection, hasTcpFlags, rejectWith } from "../kernel/packet-path/rules/agent-statements.ts";
+import {
+  DESTINATION,
+  destinationService,
+  INPUT_LINK,
+  OUTPUT_LINK,
+  PROTOCOL,
+  SOURCE,
+} from "../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, addSet } from "../kernel/packet-path/rules/sets.ts";
+import {
+  accept,
+  drop,
+  goto,
+  hasState,
+  hasStatus,
+  inSet,
+  is,
+  isNoneOf,
+  jump,
+  leaveChain,
+  notInSet,
+} from "../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
+import { FAMILIES, type Family, formatIp, formatPrefix, networkPrefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/dcos/mesos-agent-port.ts";
 import { recordBlocked } from "./blocked-services.ts";
 import {
+  ACCEPT_BRIDGED,
   ACCEPT_ICMP_ERRORS,
-  ADDRESS_TYPE,
-  addChain,
-  addSet,
+  ACCEPT_OWN_NETWORK,
+  addAddressSet,
+  addLinkSet,
+  addRangeSet,
   type Direction,
+  defineChain,
   type FilteredOverlay,
+  ifInSet,
   listBridges,
   listRanges,
   MID_STREAM,
   matchVip,
-  perFamily,
+  OVERLAY_TABLE,
+  onlyIf,
   REPLY,
   REQUEST,
 } from "./filter-commands.ts";
@@ -31,6 +62,8 @@ export interface IsolationOptions {
   readonly mesosAgent?: MesosAgentPort | undefined;
 }
 
+const REFUSE = goto("refuse");
+
 /**
  * Returns the sets and chains that enforce isolated overlays, or an empty list if there are none. The rules also use
  * the common sets and chains of overlay/isolation.ts.
@@ -43,25 +76,23 @@ export function buildIsolatedCommands(
   overlays: readonly FilteredOverlay[],
   nodes: readonly ClusterNode[],
   options: IsolationOptions,
-): string[] {
+): Command[] {
   const isolated = overlays.filter((overlay) => overlay.isolated);
   if (isolated.length === 0) return [];
+  const needsReset = options.rejectsWithIcmp ? hasTcpFlags(["syn"], "==", []) : is(PROTOCOL, "tcp");
   return [
-    addSet("isolated_bridges", "ifname", false, isolated.flatMap(listBridges)),
+    addLinkSet("isolated_bridges", isolated.flatMap(listBridges)),
     ...FAMILIES.flatMap((family) => buildAddressSets(family, isolated, nodes)),
     // The kernel limits the rate of ICMP errors, but not that of resets. Only a reset ends an open connection.
-    ...addChain("refuse", [
-      `${options.rejectsWithIcmp ? "tcp flags & syn == 0" : "meta l4proto tcp"} goto send_reset`,
-      "reject with icmpx type admin-prohibited",
-    ]),
+    ...defineChain("refuse", [[needsReset, goto("send_reset")], [rejectWith("admin-prohibited")]]),
     ...[REQUEST, REPLY].flatMap(({ name, service }) =>
-      addChain(`block_${name}`, [...(options.recordsBlocked ? recordBlocked(service) : []), "goto refuse"]),
+      defineChain(`block_${name}`, [...(options.recordsBlocked ? recordBlocked(service) : []), [REFUSE]]),
     ),
     // After this chain, a source in an isolated range proves that the packet comes from that overlay.
-    ...addChain("check_source", [
-      ...perFamily("iifname . IP saddr @own# return"),
-      "iifname @isolated_bridges drop",
-      ...perFamily("iifname != @tunnels IP saddr @isolated# drop"),
+    ...defineChain("check_source", [
+      ...ifInSet([INPUT_LINK, SOURCE], "own", leaveChain),
+      [inSet([INPUT_LINK], "isolated_bridges"), drop],
+      ...onlyIf([notInSet([INPUT_LINK], "tunnels")], ifInSet([SOURCE], "isolated", drop)),
     ]),
     ...buildForwardChains(options),
     ...buildInputChains(options),
@@ -73,14 +104,14 @@ function buildAddressSets(
   family: Family,
   isolated: readonly FilteredOverlay[],
   nodes: readonly ClusterNode[],
-): string[] {
+): Command[] {
   const type = ADDRESS_TYPE[family];
   const ranges = listRanges(family, isolated);
   // Whole ranges keep this set small. It is consulted only for addresses in `isolated`.
   const pairs = isolated
     .flatMap((overlay) => overlayRange(overlay, family)?.subnet ?? [])
     .map(formatPrefix)
-    .map((range) => `${range} . ${range}`);
+    .map((range) => [range, range]);
   const addresses = nodes
     .flatMap(({ address, address6 }) => [address, address6])
     .flatMap((ip) => (ip?.family === family ? formatIp(ip) : []));
@@ -89,130 +120,129 @@ function buildAddressSets(
     .flatMap(({ vtep }) => (family === 4 ? vtep.ip : (vtep.ip6 ?? [])))
     .sort((a, b) => a.length - b.length);
   return [
-    addSet(`isolated${family}`, type, true, ranges),
-    addSet(`same_overlay${family}`, `${type} . ${type}`, true, pairs),
-    addSet(`nodes${family}`, type, false, [...new Set(addresses)].sort()),
-    addSet(`endpoints${family}`, type, true, pool === undefined ? [] : [formatPrefix(networkPrefix(pool))]),
+    addRangeSet("isolated", family, ranges),
+    addSet(OVERLAY_TABLE, { name: `same_overlay${family}`, key: [type, type], intervals: "disjoint" }, pairs),
+    addAddressSet("nodes", family, [...new Set(addresses)].sort()),
+    addRangeSet("endpoints", family, pool === undefined ? [] : [formatPrefix(networkPrefix(pool))]),
   ];
 }
 
-function buildForwardChains(options: IsolationOptions): string[] {
+function buildForwardChains(options: IsolationOptions): Command[] {
   return [
     ...[REQUEST, REPLY].flatMap((direction) => buildCrossingChains(direction, options)),
-    ...addChain("crossing", [
+    ...defineChain("crossing", [
       ACCEPT_ICMP_ERRORS,
-      `${MID_STREAM} goto refuse`,
-      "ct direction original goto crossing_request",
-      "ct direction reply goto crossing_reply",
+      [...MID_STREAM, REFUSE],
+      [hasDirection("original"), goto("crossing_request")],
+      [hasDirection("reply"), goto("crossing_reply")],
       // Invalid and untracked packets have no direction.
-      "drop",
+      [drop],
     ]),
-    ...addChain(
+    ...defineChain(
       "forward",
       [
-        // With br_netfilter, this hook also sees bridged packets, such as neighbor discovery and multicast.
-        "iifname . oifname @same_bridge accept",
-        "jump check_source",
-        ...perFamily("iifname . IP daddr @own# accept"),
-        ...perFamily("iifname @tunnels oifname . IP saddr @own# accept"),
-        ...perFamily("IP saddr @isolated# goto crossing"),
-        ...perFamily("IP daddr @isolated# goto crossing"),
+        ACCEPT_BRIDGED,
+        [jump("check_source")],
+        ...ACCEPT_OWN_NETWORK,
+        ...ifInSet([SOURCE], "isolated", goto("crossing")),
+        ...ifInSet([DESTINATION], "isolated", goto("crossing")),
       ],
-      "type filter hook forward priority filter - 5",
+      HOOKS.isolation.forward,
     ),
   ];
 }
 
 /** A connection between two isolated overlays must be allowed both to enter one and to leave the other. */
-function buildCrossingChains(direction: Direction, options: IsolationOptions): string[] {
+function buildCrossingChains(direction: Direction, options: IsolationOptions): Command[] {
   const { name, clientLink, client, server, service } = direction;
-  const clientKind = direction === REQUEST ? "iifkind" : "oifkind";
+  const isBehindTunnel = inSet([clientLink], "tunnels");
+  const isOnBridge = is(direction === REQUEST ? INPUT_KIND : OUTPUT_KIND, "bridge");
   return [
     // A connection that a data plane translated on another node or in the client's socket looks like a direct one.
-    ...addChain(`enter_shared_${name}`, [
-      `${clientLink} @tunnels return`,
+    ...defineChain(`enter_shared_${name}`, [
+      [isBehindTunnel, leaveChain],
       // The socket data plane serves only local containers.
-      ...perFamily(`meta ${clientKind} "bridge" ${service} @direct# return`),
-      "goto refuse",
+      ...onlyIf([isOnBridge], ifInSet(service, "direct", leaveChain)),
+      [REFUSE],
     ]),
-    ...addChain(`enter_vip_${name}`, [...perFamily(`${service} @shared# return`), `goto block_${name}`]),
-    ...addChain(`enter_${name}`, [
-      ...perFamily(`${clientLink} @tunnels ${client} @endpoints# return`),
-      ...perFamily(`${clientLink} @tunnels ${client} @nodes# return`),
-      ...matchVip(`goto enter_vip_${name}`),
+    ...defineChain(`enter_vip_${name}`, [...ifInSet(service, "shared", leaveChain), [goto(`block_${name}`)]]),
+    ...defineChain(`enter_${name}`, [
+      ...onlyIf([isBehindTunnel], ifInSet([client], "endpoints", leaveChain)),
+      ...onlyIf([isBehindTunnel], ifInSet([client], "nodes", leaveChain)),
+      ...matchVip(goto(`enter_vip_${name}`)),
       // Any other translation is a published port.
-      "ct status dnat return",
-      ...perFamily(`${service} @shared# goto enter_shared_${name}`),
-      `${clientLink} != @bridges goto block_${name}`,
-      "goto refuse",
+      [hasStatus("dnat"), leaveChain],
+      ...ifInSet(service, "shared", goto(`enter_shared_${name}`)),
+      [notInSet([clientLink], "bridges"), goto(`block_${name}`)],
+      [REFUSE],
     ]),
-    ...addChain(`crossing_${name}`, [
-      ...perFamily(`${server} @isolated# jump enter_${name}`),
-      `${clientLink} != @isolated_bridges accept`,
-      "ct status dnat accept",
+    ...defineChain(`crossing_${name}`, [
+      ...ifInSet([server], "isolated", jump(`enter_${name}`)),
+      [notInSet([clientLink], "isolated_bridges"), accept],
+      [hasStatus("dnat"), accept],
       // IPVS sets no status, and only its replies use this hook.
-      ...(direction === REPLY ? matchVip("accept") : []),
+      ...(direction === REPLY ? matchVip(accept) : []),
       ...acceptSocketBackends(direction, options),
-      "goto refuse",
+      [REFUSE],
     ]),
   ];
 }
 
-function acceptSocketBackends({ service }: Direction, { needsDnat }: IsolationOptions): string[] {
-  return needsDnat ? [] : perFamily(`${service} @direct# accept`);
+function acceptSocketBackends({ service }: Direction, { needsDnat }: IsolationOptions): Rule[] {
+  return needsDnat ? [] : ifInSet(service, "direct", accept);
 }
 
-function buildInputChains(options: IsolationOptions): string[] {
+function buildInputChains(options: IsolationOptions): Command[] {
   return [
-    ...addChain("from_isolated", [
+    ...defineChain("from_isolated", [
       ACCEPT_ICMP_ERRORS,
-      "ct direction reply accept",
+      [hasDirection("reply"), accept],
       // Only with IPVS does a packet still have the virtual IP as its destination.
-      ...(options.needsDnat ? perFamily(`${REQUEST.service} @vips# goto refuse`) : []),
-      "jump host_request",
+      ...(options.needsDnat ? ifInSet(REQUEST.service, "vips", REFUSE) : []),
+      [jump("host_request")],
       ...acceptSocketBackends(REQUEST, options),
-      "goto refuse",
+      [REFUSE],
     ]),
     // IPVS forwards from this hook to the output hook, which knows only the source address.
-    ...addChain("to_ipvs", ["fib saddr type local drop"]),
-    ...addChain(
+    ...defineChain("to_ipvs", [[is(SOURCE_TYPE, "local"), drop]]),
+    ...defineChain(
       "input",
       [
-        'iifname "lo" accept',
-        "meta nfproto ipv4 jump check_source",
-        "ip6 saddr != { ::, fe80::/10 } jump check_source",
-        "ip6 daddr . meta l4proto . th dport @vips6 jump to_ipvs",
-        "iifname @isolated_bridges goto from_isolated",
+        [is(INPUT_LINK, "lo"), accept],
+        [is(ADDRESS_FAMILY, 4), jump("check_source")],
+        [isNoneOf(SOURCE[6], [parseIp("::"), parsePrefix("fe80::/10")]), jump("check_source")],
+        [inSet(destinationService(6), "vips6"), jump("to_ipvs")],
+        [inSet([INPUT_LINK], "isolated_bridges"), goto("from_isolated")],
       ],
-      "type filter hook input priority filter - 5",
+      HOOKS.isolation.input,
     ),
   ];
 }
 
 /** The output hook sees the packets of host processes, and the requests that IPVS forwards. */
-function buildOutputChains(options: IsolationOptions): string[] {
+function buildOutputChains(options: IsolationOptions): Command[] {
   return [
-    ...addChain("reply_to_isolated", [
-      "oifname != @isolated_bridges accept",
-      "jump host_reply",
+    ...defineChain("reply_to_isolated", [
+      [notInSet([OUTPUT_LINK], "isolated_bridges"), accept],
+      [jump("host_reply")],
       ...acceptSocketBackends(REPLY, options),
-      "goto refuse",
+      [REFUSE],
     ]),
-    ...addChain("to_isolated", [
-      'oifname "lo" accept',
+    ...defineChain("to_isolated", [
+      [is(OUTPUT_LINK, "lo"), accept],
       // This includes the resets and errors that `refuse` sends.
-      "ct state related accept",
-      "ct direction reply goto reply_to_isolated",
-      `${MID_STREAM} goto refuse`,
-      ...perFamily("IP saddr @isolated# IP saddr . IP daddr @same_overlay# accept"),
-      "fib saddr type local accept",
-      ...perFamily(`${REQUEST.service} @shared# accept`),
-      "goto block_request",
+      [hasState("related"), accept],
+      [hasDirection("reply"), goto("reply_to_isolated")],
+      [...MID_STREAM, REFUSE],
+      ...FAMILIES.map((family) => [
+        inSet([SOURCE[family]], `isolated${family}`),
+        inSet([SOURCE[family], DESTINATION[family]], `same_overlay${family}`),
+        accept,
+      ]),
+      [is(SOURCE_TYPE, "local"), accept],
+      ...ifInSet(REQUEST.service, "shared", accept),
+      [goto("block_request")],
     ]),
-    ...addChain(
-      "output",
-      perFamily("IP daddr @isolated# goto to_isolated"),
-      "type filter hook output priority filter - 5",
-    ),
+    ...defineChain("output", ifInSet([DESTINATION], "isolated", goto("to_isolated")), HOOKS.isolation.output),
   ];
 }

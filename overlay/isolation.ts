@@ -1,19 +1,46 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
+import { ICMP_TYPE, PORTS, SOURCE_PORT } from "../kernel/packet-path/rules/agent-fields.ts";
+import { resetTcp, restoreDestination } from "../kernel/packet-path/rules/agent-statements.ts";
+import { addTable } from "../kernel/packet-path/rules/commands.ts";
+import {
+  type AddressField,
+  DESTINATION,
+  DESTINATION_PORT,
+  ICMPV6_TYPE,
+  INPUT_LINK,
+  PROTOCOL,
+  SOURCE,
+} from "../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, addSet, type SetSpec } from "../kernel/packet-path/rules/sets.ts";
+import {
+  accept,
+  hasAddress,
+  hasState,
+  hasStatus,
+  inSet,
+  is,
+  isAnyOf,
+  jump,
+  leaveChain,
+} from "../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, formatIp, parseIp } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/dcos/mesos-agent-port.ts";
 import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
 import { buildClosedCommands } from "./closed.ts";
 import {
-  ADDRESS_TYPE,
-  addChain,
-  addSet,
+  addAddressSet,
+  addLinkSet,
+  defineChain,
   type FilteredOverlay,
-  forAddressFamily,
+  IS_ICMP,
+  IS_TCP_OR_UDP,
   ISOLATION_TABLE,
+  ifInSet,
   listBridges,
   listRanges,
   matchVip,
-  perFamily,
+  OVERLAY_TABLE,
   REQUEST,
 } from "./filter-commands.ts";
 import { buildIsolatedCommands, type IsolationOptions } from "./isolated.ts";
@@ -29,40 +56,36 @@ const DNS = {
 } as const;
 
 /** Accepts the requests that the containers of isolated and internal overlays can send to their node. */
-const HOST_REQUEST_RULES = [
-  "ct status dnat accept",
+const HOST_REQUEST_RULES: readonly Rule[] = [
+  [hasStatus("dnat"), accept],
   // With IPVS, virtual IPs are local addresses.
-  ...matchVip("accept"),
+  ...matchVip(accept),
   // Containers need neighbor discovery (RFC 4861) to resolve the gateway's MAC address.
-  "icmpv6 type { nd-router-solicit, nd-neighbor-solicit, nd-neighbor-advert } accept",
-  "icmp type echo-request iifname . ip daddr @own4 accept",
-  "icmpv6 type echo-request iifname . ip6 daddr @own6 accept",
-  ...perFamily("IP daddr @dns# meta l4proto { tcp, udp } th dport 53 accept"),
+  [isAnyOf(ICMPV6_TYPE, ["nd-router-solicit", "nd-neighbor-solicit", "nd-neighbor-advert"]), accept],
+  [is(ICMP_TYPE, "echo-request"), inSet([INPUT_LINK, DESTINATION[4]], "own4"), accept],
+  [is(ICMPV6_TYPE, "echo-request"), inSet([INPUT_LINK, DESTINATION[6]], "own6"), accept],
+  ...ifInSet([DESTINATION], "dns", IS_TCP_OR_UDP, is(DESTINATION_PORT, 53), accept),
 ];
 
 /** Accepts the replies to those requests, and the errors and resets with which the node refuses other packets. */
-const HOST_REPLY_RULES = [
-  "ct state related accept",
-  "ct status dnat accept",
-  ...matchVip("accept"),
-  "meta l4proto { icmp, icmpv6 } accept",
-  ...perFamily("IP saddr @dns# meta l4proto { tcp, udp } th sport 53 accept"),
+const HOST_REPLY_RULES: readonly Rule[] = [
+  [hasState("related"), accept],
+  [hasStatus("dnat"), accept],
+  ...matchVip(accept),
+  [IS_ICMP, accept],
+  ...ifInSet([SOURCE], "dns", IS_TCP_OR_UDP, is(SOURCE_PORT, 53), accept),
 ];
 
 /** Executors never connect to their gateway, whose address would be mistaken for that of a blocked service. */
-const RECORD_EXECUTOR_RULES = [...perFamily("iifname . IP daddr @own# return"), ...recordBlocked(REQUEST.service)];
+const RECORD_EXECUTOR_RULES = [
+  ...ifInSet([INPUT_LINK, DESTINATION], "own", leaveChain),
+  ...recordBlocked(REQUEST.service),
+];
 
-/**
- * Answers a TCP segment with a reset. With br_netfilter, the kernel sends the reset straight to the bridge port, which
- * skips NAT. The rules therefore first restore the destination that the sender used.
- */
-const RESET_RULES = [
-  ...["original", "reply"].flatMap((side) =>
-    perFamily(
-      `meta l4proto tcp ct direction ${side} IP daddr set ct ${side} IP daddr tcp dport set ct ${side} proto-dst`,
-    ),
-  ),
-  "meta l4proto tcp reject with tcp reset",
+/** Answers a TCP segment with a reset. */
+const RESET_RULES: readonly Rule[] = [
+  ...(["original", "reply"] as const).flatMap((side) => FAMILIES.map((family) => restoreDestination(family, side))),
+  [is(PROTOCOL, "tcp"), resetTcp],
 ];
 
 /**
@@ -76,58 +99,56 @@ export function buildIsolationCommands(
   nodes: readonly ClusterNode[],
   options: IsolationOptions = {},
   lan?: LanFilter,
-): string[] {
-  const table = `add table inet ${ISOLATION_TABLE}`;
+): Command[] {
+  const table = addTable(OVERLAY_TABLE);
   const claimed = overlays.flatMap((overlay) => overlay.claimed ?? []);
   const lanCommands = lan === undefined ? [] : buildLanCommands(lan, claimed);
   const specific = [...buildIsolatedCommands(overlays, nodes, options), ...buildClosedCommands(overlays)];
   if (specific.length === 0) return lan === undefined ? [] : [table, ...buildServiceSets(), ...lanCommands];
   const restricted = overlays.filter(({ isolated, closed }) => isolated || closed === true);
-  const loops = restricted.flatMap(listBridges).map((bridge) => `${bridge} . ${bridge}`);
+  const loops = restricted.flatMap(listBridges).map((bridge) => [bridge, bridge]);
   const { nameservers = [], mesosAgent, recordsBlocked } = options;
   const executors = buildMesosAgentRules(mesosAgent);
-  const tunnelNames = tunnels.map((name) => `"${name}"`);
   return [
     table,
-    addSet("tunnels", "ifname", false, tunnelNames),
-    addSet("bridges", "ifname", false, overlays.flatMap(listBridges)),
-    addSet("same_bridge", "ifname . ifname", false, loops),
+    addLinkSet("tunnels", tunnels),
+    addLinkSet("bridges", overlays.flatMap(listBridges)),
+    addSet(OVERLAY_TABLE, { name: "same_bridge", key: ["ifname", "ifname"] }, loops),
     ...FAMILIES.flatMap((family) => buildAddressSets(family, overlays, nameservers)),
     ...buildServiceSets(),
     ...(recordsBlocked || mesosAgent?.isOpen === false ? buildBlockedSets() : []),
-    ...(mesosAgent?.isOpen === false ? addChain("record_executor", RECORD_EXECUTOR_RULES) : []),
-    ...addChain("host_request", [...HOST_REQUEST_RULES, ...executors.request]),
-    ...addChain("host_reply", [...HOST_REPLY_RULES, ...executors.reply]),
-    ...addChain("send_reset", RESET_RULES),
+    ...(mesosAgent?.isOpen === false ? defineChain("record_executor", RECORD_EXECUTOR_RULES) : []),
+    ...defineChain("host_request", [...HOST_REQUEST_RULES, ...executors.request]),
+    ...defineChain("host_reply", [...HOST_REPLY_RULES, ...executors.reply]),
+    ...defineChain("send_reset", RESET_RULES),
     ...specific,
     ...lanCommands,
   ];
 }
 
 /** Accepts the connections to an open Mesos agent, and records those to a closed one for `status`. */
-function buildMesosAgentRules(agent: MesosAgentPort | undefined): { request: string[]; reply: string[] } {
+function buildMesosAgentRules(agent: MesosAgentPort | undefined): { request: Rule[]; reply: Rule[] } {
   if (agent === undefined) return { request: [], reply: [] };
   const { address, port, isOpen } = agent;
-  const [request, reply] = ["d", "s"].map((end) => {
-    const isPort = `tcp ${end}port ${port}`;
-    return address === undefined
-      ? isPort
-      : forAddressFamily(`IP ${end}addr ${address} ${isPort}`, parseIp(address).family);
-  });
-  if (isOpen) return { request: [`${request} accept`], reply: [`${reply} accept`] };
-  return { request: [`${request} jump record_executor`], reply: [] };
+  const match = (host: AddressField, side: "source" | "destination"): Rule => [
+    ...(address === undefined ? [] : [hasAddress(host, parseIp(address))]),
+    is(PORTS.tcp[side], port),
+  ];
+  const request = match(DESTINATION, "destination");
+  if (isOpen) return { request: [[...request, accept]], reply: [[...match(SOURCE, "source"), accept]] };
+  return { request: [[...request, jump("record_executor")]], reply: [] };
 }
 
 function buildAddressSets(
   family: Family,
   overlays: readonly FilteredOverlay[],
   nameservers: readonly string[],
-): string[] {
-  const type = ADDRESS_TYPE[family];
+): Command[] {
   const own = overlays.flatMap((overlay) =>
-    listRanges(family, [overlay]).flatMap((range) => listBridges(overlay).map((bridge) => `${bridge} . ${range}`)),
+    listRanges(family, [overlay]).flatMap((range) => listBridges(overlay).map((bridge) => [bridge, range])),
   );
   const servers = [...DNS[family], ...nameservers].map(parseIp).filter((ip) => ip.family === family);
   const dns = [...new Set(servers.map(formatIp))];
-  return [addSet(`own${family}`, `ifname . ${type}`, true, own), addSet(`dns${family}`, type, false, dns)];
+  const ownSet: SetSpec = { name: `own${family}`, key: ["ifname", ADDRESS_TYPE[family]], intervals: "disjoint" };
+  return [addSet(OVERLAY_TABLE, ownSet, own), addAddressSet("dns", family, dns)];
 }

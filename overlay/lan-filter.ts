@@ -1,8 +1,12 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
+import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { DESTINATION, DESTINATION_PORT, INPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import { accept, drop, goto, hasState, inSet, is, notInSet } from "../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, firstAddress, formatPrefix, hostPrefix, type Prefix, parsePrefix } from "../lib/address.ts";
 import { mergePrefixes } from "../lib/net/address-runs.ts";
 import { listTunnelRanges } from "./encryption/routing.ts";
-import { ADDRESS_TYPE, addChain, addSet, perFamily } from "./filter-commands.ts";
+import { addLinkSet, addRangeSet, defineChain, type FamilyKey, onlyIf, REQUEST, selectKey } from "./filter-commands.ts";
 import { type HostLinks, isPhysical, listUplinks } from "./underlay.ts";
 
 // Subnets are text in these types, because the reconciler compares its inputs as JSON.
@@ -24,7 +28,6 @@ export interface LanFilter extends LanSettings {
 }
 
 export const LAN_CHAIN = "from_lan";
-const DROP = "IP saddr != @lan_clients# drop";
 
 export function planLanFilter(settings: LanSettings, self: ClusterNode, host: HostLinks): LanFilter {
   const listBridges = (ports: HostLinks["links"]) => {
@@ -50,28 +53,36 @@ export function planLanFilter(settings: LanSettings, self: ClusterNode, host: Ho
  * Returns the sets and chains that drop connections from the LAN to containers, virtual IPs and the DNS server. The
  * rules run before destination NAT, where a connection to a published port still has the host's address.
  */
-export function buildLanCommands(filter: LanFilter, overlays: readonly Prefix[]): string[] {
-  const addSubnets = (name: string, subnets: readonly string[], more: readonly Prefix[] = []): string[] =>
+export function buildLanCommands(filter: LanFilter, overlays: readonly Prefix[]): Command[] {
+  const addSubnets = (name: string, subnets: readonly string[], more: readonly Prefix[] = []): Command[] =>
     FAMILIES.map((family) => {
       const all = [...subnets.map(parsePrefix), ...more].filter(({ ip }) => ip.family === family);
-      return addSet(`${name}${family}`, ADDRESS_TYPE[family], true, mergePrefixes(all).map(formatPrefix));
+      return addRangeSet(name, family, mergePrefixes(all).map(formatPrefix));
     });
-  const links = filter.links.map((name) => JSON.stringify(name));
+  const dropStrangers = (key: FamilyKey, set: string): Rule[] =>
+    FAMILIES.map((family) => [
+      inSet(selectKey(key, family), `${set}${family}`),
+      notInSet([SOURCE[family]], `lan_clients${family}`),
+      drop,
+    ]);
   return [
-    addSet("lan_links", "ifname", false, links),
+    addLinkSet("lan_links", filter.links),
     ...addSubnets("lan_clients", filter.clients, filter.admitsContainers ? overlays : []),
     ...addSubnets("lan_hidden", filter.subnets, overlays),
     ...addSubnets("lan_dns", filter.dnsAddresses),
-    ...addChain(LAN_CHAIN, [
-      ...perFamily(`IP daddr @lan_hidden# ${DROP}`),
-      ...perFamily(`th dport ${filter.dnsPort} IP daddr @lan_dns# ${DROP}`),
+    ...defineChain(LAN_CHAIN, [
+      ...dropStrangers([DESTINATION], "lan_hidden"),
+      ...onlyIf([is(DESTINATION_PORT, filter.dnsPort)], dropStrangers([DESTINATION], "lan_dns")),
       // The state saves the tunnel's untracked packets a lookup.
-      ...perFamily(`ct state new,invalid IP daddr . meta l4proto . th dport @vips# ${DROP}`),
+      ...onlyIf([hasState("new", "invalid")], dropStrangers(REQUEST.service, "vips")),
     ]),
-    ...addChain(
+    ...defineChain(
       "lan_prerouting",
-      ["ct state established,related accept", `iifname @lan_links goto ${LAN_CHAIN}`],
-      "type filter hook prerouting priority -150",
+      [
+        [hasState("established", "related"), accept],
+        [inSet([INPUT_LINK], "lan_links"), goto(LAN_CHAIN)],
+      ],
+      HOOKS.lanFilter.prerouting,
     ),
   ];
 }

@@ -1,7 +1,10 @@
 import type { Overlay } from "../cluster/networks/cluster.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
+import { applyCommands } from "../kernel/packet-path/rules/commands.ts";
+import { addSet, changeKeys, type SetSpec, serviceType } from "../kernel/packet-path/rules/sets.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, formatIp, type Ip } from "../lib/address.ts";
-import { ADDRESS_TYPE, addSet, ISOLATION_TABLE } from "./filter-commands.ts";
+import { ISOLATION_TABLE, OVERLAY_TABLE } from "./filter-commands.ts";
 
 /**
  * The sets of the isolation table whose elements change with the tasks. Each has an IPv4 and an IPv6 variant.
@@ -25,21 +28,18 @@ export interface ServiceSource {
   stop(): void;
 }
 
-export const SERVICE_SETS = KINDS.flatMap((kind) => FAMILIES.map((family) => `${kind}${family}`));
-/** Maximum elements per command. nft parses long commands slowly. */
-const MAX_ELEMENTS = 1000;
+const SPECS: readonly SetSpec[] = KINDS.flatMap((kind) =>
+  FAMILIES.map((family) => ({ name: `${kind}${family}`, key: serviceType(family) })),
+);
+export const SERVICE_SETS = SPECS.map(({ name }) => name);
 
-export function buildServiceSets(): string[] {
-  return KINDS.flatMap((kind) =>
-    FAMILIES.map((family) =>
-      addSet(`${kind}${family}`, `${ADDRESS_TYPE[family]} . inet_proto . inet_service`, false, []),
-    ),
-  );
+export function buildServiceSets(): Command[] {
+  return SPECS.map((set) => addSet(OVERLAY_TABLE, set));
 }
 
 /**
  * Keeps the elements of the service sets, and writes changes incrementally. An element stays in its set while any owner
- * lists it. Internally, an element is the text `SET ADDRESS . PROTOCOL . PORT`.
+ * lists it. Internally, an element is the text `SET ADDRESS PROTOCOL PORT`.
  */
 export class ServiceSets {
   readonly #nftables: Nftables;
@@ -80,7 +80,7 @@ export class ServiceSets {
     if (this.#state !== "written" || this.#pending.size === 0) return;
     const select = (isAdded: boolean) => [...this.#pending].flatMap(([element, is]) => (is === isAdded ? element : []));
     try {
-      this.#nftables.run([...buildCommands("add", select(true)), ...buildCommands("delete", select(false))]);
+      applyCommands(this.#nftables, [...buildCommands("add", select(true)), ...buildCommands("delete", select(false))]);
     } catch {
       this.#state = "failed";
     }
@@ -91,7 +91,7 @@ export class ServiceSets {
    * Returns the commands that fill the sets of a new table. They must run in the transaction that creates the table.
    * The first call inherits the elements in the kernel, because an agent that has just started does not know all tasks.
    */
-  fill(overlays: readonly Overlay[]): string[] {
+  fill(overlays: readonly Overlay[]): Command[] {
     if (this.#state === "unused") for (const kind of KINDS) this.#replace(`inherited ${kind}`, this.#read(kind));
     this.#state = "filling";
     this.#source.start(overlays);
@@ -122,7 +122,7 @@ export class ServiceSets {
   #read(kind: ServiceSetKind): string[] {
     return FAMILIES.flatMap((family) => {
       const elements = this.#nftables.elements("inet", ISOLATION_TABLE, `${kind}${family}`) ?? [];
-      return elements.map(({ key }) => `${kind}${family} ${key.join(" . ")}`);
+      return elements.map(({ key }) => `${kind}${family} ${key.join(" ")}`);
     });
   }
 
@@ -144,16 +144,13 @@ export class ServiceSets {
 }
 
 function formatEntry({ kind, ip, protocol, port }: ServiceEntry): string {
-  return `${kind}${ip.family} ${formatIp(ip)} . ${protocol} . ${port}`;
+  return `${kind}${ip.family} ${formatIp(ip)} ${protocol} ${port}`;
 }
 
-function buildCommands(verb: "add" | "delete", elements: readonly string[]): string[] {
-  const commands: string[] = [];
-  for (const [set, members] of Map.groupBy(elements, (element) => element.slice(0, element.indexOf(" ")))) {
-    for (let start = 0; start < members.length; start += MAX_ELEMENTS) {
-      const keys = members.slice(start, start + MAX_ELEMENTS).map((element) => element.slice(set.length + 1));
-      commands.push(`${verb} element inet ${ISOLATION_TABLE} ${set} { ${keys.join(", ")} }`);
-    }
-  }
-  return commands;
+function buildCommands(verb: "add" | "delete", elements: readonly string[]): Command[] {
+  const bySet = Map.groupBy(elements, (element) => element.slice(0, element.indexOf(" ")));
+  return SPECS.flatMap((set) => {
+    const keys = (bySet.get(set.name) ?? []).map((element) => element.split(" ").slice(1));
+    return changeKeys(verb, OVERLAY_TABLE, set, keys);
+  });
 }

@@ -14,6 +14,7 @@ import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
 import { addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
 import { AGENT_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import {
   type Family,
   firstAddress,
@@ -77,7 +78,7 @@ export interface DesiredState {
   readonly fdb: ReadonlyMap<string, FdbEntry>;
   readonly sysctls: readonly Sysctl[];
   /** The nft commands that replace the isolation table. Empty if the node needs no such table. */
-  readonly isolation: readonly string[];
+  readonly isolation: readonly Command[];
   /** The enabled overlays in which this node has a subnet. */
   readonly networks: readonly LocalNetwork[];
   /** The parts of the overlay ranges that the cluster can have allocated. */

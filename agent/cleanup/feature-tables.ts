@@ -1,6 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import type { Table } from "../../kernel/packet-path/rules/syntax.ts";
 import { tryOr } from "../../lib/error.ts";
 import { isDcosMode } from "../config/dcos-mode.ts";
 import type { Host } from "./host.ts";
@@ -9,7 +10,7 @@ import type { ManagedResource } from "./resource.ts";
 type TableHost = Pick<Host, "config" | "kernel">;
 
 /** Checks for a table. In the DC/OS mode, even a query must not make the kernel load nf_tables. */
-export function hasTable({ config, kernel }: TableHost, name: string, family = "inet"): boolean {
+export function hasTable({ config, kernel }: TableHost, name: string, family: Table["family"] = "inet"): boolean {
   return !isDcosMode(config) && new ManagedTable(kernel.nftables, name, { family }).exists();
 }
 
@@ -18,7 +19,7 @@ export function listTable(
   host: TableHost,
   name: string,
   traits: Pick<ManagedResource, "since" | "isProtection">,
-  family = "inet",
+  family: Table["family"] = "inet",
 ): ManagedResource[] {
   const remove = (): void => new ManagedTable(host.kernel.nftables, name, { family }).remove();
   return hasTable(host, name, family) ? [{ ...traits, what: `table ${family} ${name}`, remove }] : [];

@@ -66,7 +66,7 @@ export const NODE_SETTINGS = {
   }),
   ...since("0.3.0", {
     protect_tables: choice(["on", "off"], "on", {
-      doc: "Keep open connections (Linux 5.12) and the isolation rules (Linux 6.9) through firewall reloads.",
+      doc: "Keep isolation, policies and, on nodes that have them, open NAT connections through firewall reloads (Linux 6.9).",
       reload: "live",
     }),
   }),

@@ -6,6 +6,7 @@ import { DockerStore } from "../../cnm-driver/store.ts";
 import { CONTAINER_TABLES } from "../../dns/agent/process/registration.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inNamespace } from "../../kernel/netns/in-namespace.ts";
+import { applyCommands, deleteTable } from "../../kernel/packet-path/rules/commands.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { isReleaseAtLeast } from "../../lib/host/kernel-release.ts";
 import type { Log } from "../../lib/log.ts";
@@ -33,7 +34,7 @@ export function shortNameResources(host: Host, log: Log, kernelRelease = release
 
 function removeTable({ nftables }: Kernel, table: string): void {
   try {
-    nftables.run([`delete table ip ${table}`]);
+    applyCommands(nftables, [deleteTable({ family: "ip", name: table })]);
   } catch (error) {
     // An exiting DNS process removes its own table. On a kernel with a backport, no other process may do so.
     if (!hasErrno(error, "ENOENT") && !hasErrno(error, "EPERM")) throw error;

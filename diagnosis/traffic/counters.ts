@@ -1,6 +1,7 @@
 import type { Nftables } from "../../kernel/nft/nftables.ts";
 import type { TimedSetReader } from "../../kernel/nft/timed-set.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import { applyCommands } from "../../kernel/packet-path/rules/commands.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
@@ -61,7 +62,7 @@ export class TrafficCounters {
     const { declarations, buildContents } = this.#layout;
     const kept = known?.fingerprint === this.#fingerprint() ? known : undefined;
     if (kept === undefined) this.#table.rewrite((writer) => writer.replace([...declarations, ...buildContents(input)]));
-    else this.#table.rewrite(() => nftables.run(buildContents(input)));
+    else this.#table.rewrite(() => applyCommands(nftables, buildContents(input)));
     const values = kept ?? { readAt: clock.monotonic(), overflow: 0, baseline: new Baseline() };
     this.#input = input;
     this.#checkpoint = { ...values, fingerprint: this.#fingerprint() };

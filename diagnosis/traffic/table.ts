@@ -1,5 +1,59 @@
 import type { VipPool } from "../../cluster/networks/vip-pools.ts";
-import { FAMILIES, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { CONNTRACK_LABELS } from "../../kernel/packet-path/identifiers.ts";
+import {
+  ADDRESS_FAMILY,
+  CLIENT,
+  CLIENT_PORT,
+  constant,
+  INPUT_TYPE,
+  LENGTH,
+  ORIGINAL_DESTINATION_PORT,
+  PORTS,
+  SERVER,
+} from "../../kernel/packet-path/rules/agent-fields.ts";
+import {
+  addToSet,
+  countInSet,
+  hasDirection,
+  hasLabel,
+  hasTcpFlags,
+  isAtLeast,
+  isBetween,
+  isSampled,
+  lacksLabel,
+  lacksStatus,
+  setLabel,
+} from "../../kernel/packet-path/rules/agent-statements.ts";
+import { addChain, addTable, deleteChain, flushChain, refillChain } from "../../kernel/packet-path/rules/commands.ts";
+import {
+  type AddressField,
+  DESTINATION,
+  ORIGINAL_DESTINATION,
+  PROTOCOL,
+  SOURCE,
+} from "../../kernel/packet-path/rules/fields.ts";
+import {
+  ADDRESS_TYPE,
+  addSet,
+  changeKeys,
+  flushSet,
+  type SetSpec,
+  toKeys,
+} from "../../kernel/packet-path/rules/sets.ts";
+import {
+  accept,
+  goto,
+  hasStatus,
+  inSet,
+  is,
+  isNot,
+  jump,
+  leaveChain,
+  notInSet,
+} from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Key, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
+import { FAMILIES, type Family, formatIp, formatPrefix, type Ip, type Prefix, parseIp } from "../../lib/address.ts";
 import { PROBE_PORTS } from "../../lib/net/probe-ports.ts";
 
 // The nftables table that counts traffic. It only observes: no rule drops or changes a packet.
@@ -15,10 +69,6 @@ export const RESUMED_TIMEOUT_MS = 60_000;
 /** Bytes are counted for one in this many packets. Large packets carry most bytes and cost more anyway. */
 export const SAMPLING_RATES = { large: 16, small: 64 } as const;
 const LARGE_PACKET_BYTES = 8192;
-/** The conntrack label bit that marks a connection whose first reply has been counted. */
-const ANSWERED_LABEL = 120;
-/** The conntrack label bit that marks a connection from outside the cluster to a published port. */
-const VISITOR_LABEL = 121;
 /** The client address of all visitors, so that their number cannot fill the sets. */
 const VISITOR_ADDRESSES = { 4: "0.0.0.0", 6: "::" } as const;
 
@@ -64,88 +114,87 @@ export interface TableInput {
 export interface CounterTable {
   readonly family: "inet" | "bridge";
   /** The commands that create the table's sets and empty chains. */
-  readonly declarations: readonly string[];
+  readonly declarations: readonly Command[];
   /** Returns the commands that replace the rules and the input sets. The counters are preserved. */
-  buildContents(input: TableInput): string[];
+  buildContents(input: TableInput): Command[];
 }
 
-type HostRules = Readonly<Record<"output" | "input", readonly string[]>>;
+type HostRules = Readonly<Record<"output" | "input", readonly Rule[]>>;
 
-const TABLE = `inet ${TRAFFIC_TABLE}`;
-export const HEADER = { 4: "ip", 6: "ip6" } as const;
-const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
+const TABLE: Table = { family: "inet", name: TRAFFIC_TABLE };
+const { answered: ANSWERED, visitor: VISITOR } = CONNTRACK_LABELS;
 
-/**
- * Each packet passes one of these hooks. Forwarding and output come before filter chains, so that dropped attempts are
- * counted. Input comes after IPVS, which sends its packets through the output hook once it has selected a backend.
- */
-const PRIORITIES = new Map(Object.entries({ forward: -20, output: -20, input: 150 }));
-const FIRST_INPUT = `${TABLE} first_input`;
+/** Each packet passes one of these chains. */
+const BASE_CHAINS = new Map(Object.entries({ ...HOOKS.counters, ...HOOKS.inputCounters }));
+const FIRST_INPUT = "first_input";
 /** Every base chain slows down all packets of the host, but a NAT chain sees only the first one of a connection. */
 const USE_FIRST_INPUT = [
-  `delete chain ${TABLE} input`,
-  `add chain ${FIRST_INPUT} { type nat hook input priority 150 ; policy accept ; }`,
-  `flush chain ${FIRST_INPUT}`,
-  `add rule ${FIRST_INPUT} goto first`,
+  deleteChain(TABLE, "input"),
+  addChain(TABLE, FIRST_INPUT, HOOKS.firstInputCounters.input),
+  ...refillChain(TABLE, FIRST_INPUT, [[goto("first")]]),
 ];
-const REMOVE_FIRST_INPUT = ["add", "flush", "delete"].map((verb) => `${verb} chain ${FIRST_INPUT}`);
+const REMOVE_FIRST_INPUT = [addChain, flushChain, deleteChain].map((build) => build(TABLE, FIRST_INPUT));
+const AGENT_PORTS: SetSpec = { name: "agent_ports", key: ["inet_service"] };
 
 export const IP_COUNTERS: CounterTable = { family: "inet", declarations: buildDeclarations(), buildContents };
 
-/** Declares the sets that both tables have. */
-export function buildSetDeclarations(): string[] {
+function defineRangeSet(name: string, family: Family): SetSpec {
+  return { name: `${name}${family}`, key: [ADDRESS_TYPE[family]], intervals: "merged" };
+}
+
+function defineHostSet(family: Family): SetSpec {
+  return { name: `host${family}`, key: [ADDRESS_TYPE[family]] };
+}
+
+/** Returns the sets that both tables have. */
+export function listCommonSets(): SetSpec[] {
   return FAMILIES.flatMap((family) => {
     const address = ADDRESS_TYPE[family];
-    // nft lists and reloads keys of at most five fields, so the last field holds both the protocol and the kind.
-    const key = `type ${address} . ${address} . ${address} . inet_service . mark`;
-    const timed = (timeoutMs: number, size: number) =>
-      `${key} ; flags dynamic,timeout ; timeout ${timeoutMs / 1000}s ; gc-interval 20s ; size ${size} ;`;
+    const timed = (name: string, timeoutMs: number, size: number): SetSpec => ({
+      name,
+      // nft lists and reloads keys of at most five fields, so the last field holds both the protocol and the kind.
+      key: [address, address, address, "inet_service", "mark"],
+      dynamic: { timeoutSeconds: timeoutMs / 1000, size },
+      gcSeconds: 20,
+    });
     return [
-      `${EDGE_SETS[family]} { ${timed(COUNTER_TIMEOUT_MS, MAX_COUNTERS)} }`,
-      `${RESUMED_SETS[family]} { ${timed(RESUMED_TIMEOUT_MS, 2 * MAX_COUNTERS)} }`,
-      `containers${family} { type ${address} ; flags interval ; auto-merge ; }`,
+      timed(EDGE_SETS[family], COUNTER_TIMEOUT_MS, MAX_COUNTERS),
+      timed(RESUMED_SETS[family], RESUMED_TIMEOUT_MS, 2 * MAX_COUNTERS),
+      defineRangeSet("containers", family),
     ];
   });
 }
 
-function buildDeclarations(): string[] {
-  const sets = [
-    ...buildSetDeclarations(),
-    ...FAMILIES.flatMap((family) => [
-      `host${family} { type ${ADDRESS_TYPE[family]} ; }`,
-      `cluster${family} { type ${ADDRESS_TYPE[family]} ; flags interval ; auto-merge ; }`,
-    ]),
-    `${OVERFLOW_SET} { type inet_proto ; flags dynamic ; size 8 ; }`,
-    "agent_ports { type inet_service ; }",
+function buildDeclarations(): Command[] {
+  const sets: SetSpec[] = [
+    ...listCommonSets(),
+    ...FAMILIES.flatMap((family) => [defineHostSet(family), defineRangeSet("cluster", family)]),
+    { name: OVERFLOW_SET, key: ["inet_proto"], dynamic: { size: 8 } },
+    AGENT_PORTS,
   ];
   return [
-    `add table ${TABLE}`,
-    ...sets.map((set) => `add set ${TABLE} ${set}`),
+    addTable(TABLE),
+    ...sets.map((set) => addSet(TABLE, set)),
     ...Object.keys(buildChains({ output: [], input: [] }, true, true)).map(declareChain),
   ];
 }
 
-function declareChain(name: string): string {
-  const priority = PRIORITIES.get(name);
-  const hook = priority === undefined ? "" : ` { type filter hook ${name} priority ${priority} ; policy accept ; }`;
-  return `add chain ${TABLE} ${name}${hook}`;
+function declareChain(name: string): Command {
+  return addChain(TABLE, name, BASE_CHAINS.get(name));
 }
 
-function fillSet(table: string, set: string, elements: readonly (string | number)[]): string[] {
-  return [
-    `flush set ${table} ${set}`,
-    ...(elements.length === 0 ? [] : [`add element ${table} ${set} { ${[...new Set(elements)].sort().join(", ")} }`]),
-  ];
+function fillSet(table: Table, set: SetSpec, values: readonly (string | number)[]): Command[] {
+  return [flushSet(table, set), ...changeKeys("add", table, set, toKeys([...new Set(values)].sort()))];
 }
 
 /** Replaces the elements of the sets `NAME4` and `NAME6`. */
-export function fillAddressSets(table: string, name: string, prefixes: readonly Prefix[]): string[] {
+export function fillAddressSets(table: Table, name: string, prefixes: readonly Prefix[]): Command[] {
   return FAMILIES.flatMap((family) =>
-    fillSet(table, `${name}${family}`, prefixes.filter(({ ip }) => ip.family === family).map(formatPrefix)),
+    fillSet(table, defineRangeSet(name, family), prefixes.filter(({ ip }) => ip.family === family).map(formatPrefix)),
   );
 }
 
-function buildContents(input: TableInput): string[] {
+function buildContents(input: TableInput): Command[] {
   const { containers, host, cluster, hostClients, agentPorts, countsBytes } = input;
   const chains = {
     ...buildChains(buildHostRules(input), countsBytes, cluster !== undefined),
@@ -155,117 +204,120 @@ function buildContents(input: TableInput): string[] {
     ...fillAddressSets(TABLE, "containers", containers),
     ...fillAddressSets(TABLE, "cluster", cluster ?? []),
     ...FAMILIES.flatMap((family) =>
-      fillSet(TABLE, `host${family}`, host.filter((ip) => ip.family === family).map(formatIp)),
+      fillSet(TABLE, defineHostSet(family), host.filter((ip) => ip.family === family).map(formatIp)),
     ),
-    ...fillSet(TABLE, "agent_ports", agentPorts),
+    ...fillSet(TABLE, AGENT_PORTS, agentPorts),
     ...["counted", "input"].map(declareChain),
-    ...Object.entries(chains).flatMap(([name, rules]) => [
-      `flush chain ${TABLE} ${name}`,
-      ...rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`),
-    ]),
+    ...Object.entries(chains).flatMap(([name, rules]) => refillChain(TABLE, name, rules)),
     ...(hostClients === "none" ? USE_FIRST_INPUT : REMOVE_FIRST_INPUT),
   ];
 }
 
 /** Most packets of an established connection evaluate only these rules, without any set lookup. */
-function buildPacketRules(countsBytes: boolean): string[] {
+function buildPacketRules(countsBytes: boolean): Rule[] {
   return [
-    "ct status & assured == 0 jump opening",
-    ...(countsBytes ? [`numgen random mod ${SAMPLING_RATES.large} == 0 goto sample`] : []),
+    [lacksStatus("assured"), jump("opening")],
+    ...(countsBytes ? [[isSampled(SAMPLING_RATES.large), goto("sample")]] : []),
   ];
 }
 
 function buildHostRules({ hostClients, vipPools, vxlanPort, countsBytes }: TableInput): HostRules {
-  const all = [`udp dport ${vxlanPort} accept`, ...buildPacketRules(countsBytes)];
+  const all = [[is(PORTS.udp.destination, vxlanPort), accept], ...buildPacketRules(countsBytes)];
   if (hostClients === "all") return { output: all, input: all };
   // A refused connection is not translated, and a literal virtual IP is not in a pool.
-  const pools = vipPools.map(
-    ({ min, max }) => `ct original ${HEADER[min.family]} daddr ${formatIp(min)}-${formatIp(max)}`,
-  );
-  const select = (direction: string, containerEnd: string): string[] => {
-    const containers = FAMILIES.map(
-      (family) => `ct direction ${direction} ${HEADER[family]} ${containerEnd} @containers${family}`,
-    );
-    const vips = hostClients === "vips" ? ["ct status dnat", ...pools] : [];
-    return [...containers, ...vips].map((match) => `${match} goto counted`);
+  const pools = vipPools.map(({ min, max }) => [isBetween(ORIGINAL_DESTINATION[min.family], min, max)]);
+  const select = (direction: "original" | "reply", containerEnd: AddressField): Rule[] => {
+    const containers = FAMILIES.map((family) => [
+      hasDirection(direction),
+      inSet([containerEnd[family]], `containers${family}`),
+    ]);
+    const vips = hostClients === "vips" ? [[hasStatus("dnat")], ...pools] : [];
+    return [...containers, ...vips].map((matches) => [...matches, goto("counted")]);
   };
-  return { output: select("reply", "daddr"), input: select("original", "saddr") };
+  return { output: select("reply", DESTINATION), input: select("original", SOURCE) };
 }
 
 function buildChains(
   hostRules: HostRules,
   countsBytes: boolean,
   countsVisitors: boolean,
-): Record<string, readonly string[]> {
-  const unanswered = `ct label & ${ANSWERED_LABEL} != ${ANSWERED_LABEL}`;
-  const syn = "tcp flags & (syn | rst) == syn";
+): Record<string, readonly Rule[]> {
+  const isSyn = hasTcpFlags(["syn", "rst"], "==", ["syn"]);
+  const isUdp = is(PROTOCOL, "udp");
+  const select = [jump("select")];
   return {
     forward: buildPacketRules(countsBytes),
     ...hostRules,
     // Conntrack confirms a connection after its first packet has passed all hooks.
     opening: [
-      `ct direction reply ${unanswered} goto answer`,
-      "ct direction original ct status & confirmed == 0 goto first",
+      [hasDirection("reply"), lacksLabel(ANSWERED), goto("answer")],
+      [hasDirection("original"), lacksStatus("confirmed"), goto("first")],
     ],
-    first: ["jump select", `${syn} goto attempts`, "meta l4proto udp goto attempts"],
+    first: [select, [isSyn, goto("attempts")], [isUdp, goto("attempts")]],
     answer: [
-      "jump select",
-      `ct label set ${ANSWERED_LABEL}`,
-      `${syn} goto accepted`,
-      "tcp flags & rst == rst goto resets",
-      "meta l4proto udp goto accepted",
+      select,
+      [setLabel(ANSWERED)],
+      [isSyn, goto("accepted")],
+      [hasTcpFlags(["rst"], "==", ["rst"]), goto("resets")],
+      [isUdp, goto("accepted")],
     ],
     sample: [
-      `meta length >= ${LARGE_PACKET_BYTES} goto large`,
-      `numgen random mod ${SAMPLING_RATES.small / SAMPLING_RATES.large} == 0 goto small`,
+      [isAtLeast(LENGTH, LARGE_PACKET_BYTES), goto("large")],
+      [isSampled(SAMPLING_RATES.small / SAMPLING_RATES.large), goto("small")],
     ],
-    large: ["jump select", "ct direction original goto sent_large", "goto received_large"],
-    small: ["jump select", "ct direction original goto sent_small", "goto received_small"],
-    // Returns only for this node's clients and visitors, so that the cluster counts each connection once.
-    select: [
-      "meta l4proto != tcp meta l4proto != udp accept",
-      // The output hook has already seen this packet.
-      "meta iiftype loopback accept",
-      ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @containers${family} return`),
-      ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @host${family} goto from_host`),
-      ...(countsVisitors ? FAMILIES : []).map(
-        (family) =>
-          `ct status dnat ct original ${HEADER[family]} saddr != @cluster${family} ct label set ${VISITOR_LABEL} return`,
-      ),
-      "accept",
-    ],
+    large: [select, [hasDirection("original"), goto("sent_large")], [goto("received_large")]],
+    small: [select, [hasDirection("original"), goto("sent_small")], [goto("received_small")]],
+    select: buildSelectRules(countsVisitors),
     from_host: [
-      ...PROTOCOLS.map((protocol) => `meta l4proto ${protocol} ct original proto-dst @agent_ports accept`),
-      `meta l4proto tcp ct original proto-src ${PROBE_PORTS.task.min}-${PROBE_PORTS.task.max} accept`,
+      ...PROTOCOLS.map((protocol) => [
+        is(PROTOCOL, protocol),
+        inSet([ORIGINAL_DESTINATION_PORT], AGENT_PORTS.name),
+        accept,
+      ]),
+      [is(PROTOCOL, "tcp"), isBetween(CLIENT_PORT, PROBE_PORTS.task.min, PROBE_PORTS.task.max), accept],
     ],
     ...Object.fromEntries(
-      KINDS.flatMap((kind) => [
-        [
-          kind,
-          [`ct label & ${VISITOR_LABEL} == ${VISITOR_LABEL} goto visitor_${kind}`, ...buildCountRules(kind, false)],
-        ],
+      KINDS.flatMap((kind): [string, Rule[]][] => [
+        [kind, [[hasLabel(VISITOR), goto(`visitor_${kind}`)], ...buildCountRules(kind, false)]],
         [`visitor_${kind}`, buildCountRules(kind, true)],
       ]),
     ),
   };
 }
 
+/** The chain returns only for this node's clients and visitors, so that the cluster counts each connection once. */
+function buildSelectRules(countsVisitors: boolean): Rule[] {
+  return [
+    [isNot(PROTOCOL, "tcp"), isNot(PROTOCOL, "udp"), accept],
+    // The output hook has already seen this packet.
+    [is(INPUT_TYPE, "loopback"), accept],
+    ...FAMILIES.map((family) => [inSet([CLIENT[family]], `containers${family}`), leaveChain]),
+    ...FAMILIES.map((family) => [inSet([CLIENT[family]], `host${family}`), goto("from_host")]),
+    ...(countsVisitors ? FAMILIES : []).map((family) => [
+      hasStatus("dnat"),
+      notInSet([CLIENT[family]], `cluster${family}`),
+      setLabel(VISITOR),
+      leaveChain,
+    ]),
+    [accept],
+  ];
+}
+
 /** A rule ends early if its set is full, so the last rule sees the packets that could not be counted. */
-function buildCountRules(kind: CounterKind, isVisitor: boolean): string[] {
+function buildCountRules(kind: CounterKind, isVisitor: boolean): Rule[] {
   const rules = FAMILIES.flatMap((family) =>
     PROTOCOLS.map((protocol) => {
-      const ip = HEADER[family];
-      const client = isVisitor ? VISITOR_ADDRESSES[family] : `ct original ${ip} saddr`;
-      const ends = `${client} . ct original ${ip} daddr . ct reply ${ip} saddr . ct original proto-dst`;
-      const guard = isVisitor ? `meta nfproto ipv${family} ` : "";
-      return `${guard}meta l4proto ${protocol} ${buildCounterUpdate(family, ends, kind, protocol)} return`;
+      const client = isVisitor ? constant(parseIp(VISITOR_ADDRESSES[family])) : CLIENT[family];
+      const ends = [client, ORIGINAL_DESTINATION[family], SERVER[family], ORIGINAL_DESTINATION_PORT];
+      const guard = isVisitor ? [is(ADDRESS_FAMILY, family)] : [];
+      return [...guard, is(PROTOCOL, protocol), ...buildCounterUpdate(family, ends, kind, protocol), leaveChain];
     }),
   );
-  return [...rules, `update @${OVERFLOW_SET} { meta l4proto counter }`];
+  return [...rules, [countInSet([PROTOCOL], OVERFLOW_SET)]];
 }
 
 /** `ends` is the client, the destination, the backend and the destination's port. */
-export function buildCounterUpdate(family: Family, ends: string, kind: CounterKind, protocol: "tcp" | "udp"): string {
-  const key = `${ends} . ${KINDS.indexOf(kind) * PROTOCOLS.length + PROTOCOLS.indexOf(protocol)}`;
-  return `update @${EDGE_SETS[family]} { ${key} counter } add @${RESUMED_SETS[family]} { ${key} }`;
+export function buildCounterUpdate(family: Family, ends: Key, kind: CounterKind, protocol: "tcp" | "udp"): Rule {
+  const key = [...ends, constant(KINDS.indexOf(kind) * PROTOCOLS.length + PROTOCOLS.indexOf(protocol))];
+  return [countInSet(key, EDGE_SETS[family]), addToSet(key, RESUMED_SETS[family])];
 }

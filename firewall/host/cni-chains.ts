@@ -1,5 +1,10 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import { buildJumpCommands, CNI_CHAINS, DOCKER_BRIDGES, OWN_CHAINS } from "./iptables.ts";
+import { OTHER_HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { addChain, addRule, addTable, applyCommands, insertRule } from "../../kernel/packet-path/rules/commands.ts";
+import { INPUT_LINK, OUTPUT_LINK } from "../../kernel/packet-path/rules/fields.ts";
+import { accept, counter, is, jump } from "../../kernel/packet-path/rules/statements.ts";
+import type { Command } from "../../kernel/packet-path/rules/syntax.ts";
+import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS } from "./iptables-chains.ts";
 
 // The rules of the `firewall` plugin. iptables rejects a whole table that has an nft conntrack match, so the rules
 // match only interface names. They have their own chains, because the agent rewrites its chains and need not run.
@@ -17,39 +22,40 @@ export function isReservedChain(name: string): boolean {
 
 /** Adds the missing rules in one transaction. The caller holds the firewall lock. */
 export function admitBridge(kernel: Kernel, admissions: readonly BridgeAdmission[]): void {
-  kernel.nftables.run(admissions.flatMap((admission) => buildCommands(kernel, admission)));
+  applyCommands(
+    kernel.nftables,
+    admissions.flatMap((admission) => buildCommands(kernel, admission)),
+  );
 }
 
 export function isAdmitted(kernel: Kernel, admission: BridgeAdmission): boolean {
   return buildCommands(kernel, admission).length === 0;
 }
 
-function buildCommands({ nftables }: Kernel, { family, bridge, adminChain }: BridgeAdmission): string[] {
-  const { admin, accept } = CNI_CHAINS;
-  const table = `${family} filter`;
-  const chains = nftables.chains(family, "filter");
-  const listRules = (chain: string) => nftables.rules(family, "filter", chain);
-  const [forward, accepted] = [listRules("FORWARD"), listRules(accept)];
-  const commands = chains === undefined ? [`add table ${table}`] : [];
-  if (!chains?.includes("FORWARD"))
-    commands.push(`add chain ${table} FORWARD { type filter hook forward priority 0; }`);
-  for (const chain of [adminChain, admin, accept])
-    if (!chains?.includes(chain)) commands.push(`add chain ${table} ${chain}`);
+function buildCommands({ nftables }: Kernel, { family, bridge, adminChain }: BridgeAdmission): Command[] {
+  const [admin, accepting] = [CNI_CHAINS.admin, CNI_CHAINS.accept];
+  const table = { family, name: "filter" };
+  const chains = nftables.chains(family, table.name);
+  const listRules = (chain: string) => nftables.rules(family, table.name, chain);
+  const [forward, accepted] = [listRules("FORWARD"), listRules(accepting)];
+  const commands: Command[] = chains === undefined ? [addTable(table)] : [];
+  if (!chains?.includes("FORWARD")) commands.push(addChain(table, "FORWARD", OTHER_HOOKS.iptablesForward));
+  for (const chain of [adminChain, admin, accepting])
+    if (!chains?.includes(chain)) commands.push(addChain(table, chain));
   if (!listRules(admin).some(({ target }) => target === adminChain))
-    commands.push(`add rule ${table} ${admin} counter jump ${adminChain}`);
+    commands.push(addRule(table, admin, [counter, jump(adminChain)]));
   // As in the agent's chain, traffic to Docker's bridges remains subject to the policy.
-  if (accepted.length === 0)
-    commands.push(...DOCKER_BRIDGES.map((name) => `add rule ${table} ${accept} oifname "${name}" counter return`));
-  for (const [verb, match, comment] of [
-    ["insert", "oifname", `to ${bridge}`],
-    ["add", "iifname", `from ${bridge}`],
-  ]) {
+  if (accepted.length === 0) commands.push(...buildDockerExemptions().map((rule) => addRule(table, accepting, rule)));
+  for (const [place, link, comment] of [
+    [insertRule, OUTPUT_LINK, `to ${bridge}`],
+    [addRule, INPUT_LINK, `from ${bridge}`],
+  ] as const) {
     if (!accepted.some((rule) => rule.comment === comment))
-      commands.push(`${verb} rule ${table} ${accept} ${match} "${bridge}" counter accept comment "${comment}"`);
+      commands.push(place(table, accepting, [is(link, bridge), counter, accept], comment));
   }
-  if (!forward.some(({ target }) => target === accept))
-    commands.push(...buildJumpCommands(`${table} FORWARD`, accept, forward));
+  if (!forward.some(({ target }) => target === accepting))
+    commands.push(...buildJumpCommands(table, "FORWARD", accepting, forward));
   if (!forward.some(({ target }) => target === admin))
-    commands.push(`insert rule ${table} FORWARD counter jump ${admin}`);
+    commands.push(insertRule(table, "FORWARD", [counter, jump(admin)]));
   return commands;
 }

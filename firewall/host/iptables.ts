@@ -1,18 +1,25 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftRule } from "../../kernel/nft/nftables.ts";
+import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import {
+  addChain,
+  applyCommands,
+  deleteChain,
+  deleteRule,
+  flushChain,
+  formatRule,
+  refillChain,
+} from "../../kernel/packet-path/rules/commands.ts";
+import { INPUT_LINK, OUTPUT_LINK } from "../../kernel/packet-path/rules/fields.ts";
+import { accept, counter, is } from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule } from "../../kernel/packet-path/rules/syntax.ts";
 import { extractChainLines } from "../chain-listing.ts";
+import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS } from "./iptables-chains.ts";
 import type { AllowedTraffic } from "./opening.ts";
 
 const TABLE = "filter";
-/** Maps built-in chains to the chains that dcos-net adds, which follow iptables naming conventions. */
-export const OWN_CHAINS = { FORWARD: "DCOS-NET", INPUT: "DCOS-NET-INPUT" } as const;
-/** The chains of the `firewall` plugin, which FORWARD calls first and last. */
-export const CNI_CHAINS = { admin: "DCOS-NET-CNI-ADMIN", accept: "DCOS-NET-CNI" } as const;
+
 type BuiltInChain = keyof typeof OWN_CHAINS;
-/** Docker's bridge names. */
-export const DOCKER_BRIDGES = ["docker0", "br-*"];
-/** The final ufw chains, which log and reject unmatched packets. */
-const UFW_END = /^ufw6?-(?:after-logging|reject|track)-/;
 
 /** The current state of a built-in iptables chain. */
 export interface CallingChain {
@@ -37,22 +44,22 @@ export function openIptables(kernel: Kernel, opening: AllowedTraffic): boolean {
       return buildIptablesCommands(family, caller, { listing, rules }, opening);
     });
   });
-  if (commands.length > 0) kernel.nftables.run(commands);
+  if (commands.length > 0) applyCommands(kernel.nftables, commands);
   return commands.length > 0;
 }
 
 /** Returns the nft commands that remove any dcos-net chains, and the jumps to them, from the `filter` table. */
-export function buildIptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): string[] {
+export function buildIptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"): Command[] {
   const chains = nftables.chains(family, TABLE) ?? [];
-  const tableRef = `${family} ${TABLE}`;
+  const table = { family, name: TABLE };
   const pluginChains = Object.values(CNI_CHAINS).map((name) => ["FORWARD", name] as const);
   return [...Object.entries(OWN_CHAINS), ...pluginChains].flatMap(([caller, name]) => {
     if (!chains.includes(name)) return [];
     const calls = nftables.rules(family, TABLE, caller).filter(({ target }) => target === name);
     return [
-      ...calls.map(({ handle }) => `delete rule ${tableRef} ${caller} handle ${handle}`),
-      `flush chain ${tableRef} ${name}`,
-      `delete chain ${tableRef} ${name}`,
+      ...calls.map(({ handle }) => deleteRule(table, caller, handle)),
+      flushChain(table, name),
+      deleteChain(table, name),
     ];
   });
 }
@@ -63,47 +70,30 @@ export function buildIptablesCommands(
   caller: BuiltInChain,
   { listing, rules }: CallingChain,
   opening: AllowedTraffic,
-): string[] {
+): Command[] {
   const name = OWN_CHAINS[caller];
   const calling = extractChainLines(listing, caller);
   const own = extractChainLines(listing, name);
   const drops = calling?.some((line) => /\bpolicy drop;/.test(line)) === true;
   if (calling === undefined || (own === undefined && (!drops || opening.links.length === 0))) return [];
-  const tableRef = `${family} ${TABLE}`;
+  const table = { family, name: TABLE };
   const wanted = opening.links.length === 0 ? [] : RULES[caller](opening);
   const currentRules = own?.map((line) => line.replace(/counter packets \d+ bytes \d+/, "counter")) ?? [];
   return [
-    ...(own === undefined ? [`add chain ${tableRef} ${name}`] : []),
-    ...(currentRules.join() === wanted.join()
-      ? []
-      : [`flush chain ${tableRef} ${name}`, ...wanted.map((rule) => `add rule ${tableRef} ${name} ${rule}`)]),
-    ...buildJumpCommands(`${tableRef} ${caller}`, name, rules),
+    ...(own === undefined ? [addChain(table, name)] : []),
+    ...(currentRules.join() === wanted.map(formatRule).join() ? [] : refillChain(table, name, wanted)),
+    ...buildJumpCommands(table, caller, name, rules),
   ];
 }
 
-/** Places the jump after all rules except ufw's final chains. */
-export function buildJumpCommands(chain: string, name: string, rules: readonly NftRule[]): string[] {
-  const jumpIndex = rules.findLastIndex(({ target }) => target === name);
-  const isEnd = ({ target }: NftRule): boolean => target !== undefined && UFW_END.test(target);
-  if (jumpIndex >= 0 && rules.slice(jumpIndex + 1).every(isEnd)) return [];
-  const end = rules.slice(rules.findLastIndex((rule) => !isEnd(rule)) + 1)[0];
-  const existingJump = rules[jumpIndex];
-  return [
-    ...(existingJump === undefined ? [] : [`delete rule ${chain} handle ${existingJump.handle}`]),
-    end === undefined
-      ? `add rule ${chain} counter jump ${name}`
-      : `insert rule ${chain} position ${end.handle} counter jump ${name}`,
-  ];
-}
-
-const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => string[]>> = {
+const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => Rule[]>> = {
   FORWARD: ({ links }) => [
-    ...links.map((link) => `oifname "${link}" counter accept`),
-    ...DOCKER_BRIDGES.map((bridge) => `oifname "${bridge}" counter return`),
-    ...links.map((link) => `iifname "${link}" counter accept`),
+    ...links.map((link) => [is(OUTPUT_LINK, link), counter, accept]),
+    ...buildDockerExemptions(),
+    ...links.map((link) => [is(INPUT_LINK, link), counter, accept]),
   ],
   INPUT: ({ links, ports }) => [
-    ...links.map((link) => `iifname "${link}" counter accept`),
-    ...ports.map(({ protocol, port }) => `${protocol} dport ${port} counter accept`),
+    ...links.map((link) => [is(INPUT_LINK, link), counter, accept]),
+    ...ports.map(({ protocol, port }) => [is(PORTS[protocol].destination, port), counter, accept]),
   ],
 };

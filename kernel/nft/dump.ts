@@ -1,9 +1,8 @@
 import { fromCString } from "../../lib/formats/bytes.ts";
 import { forEachAttribute, malformedReplyError, readAttributes, readU8 } from "../netlink/attribute.ts";
 import type { Message, Netlink, Request } from "../netlink/netlink.ts";
-import type { SetTypes } from "./batch.ts";
 import { readRawElements } from "./elements.ts";
-import { decodeFieldTypes, formatValue, valueLength } from "./fields.ts";
+import { decodeFieldTypes, formatValue, type SetTypes, valueLength } from "./fields.ts";
 import { familyNumber, MESSAGE, messageAttributes, numberAt, startMessage } from "./message.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
 

@@ -4,7 +4,6 @@ import { readU8, readU16Network } from "../netlink/attribute.ts";
 
 /** An nft data type, with conversions between its text and binary forms. */
 export interface FieldType {
-  readonly name: string;
   /** The type ID that libnftables stores in the kernel (include/datatype.h in nftables). */
   readonly number: number;
   /** Size of the binary form. */
@@ -23,14 +22,20 @@ const PROTOCOL_NAME: Readonly<Record<number, string>> = Object.fromEntries(
 /** IFNAMSIZ (linux/if.h), including the NUL terminator. */
 export const IFNAME_BYTES = 16;
 
-const FIELD_TYPES: readonly FieldType[] = [
-  { name: "ipv4_addr", number: 7, bytes: 4, order: 2, format: formatAddress, parse: parseAddress(4) },
-  { name: "ipv6_addr", number: 8, bytes: 16, order: 2, format: formatAddress, parse: parseAddress(6) },
-  { name: "ether_addr", number: 9, bytes: 6, order: 2, format: formatMac, parse: parseMac },
-  { name: "inet_proto", number: 12, bytes: 1, order: 2, format: formatProtocol, parse: parseProtocol },
-  { name: "inet_service", number: 13, bytes: 2, order: 2, format: formatPort, parse: parsePort },
-  { name: "ifname", number: 41, bytes: IFNAME_BYTES, order: 1, format: fromCString, parse: parseIfname },
-];
+export const FIELD_TYPES = {
+  ipv4_addr: { number: 7, bytes: 4, order: 2, format: formatAddress, parse: parseAddress(4) },
+  ipv6_addr: { number: 8, bytes: 16, order: 2, format: formatAddress, parse: parseAddress(6) },
+  ether_addr: { number: 9, bytes: 6, order: 2, format: formatMac, parse: parseMac },
+  inet_proto: { number: 12, bytes: 1, order: 2, format: formatProtocol, parse: parseProtocol },
+  inet_service: { number: 13, bytes: 2, order: 2, format: formatPort, parse: parsePort },
+  ifname: { number: 41, bytes: IFNAME_BYTES, order: 1, format: fromCString, parse: parseIfname },
+} as const satisfies Record<string, FieldType>;
+
+/** Key and data types. `data` is undefined for a plain set and `"verdict"` for a verdict map. */
+export interface SetTypes {
+  readonly key: readonly FieldType[];
+  readonly data: readonly FieldType[] | "verdict" | undefined;
+}
 
 /** Bits per field in the type ID of a concatenation. */
 const TYPE_BITS = 6;
@@ -39,17 +44,11 @@ const TYPE_BITS = 6;
 export function decodeFieldTypes(concatenation: number): FieldType[] | undefined {
   const types: FieldType[] = [];
   for (let rest = concatenation; rest !== 0; rest >>>= TYPE_BITS) {
-    const type = FIELD_TYPES.find(({ number }) => number === (rest & ((1 << TYPE_BITS) - 1)));
+    const type = Object.values(FIELD_TYPES).find(({ number }) => number === (rest & ((1 << TYPE_BITS) - 1)));
     if (type === undefined) return undefined;
     types.unshift(type);
   }
   return types.length === 0 ? undefined : types;
-}
-
-/** Parses a type such as `ipv4_addr . inet_service`. Returns undefined if any field type is unsupported. */
-export function parseFieldTypes(concatenation: string): FieldType[] | undefined {
-  const types = concatenation.split(" . ").map((name) => FIELD_TYPES.find((type) => type.name === name));
-  return types.every((type) => type !== undefined) ? types : undefined;
 }
 
 /** Returns a concatenation's type ID. */
@@ -126,11 +125,10 @@ function parsePort(text: string): Uint8Array | undefined {
   return port > 0xffff ? undefined : new Uint8Array([port >> 8, port & 255]);
 }
 
-/** Encodes a quoted interface name, zero-padded for comparison. Returns undefined if it has wildcards or escapes. */
-export function parseIfname(text: string): Uint8Array | undefined {
-  const name = cString(text.slice(1, -1));
-  const isName = text.length > 2 && text.startsWith('"') && text.endsWith('"') && !/["*\\]/.test(text.slice(1, -1));
-  if (!isName || name.length > IFNAME_BYTES) return undefined;
+/** Returns undefined if nft would read the name as a pattern. */
+function parseIfname(text: string): Uint8Array | undefined {
+  const name = cString(text);
+  if (!/^[^"*\\]+$/.test(text) || name.length > IFNAME_BYTES) return undefined;
   const padded = new Uint8Array(IFNAME_BYTES);
   padded.set(name);
   return padded;

@@ -3,15 +3,13 @@ import { cString } from "../../lib/formats/bytes.ts";
 import { notifyForwardingChange } from "../changes.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink/netlink.ts";
 import { type LibNftables, libNftables, type NftContext, trySystemCall } from "../system/ffi.ts";
-import { encodeBatchFrame, encodeCommands } from "./batch.ts";
+import { encodeBatchFrame } from "./batch.ts";
 import { readChainRules } from "./chain-rules.ts";
 import { buildElementsRequest, readAllRawElements, readChains, readElements, readSetTypes } from "./dump.ts";
 import { buildElementRequests, readRawElements } from "./elements.ts";
-import { readListing } from "./json.ts";
 import { familyNumber } from "./message.ts";
-import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
+import type { DirectNftCommand, Nftables, NftCommand, NftElement, NftElementsChange } from "./nftables.ts";
 import { readDigest, readGeneration, readOutline } from "./outline.ts";
-import { openTableWatch } from "./watch.ts";
 
 /**
  * Maps libnftables error text to errno names. The library prints glibc's strerror(3) text, which is always in the C
@@ -49,7 +47,7 @@ const MEMBARRIER_CMD_GLOBAL = 1;
  * use, because most CNI calls need no firewall.
  *
  * Per-container commands are sent directly over netlink, because initializing libnftables takes 3 ms, which would
- * double the duration of a CNI ADD. Commands that `batch.ts` does not support fall back to the library. Reads also use
+ * double the duration of a CNI ADD. A transaction with any text-only command uses the library. Reads also use
  * netlink, because the library reads the whole table at 9 µs per element.
  *
  * A failed transaction costs about 15 ms with or without the library, because the kernel waits for all readers before
@@ -81,14 +79,13 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
     socket ??= enter(() => Netlink.open(NETLINK_NETFILTER));
     return socket;
   };
-  const typesOf = (family: string, table: string, set: string) =>
-    ignoreMissing(() => readSetTypes(getSocket(), family, table, set));
   return {
     run(commands) {
       if (commands.length === 0) return;
-      const requests = commands.length > MAX_DIRECT_COMMANDS ? undefined : encodeCommands(commands, typesOf);
-      if (requests === undefined) runText(library(), `${commands.join("\n")}\n`);
-      else getSocket().transaction(requests, encodeBatchFrame());
+      if (commands.length <= MAX_DIRECT_COMMANDS && commands.every(isDirect)) {
+        const requests = commands.map((command) => command.toRequest());
+        getSocket().transaction(requests, encodeBatchFrame());
+      } else runText(library(), `${commands.join("\n")}\n`);
       notifyForwardingChange();
     },
     transaction(requests) {
@@ -104,8 +101,6 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
         return readElements(getSocket(), family, table, set, types);
       }),
     chains: (family, table) => ignoreMissing(() => readChains(getSocket(), family, table)),
-    anchorNat: () =>
-      enter((require("../packet-path/nat-anchor.ts") as typeof import("../packet-path/nat-anchor.ts")).openNatAnchor),
     findNewStateRule: (isOwnTable) =>
       (require("./state-rules.ts") as typeof import("./state-rules.ts")).findNewStateRule(getSocket(), isOwnTable),
     table: (family, table) => ignoreMissing(() => runText(library(), `list table ${family} ${table}\n`)),
@@ -128,7 +123,10 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
         await dedicatedSocket.closeAsync();
       }
     },
-    watch: (family, table) => enter(() => openTableWatch(familyNumber(family), table)),
+    watch(family, table) {
+      const { openTableWatch } = require("./watch.ts") as typeof import("./watch.ts");
+      return enter(() => openTableWatch(familyNumber(family), table));
+    },
     generation: () => readGeneration(getSocket()),
     rules: (family, table, chain) =>
       ignoreMissing(() => readChainRules(getSocket(), familyNumber(family), table, chain)) ?? [],
@@ -140,6 +138,10 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
     },
     close,
   };
+}
+
+function isDirect(command: NftCommand): command is DirectNftCommand {
+  return typeof command !== "string" && command.isDirect;
 }
 
 function openContext(enter: <T>(action: () => T) => T): LibrarySession {
@@ -183,6 +185,7 @@ function ignoreMissing<T>(action: () => T): T | undefined {
 
 /** Slow path for sets that `dump.ts` cannot decode, such as intervals and marks. */
 function listElements(nft: LibrarySession, family: string, table: string, set: string): NftElement[] {
+  const { readListing } = require("./json.ts") as typeof import("./json.ts");
   nft.library.setJsonOutput(nft.context, true);
   try {
     // libnftables distinguishes sets from maps but the `Nftables` interface does not, so try both commands.

@@ -1,13 +1,21 @@
-import type { Cancel } from "../../lib/clock.ts";
 import type { Request } from "../netlink/netlink.ts";
 
-/** Access to nftables in one namespace. Commands use nft(8) syntax. */
+/** Converts to a line of nft(8) syntax. Features get their commands from kernel/packet-path/rules/. */
+export type NftCommand = string | { readonly isDirect: boolean; toString(): string };
+
+/** A command that needs no libnftables. */
+export interface DirectNftCommand {
+  readonly isDirect: true;
+  toRequest(): Request;
+}
+
+/** Access to nftables in one namespace. */
 export interface Nftables {
   /**
    * Runs commands as one atomic transaction. Throws a NetError with nft's message and the errno name, if known: EEXIST
    * for creating an existing object, ENOENT for deleting a missing object, or EBUSY for an object in use.
    */
-  run(commands: readonly string[]): void;
+  run(commands: readonly NftCommand[]): void;
   /**
    * Runs encoded requests as one transaction. From the first call on, all methods share one socket, so all of them can
    * change a table that this socket owns.
@@ -24,12 +32,6 @@ export interface Nftables {
    * Lists a table's chain names, or returns undefined if the table is missing. The cost is independent of set sizes.
    */
   chains(family: string, table: string): string[] | undefined;
-  /**
-   * The kernel tracks and translates open connections only while some table has rules that need it. Adds a table that
-   * keeps both enabled through `flush ruleset`, until it is canceled or the process ends. Returns undefined before
-   * Linux 5.12.
-   */
-  anchorNat(): Cancel | undefined;
   /**
    * Names a chain with a rule that tells new packets from untracked ones, in another program's table that filters the
    * host's own packets.

@@ -1,38 +1,34 @@
 import type { Cancel } from "../../lib/clock.ts";
-import { hasErrno } from "../../lib/error.ts";
+import type { Kernel } from "../kernel.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink/netlink.ts";
-import { encodeBatchFrame, encodeCommands, encodeTable, redirectRequest, TABLE_IS_OWNED } from "../nft/batch.ts";
+import { encodeBatchFrame, encodeTable, TABLE_IS_OWNED } from "../nft/batch.ts";
+import { HOOKS } from "./hooks.ts";
+import { addChain, addRule } from "./rules/commands.ts";
+import { hasStatus } from "./rules/statements.ts";
+import type { Table } from "./rules/syntax.ts";
+
+/** A saved ruleset of an earlier release contains `dcos_nat`, and would fail to load if this table had that name. */
+const TABLE: Table = { family: "inet", name: "dcos_nat_anchor" };
 
 /**
- * `nft -f` rejects a whole file that names a table which another process owns. nft drops the trailing space when it
- * parses its own listing, so a saved ruleset names another table, and that table disappears when nft exits.
+ * The kernel tracks and translates open connections only while some table has rules that need it. Adds a table that
+ * keeps both enabled through `flush ruleset`, until it is canceled or the process ends. `nft -f` rejects a whole file
+ * that names this table, so add it only while a protected table has the same effect.
  */
-export const NAT_ANCHOR_TABLE = "dcos_nat ";
-
-const CONTENTS = [
-  // A NAT chain on any hook makes the kernel translate on all hooks. This hook sees the fewest connections.
-  "add chain inet anchor translation { type nat hook input priority 100; }",
-  // No packet reaches this rule. Its existence keeps connection tracking enabled.
-  "add chain inet anchor tracking",
-  "add rule inet anchor tracking ct status dnat",
-];
-
-/** Implements `Nftables.anchorNat` in the current namespace. */
-export function openNatAnchor(): Cancel | undefined {
-  const contents = encodeCommands(CONTENTS, () => undefined);
-  if (contents === undefined) throw new Error("the NAT anchor cannot be encoded");
-  const requests = [
-    encodeTable("inet", NAT_ANCHOR_TABLE, TABLE_IS_OWNED),
-    ...contents.map((request) => redirectRequest(request, NAT_ANCHOR_TABLE)),
+export function openNatAnchor(kernel: Pick<Kernel, "enter">): Cancel {
+  const contents = [
+    addChain(TABLE, "translation", HOOKS.natAnchor.input),
+    // No packet reaches this rule. Its existence keeps connection tracking enabled.
+    addChain(TABLE, "tracking"),
+    addRule(TABLE, "tracking", [hasStatus("dnat")]),
   ];
-  const socket = Netlink.open(NETLINK_NETFILTER);
+  const requests = [encodeTable(TABLE.family, TABLE.name, TABLE_IS_OWNED), ...contents.map((each) => each.toRequest())];
+  const socket = kernel.enter(() => Netlink.open(NETLINK_NETFILTER));
   try {
     socket.transaction(requests, encodeBatchFrame());
     return () => socket.close();
   } catch (error) {
     socket.close();
-    // Kernels before 5.12 reject the flag.
-    if (hasErrno(error, "EINVAL") || hasErrno(error, "EOPNOTSUPP")) return undefined;
     throw error;
   }
 }

@@ -2,81 +2,103 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import {
+  hasDirection,
+  redirectTo,
+  reject,
+  resetTcp,
+  translate,
+} from "../../kernel/packet-path/rules/agent-statements.ts";
+import { addChain, addRule, addTable, applyCommands } from "../../kernel/packet-path/rules/commands.ts";
+import {
+  type AddressField,
+  DESTINATION,
+  destinationService,
+  ORIGINAL_DESTINATION,
+  PROTOCOL,
+} from "../../kernel/packet-path/rules/fields.ts";
+import {
+  addSet,
+  changeKeys,
+  type SetSpec,
+  serviceType,
+  toKeys,
+  type Values,
+} from "../../kernel/packet-path/rules/sets.ts";
+import {
+  goto,
+  hasStatus,
+  inSet,
+  is,
+  isAnyOf,
+  leaveChain,
+  notInSet,
+} from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";
-import { buildLocalUdpNat, LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
+import { buildLocalUdpNat, LINKS_SET, MASQUERADE_RULES, type NamedChain, type NamedRule } from "./masquerade.ts";
 import { IPVS_TABLE } from "./table-names.ts";
 
-const TABLE = `inet ${IPVS_TABLE}`;
+const TABLE: Table = { family: "inet", name: IPVS_TABLE };
+const TABLE_LABEL = `table inet ${IPVS_TABLE}`;
 const NAME = ["inet", IPVS_TABLE] as const;
-const SET = { 4: "vips4", 6: "vips6" } as const;
+const VIPS: Readonly<Record<Family, SetSpec>> = {
+  4: { name: "vips4", key: ["ipv4_addr"] },
+  6: { name: "vips6", key: ["ipv6_addr"] },
+};
 /** The services whose new connections this table refuses in place of IPVS. */
-const REFUSED_SET = "refused4";
+const REFUSED: SetSpec = { name: "refused4", key: serviceType(4) };
 /** The discard port. Marks the redirected packets, so that the input chain can tell them from backend traffic. */
 const REFUSAL_PORT = 9;
-/** Set definitions by name. */
-const SETS: Readonly<Record<string, string>> = {
-  [SET[4]]: "type ipv4_addr ;",
-  [SET[6]]: "type ipv6_addr ;",
-  [REFUSED_SET]: "type ipv4_addr . inet_proto . inet_service ;",
-  links: LINKS_SET,
-};
+const SETS = [VIPS[4], VIPS[6], REFUSED, LINKS_SET];
+const SET_NAMES = SETS.map(({ name }) => name);
 
-/** Maximum elements per command. nft parses long commands slowly. */
-const MAX_ELEMENTS = 1000;
+const isVip = (field: AddressField, family: Family) => inSet([field[family]], VIPS[family].name);
+const IS_REDIRECTED = [hasStatus("dnat"), hasDirection("original"), isVip(ORIGINAL_DESTINATION, 4)];
 
-interface Chain {
-  readonly name: string;
-  /** Set only for base chains. */
-  readonly hook?: string;
-  /** Rules by name. The name is stored as the rule's comment, so drift detection need not parse rules. */
-  readonly rules: Readonly<Record<string, string>>;
-}
-
-const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
-
-const IS_REDIRECTED = `ct status dnat ct direction original ct original ip daddr @${SET[4]}`;
-
-/** Priorities are relative to host port DNAT (-100), IPVS (-98 on output, 99 on input) and SNAT (100). */
-const CHAINS: readonly Chain[] = [
+const CHAINS: readonly NamedChain[] = [
   // Translating a virtual IP to itself (an identity DNAT) prevents later DNAT rules from matching. Virtual IPs are
   // local addresses, so a host port with the same number would otherwise capture their traffic.
-  { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: buildDnatRules() },
-  { name: "output", hook: "type nat hook output priority -110 ;", rules: buildDnatRules() },
+  { name: "prerouting", hook: HOOKS.virtualIps.prerouting, rules: buildDnatRules() },
+  { name: "output", hook: HOOKS.virtualIps.output, rules: buildDnatRules() },
   // Replies must pass through this node, which restores the virtual IP as their source.
-  { name: "translated", rules: Object.fromEntries(MASQUERADE_RULES.map(({ name, text }) => [name, text])) },
+  { name: "translated", rules: MASQUERADE_RULES },
   {
     name: "postrouting",
-    hook: "type nat hook postrouting priority 90 ;",
+    hook: HOOKS.virtualIpSource.postrouting,
     rules: perFamily((family) => ({
       // A packet that still has the address is for another port, which belongs to the host that really has the address.
-      untranslated: `${FAMILY_KEYWORD[family]} daddr @${SET[family]} return`,
-      translated: `ct original ${FAMILY_KEYWORD[family]} daddr @${SET[family]} goto translated`,
+      untranslated: [isVip(DESTINATION, family), leaveChain],
+      translated: [isVip(ORIGINAL_DESTINATION, family), goto("translated")],
     })),
   },
   {
     name: "local",
-    hook: "type nat hook input priority 100 ;",
-    rules: perFamily((family) => {
-      const word = FAMILY_KEYWORD[family];
-      return {
-        udp: `ct original ${word} daddr @${SET[family]} ${word} daddr != @${SET[family]} ${buildLocalUdpNat(word)}`,
-      };
-    }),
+    hook: HOOKS.ipvsLocalBackend.input,
+    rules: perFamily((family) => ({
+      udp: [
+        isVip(ORIGINAL_DESTINATION, family),
+        notInSet([DESTINATION[family]], VIPS[family].name),
+        ...buildLocalUdpNat(family),
+      ],
+    })),
   },
   // Packets that IPVS did not consume are for ports with no service. Host processes must not answer them.
   {
     name: "input",
-    hook: "type filter hook input priority 110 ;",
-    rules: {
+    hook: HOOKS.ipvsRefusal.input,
+    rules: [
       ...perFamily((family) => {
-        const toVip = `ct direction original ${FAMILY_KEYWORD[family]} daddr @${SET[family]}`;
-        return { reset: `${toVip} meta l4proto tcp reject with tcp reset`, refuse: `${toVip} meta l4proto udp reject` };
+        const toVip = [hasDirection("original"), isVip(DESTINATION, family)];
+        return { reset: [...toVip, is(PROTOCOL, "tcp"), resetTcp], refuse: [...toVip, is(PROTOCOL, "udp"), reject] };
       }),
-      "reset redirected": `tcp dport ${REFUSAL_PORT} ${IS_REDIRECTED} reject with tcp reset`,
-      "refuse redirected": `udp dport ${REFUSAL_PORT} ${IS_REDIRECTED} reject`,
-    },
+      { name: "reset redirected", rule: [is(PORTS.tcp.destination, REFUSAL_PORT), ...IS_REDIRECTED, resetTcp] },
+      { name: "refuse redirected", rule: [is(PORTS.udp.destination, REFUSAL_PORT), ...IS_REDIRECTED, reject] },
+    ],
   },
 ];
 
@@ -84,28 +106,26 @@ const CHAINS: readonly Chain[] = [
  * The kernel sends no ICMP error from an IPv4 address that is local for only one port. A redirect lets the node reject
  * the packet at its own address, and connection tracking restores the virtual IP in the error.
  */
-function buildDnatRules(): Chain["rules"] {
-  const isRefused = `meta l4proto { tcp, udp } ip daddr . meta l4proto . th dport @${REFUSED_SET}`;
-  const identityRules = perFamily((family) => {
-    const word = FAMILY_KEYWORD[family];
-    return { keep: `${word} daddr @${SET[family]} dnat ${word} to ${word} daddr` };
-  });
-  return { "redirect IPv4": `${isRefused} redirect to :${REFUSAL_PORT}`, ...identityRules };
+function buildDnatRules(): NamedRule[] {
+  const isRefused = [isAnyOf(PROTOCOL, ["tcp", "udp"]), inSet(destinationService(4), REFUSED.name)];
+  return [
+    { name: "redirect IPv4", rule: [...isRefused, redirectTo(REFUSAL_PORT)] },
+    ...perFamily((family) => ({ keep: [isVip(DESTINATION, family), translate("dnat", family, DESTINATION)] })),
+  ];
 }
 
-function perFamily(rules: (family: Family) => Readonly<Record<string, string>>): Record<string, string> {
-  const named = FAMILIES.flatMap((family) =>
-    Object.entries(rules(family)).map(([name, text]) => [`${name} IPv${family}`, text]),
+function perFamily(rules: (family: Family) => Readonly<Record<string, Rule>>): NamedRule[] {
+  return FAMILIES.flatMap((family) =>
+    Object.entries(rules(family)).map(([name, rule]) => ({ name: `${name} IPv${family}`, rule })),
   );
-  return Object.fromEntries(named);
 }
 
 /** The table's contents, with empty address sets. */
-const TABLE_COMMANDS: readonly string[] = [
-  ...Object.entries(SETS).map(([name, definition]) => `add set ${TABLE} ${name} { ${definition} }`),
+const TABLE_COMMANDS: readonly Command[] = [
+  ...SETS.map((set) => addSet(TABLE, set)),
   ...CHAINS.flatMap(({ name, hook, rules }) => [
-    `add chain ${TABLE} ${name}${hook === undefined ? "" : ` { ${hook} }`}`,
-    ...Object.entries(rules).map(([rule, text]) => `add rule ${TABLE} ${name} ${text} comment "${rule}"`),
+    addChain(TABLE, name, hook),
+    ...rules.map((each) => addRule(TABLE, name, each.rule, each.name)),
   ]),
 ];
 
@@ -150,7 +170,7 @@ class Firewall implements IpvsFirewall {
     private readonly kernel: Kernel,
     ledgers: LedgerStore | undefined,
   ) {
-    this.#table = new ManagedTable(kernel.nftables, IPVS_TABLE, { ignoredSets: Object.keys(SETS), ledgers });
+    this.#table = new ManagedTable(kernel.nftables, IPVS_TABLE, { ignoredSets: SET_NAMES, ledgers });
   }
 
   prepare(addresses: readonly Ip[]): string[] {
@@ -171,26 +191,26 @@ class Firewall implements IpvsFirewall {
 
   reconcileRefusals(keys: readonly ServiceKey[]): string[] {
     if (this.unavailableReason !== undefined) return [];
-    const elements = this.kernel.nftables.elements(...NAME, REFUSED_SET) ?? [];
-    const present = new Set(elements.map(({ key }) => key.join(" . ")));
-    const missing = keys.filter((key) => !present.delete(formatRefusal(key)));
+    const elements = this.kernel.nftables.elements(...NAME, REFUSED.name) ?? [];
+    const present = new Map(elements.map(({ key }) => [key.join(), key]));
+    const missing = keys.filter((key) => !present.delete(toRefusalKey(key).join()));
     this.#run([
-      ...buildSetCommands("add", REFUSED_SET, missing.map(formatRefusal)),
-      ...buildSetCommands("delete", REFUSED_SET, [...present]),
+      ...changeKeys("add", TABLE, REFUSED, missing.map(toRefusalKey)),
+      ...changeKeys("delete", TABLE, REFUSED, [...present.values()]),
     ]);
-    return missing.map((key) => `${serviceName(key)} in table ${TABLE}`);
+    return missing.map((key) => `${serviceName(key)} in ${TABLE_LABEL}`);
   }
 
   changeRefusals(add: readonly ServiceKey[], remove: readonly ServiceKey[]): void {
     // Deleting a missing element would fail the transaction, so add each element first.
     this.#run([
-      ...buildSetCommands("add", REFUSED_SET, [...add, ...remove].map(formatRefusal)),
-      ...buildSetCommands("delete", REFUSED_SET, remove.map(formatRefusal)),
+      ...changeKeys("add", TABLE, REFUSED, [...add, ...remove].map(toRefusalKey)),
+      ...changeKeys("delete", TABLE, REFUSED, remove.map(toRefusalKey)),
     ]);
   }
 
-  #run(commands: readonly string[]): void {
-    if (this.unavailableReason === undefined && commands.length > 0) this.kernel.nftables.run(commands);
+  #run(commands: readonly Command[]): void {
+    if (this.unavailableReason === undefined && commands.length > 0) applyCommands(this.kernel.nftables, commands);
   }
 
   remove(): void {
@@ -206,20 +226,20 @@ class Firewall implements IpvsFirewall {
     const outline = this.#table.inspect();
     if (outline === undefined || !isIntact(outline)) {
       // Use a separate transaction to get a single clear error if the kernel lacks inet tables.
-      if (outline === undefined) this.kernel.nftables.run([`add table ${TABLE}`]);
+      if (outline === undefined) applyCommands(this.kernel.nftables, [addTable(TABLE)]);
       this.#table.rewrite((writer) => writer.replace([...TABLE_COMMANDS, ...buildElementCommands("add", addresses)]));
       this.#table.acceptChains();
-      return [`table ${TABLE}`];
+      return [TABLE_LABEL];
     }
     const present = new Set(this.#readAddresses());
     const missing = addresses.filter((ip) => !present.delete(formatIp(ip)));
     this.change(missing, [...present].map(parseIp));
-    return missing.map((ip) => `${formatIp(ip)} in table ${TABLE}`);
+    return missing.map((ip) => `${formatIp(ip)} in ${TABLE_LABEL}`);
   }
 
   #readAddresses(): string[] {
     return FAMILIES.flatMap((family) => {
-      const elements = this.kernel.nftables.elements(...NAME, SET[family]) ?? [];
+      const elements = this.kernel.nftables.elements(...NAME, VIPS[family].name) ?? [];
       return elements.flatMap(({ key }) => key[0] ?? []);
     });
   }
@@ -227,9 +247,9 @@ class Firewall implements IpvsFirewall {
 
 /** Returns true if all chains, rules and sets exist and no foreign rule has been inserted. */
 function isIntact({ dormant, chains, sets }: NftOutline): boolean {
-  const isChainIntact = ({ name, rules }: Chain): boolean => {
+  const isChainIntact = ({ name, rules }: NamedChain): boolean => {
     const found = chains.find((chain) => chain.name === name);
-    const names = Object.keys(rules);
+    const names = rules.map((rule) => rule.name);
     return (
       found?.dropping === false &&
       !found.isAltered &&
@@ -237,7 +257,7 @@ function isIntact({ dormant, chains, sets }: NftOutline): boolean {
       names.every((rule, at) => found.rules[at] === rule)
     );
   };
-  return !dormant && CHAINS.every(isChainIntact) && Object.keys(SETS).every((name) => sets.includes(name));
+  return !dormant && CHAINS.every(isChainIntact) && SET_NAMES.every((name) => sets.includes(name));
 }
 
 /** Returns true if libnftables or kernel support for inet tables is missing. */
@@ -245,20 +265,12 @@ function isUnsupported(error: unknown): error is NetError {
   return error instanceof NetError && (error.code === "unavailable" || error.code === "unsupported");
 }
 
-function buildElementCommands(verb: "add" | "delete", addresses: readonly Ip[]): string[] {
+function buildElementCommands(verb: "add" | "delete", addresses: readonly Ip[]): Command[] {
   return FAMILIES.flatMap((family) =>
-    buildSetCommands(verb, SET[family], addresses.filter((ip) => ip.family === family).map(formatIp)),
+    changeKeys(verb, TABLE, VIPS[family], toKeys(addresses.filter((ip) => ip.family === family).map(formatIp))),
   );
 }
 
-function buildSetCommands(verb: "add" | "delete", set: string, elements: readonly string[]): string[] {
-  const commands: string[] = [];
-  for (let start = 0; start < elements.length; start += MAX_ELEMENTS) {
-    commands.push(`${verb} element ${TABLE} ${set} { ${elements.slice(start, start + MAX_ELEMENTS).join(", ")} }`);
-  }
-  return commands;
-}
-
-function formatRefusal({ ip, protocol, port }: ServiceKey): string {
-  return `${formatIp(ip)} . ${protocol} . ${port}`;
+function toRefusalKey({ ip, protocol, port }: ServiceKey): Values {
+  return [formatIp(ip), protocol, port];
 }

@@ -1,42 +1,59 @@
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import {
+  CLIENT,
+  originalService,
+  randomNumber,
+  SERVER,
+  SERVER_PORT,
+  sourceHash,
+} from "../../kernel/packet-path/rules/agent-fields.ts";
+import { rejectWith, resetTcp, updateMap } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { addChain, addRule, addTable, flushChain } from "../../kernel/packet-path/rules/commands.ts";
+import {
+  DESTINATION,
+  DESTINATION_PORT,
+  DESTINATION_TYPE,
+  destinationService,
+  ORIGINAL_DESTINATION,
+  OUTPUT_LINK,
+  PROTOCOL,
+  SOURCE,
+} from "../../kernel/packet-path/rules/fields.ts";
+import {
+  ADDRESS_TYPE,
+  addMapOfFields,
+  addSet,
+  type SetSpec,
+  serviceType,
+} from "../../kernel/packet-path/rules/sets.ts";
+import { dnatByMap, goto, hasStatus, inSet, is, jump, leaveChain } from "../../kernel/packet-path/rules/statements.ts";
+import type {
+  Command,
+  DirectField,
+  DirectRule,
+  DirectStatement,
+  Table,
+} from "../../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos/names.ts";
-import { buildLocalUdpNat, LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
+import { buildLocalUdpNat, LINKS_SET, MASQUERADE_RULES, type NamedChain, type NamedRule } from "./masquerade.ts";
 import { L4LB_TABLE } from "./table-names.ts";
 
-/** Each rule's name is stored as its comment, so drift detection need not parse rules. */
-interface Chain {
-  readonly name: string;
-  /** `type … hook … priority …`. Set only for base chains. */
-  readonly hook?: string;
-  readonly rules: readonly Rule[];
-}
+export const VIP_TABLE: Table = { family: "inet", name: L4LB_TABLE };
+const SEED = 0x6c34_6c62;
 
-interface Rule {
-  readonly name: string;
-  readonly text: string;
-}
-
-const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
-const SEED = "0x6c346c62";
-
-const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
-
-/** The nft types of key fields. */
-const serviceType = (family: Family): string => `${ADDRESS_TYPE[family]} . inet_proto . inet_service`;
-const targetType = (family: Family): string => `${ADDRESS_TYPE[family]} . inet_service`;
+const targetType = (family: Family) => [ADDRESS_TYPE[family], "inet_service"] as const;
 
 /** Sets that always exist. */
-const SETS: Readonly<Record<string, string>> = {
-  ...Object.fromEntries(
-    FAMILIES.flatMap((family) => [
-      [`services${family}`, `type ${serviceType(family)} ;`],
-      [`backends${family}`, `type ${serviceType(family)} . ${targetType(family)} ; counter ;`],
-      [`vips${family}`, `type ${ADDRESS_TYPE[family]} ;`],
-    ]),
-  ),
-  links: LINKS_SET,
-};
+const SETS: readonly SetSpec[] = [
+  ...FAMILIES.flatMap((family) => [
+    { name: `services${family}`, key: serviceType(family) },
+    { name: `backends${family}`, key: [...serviceType(family), ...targetType(family)], hasCounters: true },
+    { name: `vips${family}`, key: [ADDRESS_TYPE[family]] },
+  ]),
+  LINKS_SET,
+];
 
 /** A map that is created when a service first needs its slot count or affinity timeout. */
 export interface MapSpec {
@@ -55,95 +72,94 @@ export function parseMapName(set: string): MapSpec | undefined {
   return { kind: kind as MapSpec["kind"], family: family === "6" ? 6 : 4, number: Number(number) };
 }
 
-function serviceFields(family: Family): string {
-  return `${FAMILY_KEYWORD[family]} daddr . meta l4proto . th dport`;
-}
-
 /**
  * Builds the chains for the given maps. Unrelated traffic costs one destination lookup. NAT chains see only a
  * connection's first packet. A connection to a virtual IP costs one lookup per map size in use, regardless of the
  * number of services.
  */
-function buildChains(specs: readonly MapSpec[], refuses: boolean): Chain[] {
+function buildChains(specs: readonly MapSpec[], refuses: boolean): NamedChain[] {
   const toVip = FAMILIES.map((family) => buildDispatchRule(family, "choose"));
   const rejectRules = FAMILIES.map((family) => buildDispatchRule(family, "refuse"));
-  const isBalanced = (family: Family) => `ct status dnat ct original ${FAMILY_KEYWORD[family]} daddr @vips${family}`;
+  const isBalanced = (family: Family) => [hasStatus("dnat"), inSet([ORIGINAL_DESTINATION[family]], `vips${family}`)];
   const toLocalBackend = FAMILIES.flatMap((family) => [
-    { name: `note${family}`, text: `${isBalanced(family)} jump note${family}` },
-    { name: `udp${family}`, text: `${isBalanced(family)} ${buildLocalUdpNat(FAMILY_KEYWORD[family])}` },
+    { name: `note${family}`, rule: [...isBalanced(family), jump(`note${family}`)] },
+    { name: `udp${family}`, rule: [...isBalanced(family), ...buildLocalUdpNat(family)] },
   ]);
   const toOtherBackend = FAMILIES.map((family) => ({
     name: `dnat translated${family}`,
-    text: `${isBalanced(family)} goto translated${family}`,
+    rule: [...isBalanced(family), goto(`translated${family}`)],
   }));
   const refusals = [
-    { name: "forward", hook: "type filter hook forward priority -10 ;", rules: rejectRules },
-    { name: "sending", hook: "type filter hook output priority -10 ;", rules: rejectRules },
+    { name: "forward", hook: HOOKS.virtualIpRefusal.forward, rules: rejectRules },
+    { name: "sending", hook: HOOKS.virtualIpRefusal.output, rules: rejectRules },
   ];
   return [
     { name: "refuse", rules: REFUSE },
     { name: "rejected", rules: REJECT },
     ...FAMILIES.flatMap((family) => buildFamilyChains(family, specs)),
-    // Run before the host port chains (-100), so that they cannot capture virtual IP traffic.
-    { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: toVip },
-    { name: "output", hook: "type nat hook output priority -110 ;", rules: toVip },
-    { name: "input", hook: "type nat hook input priority 90 ;", rules: toLocalBackend },
-    { name: "postrouting", hook: "type nat hook postrouting priority 90 ;", rules: toOtherBackend },
+    { name: "prerouting", hook: HOOKS.virtualIps.prerouting, rules: toVip },
+    { name: "output", hook: HOOKS.virtualIps.output, rules: toVip },
+    { name: "input", hook: HOOKS.localBackend.input, rules: toLocalBackend },
+    { name: "postrouting", hook: HOOKS.virtualIpSource.postrouting, rules: toOtherBackend },
     ...(refuses ? refusals : []),
   ];
 }
 
-function buildDispatchRule(family: Family, chain: string): Rule {
+function buildDispatchRule(family: Family, chain: string): NamedRule {
   const target = chain === "refuse" ? chain : `${chain}${family}`;
-  return { name: target, text: `${FAMILY_KEYWORD[family]} daddr @vips${family} goto ${target}` };
+  return { name: target, rule: [inSet([DESTINATION[family]], `vips${family}`), goto(target)] };
 }
 
 /**
  * Rejects untranslated packets to a service that has no active backend, and to any port of an address that is routed to
  * the device. Other packets belong to the host that really has the address.
  */
-const REFUSE: readonly Rule[] = [
-  { name: "translated", text: "ct status dnat return" },
-  { name: "local", text: "fib daddr type local return" },
-  { name: "device", text: `oifname "${VIP_DEVICE}" goto rejected` },
+const REFUSE: readonly NamedRule[] = [
+  { name: "translated", rule: [hasStatus("dnat"), leaveChain] },
+  { name: "local", rule: [is(DESTINATION_TYPE, "local"), leaveChain] },
+  { name: "device", rule: [is(OUTPUT_LINK, VIP_DEVICE), goto("rejected")] },
   ...FAMILIES.map((family) => ({
     name: `service${family}`,
-    text: `${serviceFields(family)} @services${family} goto rejected`,
+    rule: [inSet(destinationService(family), `services${family}`), goto("rejected")],
   })),
 ];
 
-const REJECT: readonly Rule[] = [
-  { name: "tcp", text: "meta l4proto tcp reject with tcp reset" },
-  { name: "other", text: "reject with icmpx type port-unreachable" },
+const REJECT: readonly NamedRule[] = [
+  { name: "tcp", rule: [is(PROTOCOL, "tcp"), resetTcp] },
+  { name: "other", rule: [rejectWith("port-unreachable")] },
 ];
 
-function buildFamilyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
+function buildFamilyChains(family: Family, specs: readonly MapSpec[]): NamedChain[] {
   const listMapNumbers = (kind: MapSpec["kind"]) =>
     specs
       .filter((each) => each.kind === kind && each.family === family)
       .map(({ number }) => number)
       .sort((a, b) => a - b);
-  const ip = FAMILY_KEYWORD[family];
-  const choose = (by: string, number: string) => (size: number) => ({
-    name: String(size),
-    text: `dnat ${ip} to ${serviceFields(family)} . ${number} mod ${size}${by === "hash" ? ` seed ${SEED}` : ""} map @${by}${family}_${size}`,
-  });
+  const choose = (kind: "random" | "hash", number: (size: number) => DirectField) =>
+    listMapNumbers(kind).map((size) => ({
+      name: String(size),
+      rule: [selectSlot(family, number(size), `${kind}${family}_${size}`)],
+    }));
   const seconds = listMapNumbers("affine");
   return [
     { name: `sticky${family}`, rules: seconds.map((each) => buildStickyRule(family, each)) },
-    { name: `random${family}`, rules: listMapNumbers("random").map(choose("random", "numgen random")) },
-    { name: `hash${family}`, rules: listMapNumbers("hash").map(choose("hash", `jhash ${ip} saddr`)) },
+    { name: `random${family}`, rules: choose("random", randomNumber) },
+    { name: `hash${family}`, rules: choose("hash", (size) => sourceHash(family, size, SEED)) },
     { name: `large${family}`, rules: listMapNumbers("large").flatMap((size) => buildLargeRules(family, size)) },
     {
       name: `choose${family}`,
-      rules: ["sticky", "random", "hash", "large"].map((each) => ({ name: each, text: `jump ${each}${family}` })),
+      rules: ["sticky", "random", "hash", "large"].map((each) => ({ name: each, rule: [jump(`${each}${family}`)] })),
     },
     {
       name: `note${family}`,
       rules: [...buildCountRules(family), ...seconds.flatMap((each) => buildAffinityUpdateRules(family, each))],
     },
-    { name: `translated${family}`, rules: [{ name: "note", text: `jump note${family}` }, ...MASQUERADE_RULES] },
+    { name: `translated${family}`, rules: [{ name: "note", rule: [jump(`note${family}`)] }, ...MASQUERADE_RULES] },
   ];
+}
+
+function selectSlot(family: Family, slot: DirectField, map: string): DirectStatement {
+  return dnatByMap(family, [...destinationService(family), slot], map);
 }
 
 /**
@@ -152,10 +168,10 @@ function buildFamilyChains(family: Family, specs: readonly MapSpec[]): Chain[] {
  * Each backend's share of connections is accurate to one part in 2^LARGE_DRAWS, and the rules do not depend on the
  * number of backends.
  */
-function buildLargeRules(family: Family, size: number): Rule[] {
-  const draw = (name: string, below: number): Rule => ({
+function buildLargeRules(family: Family, size: number): NamedRule[] {
+  const draw = (name: string, below: number): NamedRule => ({
     name,
-    text: `dnat ${FAMILY_KEYWORD[family]} to ${serviceFields(family)} . numgen random mod ${below} map @large${family}_${size}`,
+    rule: [selectSlot(family, randomNumber(below), `large${family}_${size}`)],
   });
   const draws = Array.from({ length: LARGE_DRAWS }, (_, index) => draw(`${size} draw ${index + 1}`, size));
   return [...draws, draw(`${size} lower half`, size / 2)];
@@ -164,39 +180,32 @@ function buildLargeRules(family: Family, size: number): Rule[] {
 const LARGE_DRAWS = 6;
 
 /** Sends a returning client to its previous backend. */
-function buildStickyRule(family: Family, seconds: number): Rule {
-  const ip = FAMILY_KEYWORD[family];
-  return {
-    name: String(seconds),
-    text: `dnat ${ip} to ${ip} saddr . ${serviceFields(family)} map @sticky${family}_${seconds}`,
-  };
+function buildStickyRule(family: Family, seconds: number): NamedRule {
+  const client = [SOURCE[family], ...destinationService(family)];
+  return { name: String(seconds), rule: [dnatByMap(family, client, `sticky${family}_${seconds}`)] };
 }
 
 /** nft needs the protocol to determine the type of the original destination port, so each protocol has a rule. */
-function buildPerProtocolRules(family: Family, name: string, text: (service: string) => string): Rule[] {
-  const service = `ct original ${FAMILY_KEYWORD[family]} daddr . meta l4proto . ct original proto-dst`;
-  return ["tcp", "udp"].map((protocol) => ({
+function buildPerProtocolRules(name: string, rule: DirectRule): NamedRule[] {
+  return (["tcp", "udp"] as const).map((protocol) => ({
     name: `${name} ${protocol}`,
-    text: `meta l4proto ${protocol} ${text(service)}`,
+    rule: [is(PROTOCOL, protocol), ...rule],
   }));
 }
 
 /** Counts connections per backend. Each lookup increments the element's counter. */
-function buildCountRules(family: Family): Rule[] {
-  const backend = `ct reply ${FAMILY_KEYWORD[family]} saddr . ct reply proto-src`;
-  return buildPerProtocolRules(family, "count", (service) => `${service} . ${backend} @backends${family}`);
+function buildCountRules(family: Family): NamedRule[] {
+  const backend = [...originalService(family), SERVER[family], SERVER_PORT];
+  return buildPerProtocolRules("count", [inSet(backend, `backends${family}`)]);
 }
 
 /** Records a client's backend. Every new connection restarts the affinity timeout. */
-function buildAffinityUpdateRules(family: Family, seconds: number): Rule[] {
-  const ip = FAMILY_KEYWORD[family];
-  return buildPerProtocolRules(
-    family,
-    `note ${seconds}`,
-    (service) =>
-      `${service} @affine${family}_${seconds} update @sticky${family}_${seconds} ` +
-      `{ ct original ${ip} saddr . ${service} timeout ${seconds}s : ct reply ${ip} saddr . ct reply proto-src }`,
-  );
+function buildAffinityUpdateRules(family: Family, seconds: number): NamedRule[] {
+  const service = originalService(family);
+  return buildPerProtocolRules(`note ${seconds}`, [
+    inSet(service, `affine${family}_${seconds}`),
+    updateMap([CLIENT[family], ...service], [SERVER[family], SERVER_PORT], `sticky${family}_${seconds}`, seconds),
+  ]);
 }
 
 /**
@@ -211,7 +220,7 @@ export interface TableRepair {
   /** Descriptions of the objects to create. */
   readonly created: readonly string[];
   /** nft commands, grouped by transaction. */
-  readonly transactions: readonly (readonly string[])[];
+  readonly transactions: readonly (readonly Command[])[];
 }
 
 /**
@@ -226,25 +235,19 @@ export function planTableRepair(
 ): TableRepair {
   const specs = collectMapSpecs(outline, requiredMaps);
   const present = new Set(outline?.sets);
-  const objects = [
-    ...Object.entries(SETS).map(([name, body]) => ["set", name, body] as const),
-    ...specs.flatMap((each) => buildMapObjects(each, slots)),
-  ];
-  const missing = objects.filter(([, name]) => !present.has(name));
+  const objects = [...SETS.map(declareSet), ...specs.flatMap((each) => buildMapObjects(each, slots))];
+  const missing = objects.filter(({ name }) => !present.has(name));
   const hasRefusals = outline?.chains.some(({ name }) => name === "forward" || name === "sending") === true;
   const outdated = findOutdatedChains(outline, buildChains(specs, refuses || hasRefusals));
   const needsTable = outline === undefined || outline.dormant;
   const base = [
-    ...(needsTable ? [`add table inet ${L4LB_TABLE}`] : []),
-    ...missing.map(([object, name, body]) => `add ${object} inet ${L4LB_TABLE} ${name} { ${body} }`),
-    ...outdated.flatMap(({ name, hook }) => {
-      const body = hook === undefined ? "" : ` { ${hook} policy accept ; }`;
-      return [`add chain inet ${L4LB_TABLE} ${name}${body}`];
-    }),
+    ...(needsTable ? [addTable(VIP_TABLE)] : []),
+    ...missing.map(({ command }) => command),
+    ...outdated.map(({ name, hook }) => addChain(VIP_TABLE, name, hook)),
   ];
   const created = [
     ...(needsTable ? [`table inet ${L4LB_TABLE}`] : []),
-    ...missing.map(([object, name]) => `${object} ${name}`),
+    ...missing.map(({ kind, name }) => `${kind} ${name}`),
     ...outdated.map(({ name }) => `chain ${name}`),
   ];
   // Some chains get separate transactions so that the kernel layer can encode them without libnftables. libnftables
@@ -270,30 +273,39 @@ function collectMapSpecs(outline: NftOutline | undefined, requiredMaps: readonly
   return [...new Map(all.map((each) => [`${each.kind}${each.family}_${each.number}`, each])).values()];
 }
 
+interface DeclaredSet {
+  readonly kind: "set" | "map";
+  readonly name: string;
+  readonly command: Command;
+}
+
+function declareSet(set: SetSpec): DeclaredSet {
+  return { kind: set.data === undefined ? "set" : "map", name: set.name, command: addSet(VIP_TABLE, set) };
+}
+
 /** Returns the nftables objects that implement a map spec. */
-function buildMapObjects(
-  { kind, family, number }: MapSpec,
-  slots: SlotType,
-): (readonly [object: "set" | "map", name: string, body: string])[] {
+function buildMapObjects({ kind, family, number }: MapSpec, slots: SlotType): DeclaredSet[] {
   const name = `${kind}${family}_${number}`;
+  const [service, data] = [serviceType(family), targetType(family)];
   if (kind !== "affine") {
-    if (slots === "mark") return [["map", name, `type ${serviceType(family)} . mark : ${targetType(family)} ;`]];
+    if (slots === "mark") return [declareSet({ name, key: [...service, "mark"], data })];
     // Declare hash slots with `numgen` too: nft 1.0.6 cannot print a map declared with `jhash`.
-    const key = `${serviceFields(family)} . numgen random mod ${number}`;
-    return [["map", name, `typeof ${key} : ${FAMILY_KEYWORD[family]} daddr . th dport ;`]];
+    const key = [...destinationService(family), randomNumber(number)];
+    return [
+      { kind: "map", name, command: addMapOfFields(VIP_TABLE, name, key, [DESTINATION[family], DESTINATION_PORT]) },
+    ];
   }
-  const clients = `type ${ADDRESS_TYPE[family]} . ${serviceType(family)} : ${targetType(family)} ;`;
-  const bounds = `flags dynamic,timeout ; timeout ${number}s ; size ${MAX_CLIENTS} ;`;
+  const dynamic = { size: MAX_CLIENTS, timeoutSeconds: number };
   return [
-    ["set", name, `type ${serviceType(family)} ;`],
-    ["map", `sticky${family}_${number}`, `${clients} ${bounds}`],
+    declareSet({ name, key: service }),
+    declareSet({ name: `sticky${family}_${number}`, key: [ADDRESS_TYPE[family], ...service], data, dynamic }),
   ];
 }
 
 /** Maximum affinity entries, shared by all services with the same timeout. */
 const MAX_CLIENTS = 262_144;
 
-function findOutdatedChains(outline: NftOutline | undefined, wanted: readonly Chain[]): Chain[] {
+function findOutdatedChains(outline: NftOutline | undefined, wanted: readonly NamedChain[]): NamedChain[] {
   const present = new Map(outline?.chains.map((chain) => [chain.name, chain]));
   return wanted.filter(({ name, rules }) => {
     const chain = present.get(name);
@@ -302,10 +314,6 @@ function findOutdatedChains(outline: NftOutline | undefined, wanted: readonly Ch
   });
 }
 
-function buildChainCommands({ name, rules }: Chain): string[] {
-  const chainPath = `inet ${L4LB_TABLE} ${name}`;
-  return [
-    `flush chain ${chainPath}`,
-    ...rules.map((rule) => `add rule ${chainPath} ${rule.text} comment "${rule.name}"`),
-  ];
+function buildChainCommands({ name, rules }: NamedChain): Command[] {
+  return [flushChain(VIP_TABLE, name), ...rules.map((each) => addRule(VIP_TABLE, name, each.rule, each.name))];
 }

@@ -2,6 +2,7 @@ import type { Kernel, Watch } from "../../kernel/kernel.ts";
 import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import { applyCommands, deleteChain, flushChain } from "../../kernel/packet-path/rules/commands.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { CANARY_VIP, VIP_DEVICE } from "../../lib/dcos/names.ts";
@@ -24,7 +25,14 @@ import {
 import { assignSlots } from "./nftables-large.ts";
 import { SharedAddresses } from "./nftables-shared.ts";
 import { type NftablesState, readState } from "./nftables-state.ts";
-import { findForeignChains, type MapSpec, parseMapName, planTableRepair, type SlotType } from "./nftables-table.ts";
+import {
+  findForeignChains,
+  type MapSpec,
+  parseMapName,
+  planTableRepair,
+  type SlotType,
+  VIP_TABLE,
+} from "./nftables-table.ts";
 import { L4LB_TABLE } from "./table-names.ts";
 import {
   changeVipRoutes,
@@ -349,7 +357,7 @@ class NftablesDataplane implements Dataplane {
     const { nftables } = this.kernel;
     const { created, transactions } = planTableRepair(this.#table.inspect(), requiredMaps, this.#refuses, slots);
     try {
-      for (const commands of transactions) this.#table.change(0, () => nftables.run(commands));
+      for (const commands of transactions) this.#table.change(0, () => applyCommands(nftables, commands));
     } catch (error) {
       // An error without an errno comes from libnftables, not the kernel.
       if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
@@ -367,11 +375,9 @@ class NftablesDataplane implements Dataplane {
     const { nftables } = this.kernel;
     const names = findForeignChains(nftables.outline("inet", L4LB_TABLE));
     if (names.length === 0) return [];
-    const commands = ["flush", "delete"].flatMap((verb) =>
-      names.map((name) => `${verb} chain inet ${L4LB_TABLE} ${name}`),
-    );
+    const commands = [flushChain, deleteChain].flatMap((build) => names.map((name) => build(VIP_TABLE, name)));
     const areNamesSafe = names.every((name) => /^[\w.-]+$/.test(name));
-    if (!areNamesSafe || attempt(() => nftables.run(commands)) !== undefined) {
+    if (!areNamesSafe || attempt(() => applyCommands(nftables, commands)) !== undefined) {
       // Deletion fails if a foreign map refers to the chain. Rebuild the table; the same pass restores the services.
       this.#table.remove();
       this.#state = undefined;

@@ -1,13 +1,20 @@
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import { listRanges } from "../../cluster/networks/ranges.ts";
+import { HOOKS, type Hook } from "../../kernel/packet-path/hooks.ts";
+import { MARKS } from "../../kernel/packet-path/identifiers.ts";
+import { ADDRESS_FAMILY } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { toggleMark } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { buildChain } from "../../kernel/packet-path/rules/commands.ts";
+import { type Address, DESTINATION, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, addSet, type SetSpec, toKeys } from "../../kernel/packet-path/rules/sets.ts";
+import { accept, drop, goto, inSet, is } from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Field, Rule, Statement, Table } from "../../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, formatPrefix, type Prefix } from "../../lib/address.ts";
-import { ADDRESS_TYPE, forAddressFamily, perFamily } from "../filter-commands.ts";
 import { buildReadyCommands } from "../guard/ready.ts";
 import { ENCRYPTION_TABLE } from "./model.ts";
 import { listTunneledAddresses, listTunnelRanges } from "./routing.ts";
 
-/** Any bit would do, because the next chain restores it. */
-const TOGGLE_MARK = "meta mark set meta mark ^ 0x100000";
+const TABLE: Table = { family: "inet", name: ENCRYPTION_TABLE };
 /** Up to this number of elements, one rule per element costs less per packet than a set lookup. */
 const MAX_COMPARISONS = 3;
 
@@ -25,55 +32,35 @@ export function listPrivateRanges({ overlays }: Cluster, self: ClusterNode): Pre
  * Returns the contents of the table that lets containers start if encryption is required. A saved ruleset can restore
  * the table at boot, before the agent has added routes and traffic filters, so the table also drops plaintext itself.
  */
-export function buildBarrierTable(cluster: Cluster, self: ClusterNode, { uplinks, usesIpvs }: BarrierHost): string[] {
-  const table = `inet ${ENCRYPTION_TABLE}`;
-  const set = (name: string, definition: string, elements: readonly string[]) => [
-    `add set ${table} ${name} { type ${definition}; }`,
-    ...(elements.length === 0 ? [] : [`add element ${table} ${name} { ${elements.join(", ")} }`]),
-  ];
-  const addressSet = (name: string, family: Family, prefixes: readonly Prefix[]) =>
-    set(`${name}${family}`, `${ADDRESS_TYPE[family]}; flags interval`, formatFamily(prefixes, family));
-  const addRules = (name: string, rules: readonly string[]) => rules.map((rule) => `add rule ${table} ${name} ${rule}`);
-  const chain = (name: string, hook: string, rules: readonly string[]) => [
-    `add chain ${table} ${name} { type ${hook}; }`,
-    ...addRules(name, rules),
-  ];
-  const links = [...new Set(uplinks)].map((name) => JSON.stringify(name));
+export function buildBarrierTable(cluster: Cluster, self: ClusterNode, { uplinks, usesIpvs }: BarrierHost): Command[] {
+  const links = [...new Set(uplinks)];
   // Every packet passes these hooks before and after encryption, so match its link only once.
-  const uplinkChain = (name: string, hook: string, link: "iifname" | "oifname", rules: readonly string[]) => [
-    `add chain ${table} ${name}_uplink`,
-    ...addRules(`${name}_uplink`, rules),
-    ...chain(
+  const buildUplinkChains = (name: string, hook: Hook, link: Field<string>, rules: readonly Rule[]) => [
+    ...buildChain(TABLE, `${name}_uplink`, rules),
+    ...buildChain(
+      TABLE,
       name,
+      listMatches("uplinks", links).map((match) => [match(link), goto(`${name}_uplink`)]),
       hook,
-      listOperands("uplinks", links).map((operand) => `${link} ${operand} goto ${name}_uplink`),
     ),
   ];
   const nodes = cluster.nodes.flatMap((node) => (node.name === self.name ? [] : listTunneledAddresses(node)));
   const ranges = listPrivateRanges(cluster, self);
-  const dropPrivate = (matches: readonly string[]) => {
+  const dropPrivate = (dropsToNodes: boolean): Rule[] => {
     const forFamily = (family: Family) =>
-      listOperands(`private${family}`, formatFamily(ranges, family)).flatMap((operand) =>
-        matches.map((match) => `${forAddressFamily(match, family).replace(`@private${family}`, operand)} drop`),
-      );
+      listMatches<Address>(`private${family}`, selectFamily(ranges, family)).flatMap((isPrivate) => [
+        [isPrivate(DESTINATION[family]), drop],
+        ...(dropsToNodes ? [[isPrivate(SOURCE[family]), isToNode(family), drop]] : []),
+      ]);
     // The encrypted packets themselves pass these rules, and usually use IPv4.
-    return [...forFamily(4), "meta nfproto ipv4 accept", ...forFamily(6)];
+    return [...forFamily(4), [is(ADDRESS_FAMILY, 4), accept], ...forFamily(6)];
   };
-  const toPrivate = "IP daddr @private#";
-  const toNode = "IP saddr @private# IP daddr @nodes#";
-  // IPVS routes a container's packet without its source address, and so bypasses the policy rule. A changed mark makes
-  // the kernel route the packet again. Without these chains, the outbound chain drops the packet.
-  const rerouteChains = [
-    ...chain("reroute", "route hook output priority -150", perFamily(`${toNode} ${TOGGLE_MARK}`)),
-    ...chain("restore_mark", "filter hook output priority -149", perFamily(`${toNode} ${TOGGLE_MARK}`)),
-  ];
   return [
-    ...set("uplinks", "ifname", links),
-    ...FAMILIES.flatMap((family) => [...addressSet("private", family, ranges), ...addressSet("nodes", family, nodes)]),
-    ...uplinkChain("inbound", "filter hook prerouting priority -300", "iifname", dropPrivate([toPrivate])),
-    // This chain runs before masquerading hides the container's address.
-    ...uplinkChain("outbound", "filter hook postrouting priority 90", "oifname", dropPrivate([toPrivate, toNode])),
-    ...(usesIpvs ? rerouteChains : []),
+    addSet(TABLE, { name: "uplinks", key: ["ifname"] }, toKeys(links)),
+    ...FAMILIES.flatMap((family) => [addRanges("private", family, ranges), addRanges("nodes", family, nodes)]),
+    ...buildUplinkChains("inbound", HOOKS.inboundPlaintext.prerouting, INPUT_LINK, dropPrivate(false)),
+    ...buildUplinkChains("outbound", HOOKS.outboundPlaintext.postrouting, OUTPUT_LINK, dropPrivate(true)),
+    ...(usesIpvs ? buildRerouteChains() : []),
     ...buildReadyCommands(
       ENCRYPTION_TABLE,
       cluster.overlays.map(({ name }) => name),
@@ -81,11 +68,39 @@ export function buildBarrierTable(cluster: Cluster, self: ClusterNode, { uplinks
   ];
 }
 
-/** Returns the operands that match the set's elements, for one rule each. */
-function listOperands(set: string, elements: readonly string[]): readonly string[] {
-  return elements.length > MAX_COMPARISONS ? [`@${set}`] : elements;
+/**
+ * IPVS routes a container's packet without its source address, and so bypasses the policy rule. A changed mark makes
+ * the kernel route the packet again. Without these chains, the outbound chain drops the packet.
+ */
+function buildRerouteChains(): Command[] {
+  const rules = FAMILIES.map((family) => [
+    inSet([SOURCE[family]], `private${family}`),
+    isToNode(family),
+    toggleMark(MARKS.reroute),
+  ]);
+  return [
+    ...buildChain(TABLE, "reroute", rules, HOOKS.reroute.output),
+    ...buildChain(TABLE, "restore_mark", rules, HOOKS.restoreMark.output),
+  ];
 }
 
-function formatFamily(prefixes: readonly Prefix[], family: Family): string[] {
-  return [...new Set(prefixes.filter(({ ip }) => ip.family === family).map(formatPrefix))];
+function isToNode(family: Family): Statement {
+  return inSet([DESTINATION[family]], `nodes${family}`);
+}
+
+function addRanges(name: string, family: Family, prefixes: readonly Prefix[]): Command {
+  const set: SetSpec = { name: `${name}${family}`, key: [ADDRESS_TYPE[family]], intervals: "disjoint" };
+  return addSet(TABLE, set, toKeys(selectFamily(prefixes, family).map(formatPrefix)));
+}
+
+/** Returns the matches that together cover the set's elements, for one rule each. */
+function listMatches<Value>(set: string, elements: readonly Value[]): ((field: Field<Value>) => Statement)[] {
+  if (elements.length > MAX_COMPARISONS) return [(field) => inSet([field], set)];
+  return elements.map((element) => (field) => is(field, element));
+}
+
+/** Omits duplicates. */
+function selectFamily(prefixes: readonly Prefix[], family: Family): Prefix[] {
+  const own = prefixes.filter(({ ip }) => ip.family === family);
+  return [...new Map(own.map((prefix) => [formatPrefix(prefix), prefix])).values()];
 }

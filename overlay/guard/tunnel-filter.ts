@@ -1,17 +1,37 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
 import { buildRawChain, buildRawObjects, type RawRules } from "../../kernel/packet-path/raw-rules.ts";
-import { FAMILIES, formatIp, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
-import { ADDRESS_TYPE, buildChain } from "../filter-commands.ts";
+import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { notrack, updateSet } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { buildChain } from "../../kernel/packet-path/rules/commands.ts";
+import {
+  type AddressField,
+  DESTINATION,
+  DESTINATION_TYPE,
+  rawField,
+  SOURCE,
+} from "../../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, addSet, toKeys } from "../../kernel/packet-path/rules/sets.ts";
+import { accept, drop, goto, inSet, is, isAnyOf, isNot } from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
+import {
+  FAMILIES,
+  type Family,
+  formatIp,
+  formatPrefix,
+  hostPrefix,
+  type Ip,
+  type Prefix,
+  parseIp,
+} from "../../lib/address.ts";
 
 export const TUNNEL_TABLE = "dcos_tunnel";
 export const DROPPED_SETS = { 4: "dropped4", 6: "dropped6" } as const;
 const SOURCE_SETS = { 4: "sources4", 6: "sources6" } as const;
-/** The number of recently dropped source addresses that the kernel remembers for each family. */
-const MAX_DROPPED = 64;
-const DROPPED_TIMEOUT = "2m";
+/** The kernel remembers this many recently dropped source addresses for each family. */
+const DROPPED_LIMITS = { size: 64, timeoutSeconds: 120 } as const;
 /** The VXLAN network identifier, which follows the UDP header and four bytes of flags (RFC 7348 section 5). */
-export const VXLAN_VNI = "@th,96,24";
-const HEADER = { 4: "ip", 6: "ip6" } as const;
+export const VXLAN_VNI = rawField("transport", 12, 3);
 
 export interface TunnelFilter {
   readonly port: number;
@@ -55,52 +75,55 @@ export function chooseTunnelSources(input: TunnelSourceInput): Prefix[] | undefi
 }
 
 /** Returns the contents of the table that drops the tunnel's packets from other sources. Needs no conntrack. */
-export function buildTunnelFilter({ port, vni, sources, isStrict, untracked, guest }: TunnelFilter): string[] {
-  const table = `inet ${TUNNEL_TABLE}`;
-  const chain = (name: string, rules: readonly string[], hook?: string) => buildChain(table, name, rules, hook);
+export function buildTunnelFilter({ port, vni, sources, isStrict, untracked, guest }: TunnelFilter): Command[] {
+  const table: Table = { family: "inet", name: TUNNEL_TABLE };
+  const isMember = (end: AddressField, family: Family) => inSet([end[family]], SOURCE_SETS[family]);
   // Every packet passes a base chain, so the filter has a single rule in each.
-  const hook = (name: string, target: string) =>
-    chain(name, [`udp dport ${port} goto ${target}`], `type filter hook ${name} priority filter - 10`);
-  const rawHook = (name: "prerouting" | "output", target: string) =>
-    buildRawChain(TUNNEL_TABLE, name, [...(guest?.hooked ?? []), `udp dport ${port} goto ${target}`]);
-  const exempt = (ownEnd: "saddr" | "daddr", peerEnd: "saddr" | "daddr") =>
-    FAMILIES.flatMap((family) => {
-      const own = [...new Set(untracked?.filter((ip) => ip.family === family).map(formatIp))].sort();
-      const [header, members] = [HEADER[family], SOURCE_SETS[family]];
-      const match = `${header} ${ownEnd} { ${own.join(", ")} } ${header} ${peerEnd} @${members} ${VXLAN_VNI} ${vni}`;
-      return own.length === 0 ? [] : `${match} notrack accept`;
+  const enter = (target: string): Rule => [is(PORTS.udp.destination, port), goto(target)];
+  const strictChain = (name: "input" | "forward", target: string) =>
+    buildChain(table, name, [enter(target)], HOOKS.strictTunnel[name]);
+  const rawChain = (name: "prerouting" | "output", target: string) =>
+    buildRawChain(table, name, [...(guest?.hooked ?? []), enter(target)]);
+  const exempt = (ownEnd: AddressField, peerEnd: AddressField) =>
+    FAMILIES.flatMap((family): Rule[] => {
+      const own = [...new Set(untracked?.filter((ip) => ip.family === family).map(formatIp))].sort().map(parseIp);
+      if (own.length === 0) return [];
+      return [[isAnyOf(ownEnd[family], own), isMember(peerEnd, family), is(VXLAN_VNI, vni), notrack, accept]];
     });
   const sets = FAMILIES.flatMap((family) => {
-    const type = `type ${ADDRESS_TYPE[family]}`;
-    const elements = [...new Set(sources.filter(({ ip }) => ip.family === family).map(formatPrefix))].sort();
-    const content = elements.length === 0 ? "" : `elements = { ${elements.join(", ")} } ; `;
-    const limits = `timeout ${DROPPED_TIMEOUT} ; size ${MAX_DROPPED}`;
+    const key = [ADDRESS_TYPE[family]];
+    const members = [...new Set(sources.filter(({ ip }) => ip.family === family).map(formatPrefix))].sort();
     return [
-      `add set ${table} ${SOURCE_SETS[family]} { ${type} ; flags interval ; auto-merge ; ${content}}`,
-      `add set ${table} ${DROPPED_SETS[family]} { ${type} ; flags dynamic,timeout ; ${limits} ; }`,
+      addSet(table, { name: SOURCE_SETS[family], key, intervals: "merged" }, toKeys(members)),
+      addSet(table, { name: DROPPED_SETS[family], key, dynamic: DROPPED_LIMITS }),
     ];
   });
   return [
     ...sets,
-    ...(guest === undefined ? [] : buildRawObjects(TUNNEL_TABLE, guest)),
-    ...chain("vxlan", [
-      ...FAMILIES.map((family) => `${HEADER[family]} saddr @${SOURCE_SETS[family]} accept`),
+    ...(guest === undefined ? [] : buildRawObjects(table, guest)),
+    ...buildChain(table, "vxlan", [
+      ...FAMILIES.map((family) => [isMember(SOURCE, family), accept]),
       // An IPv6 fragment that is too short to show the identifier does not match, and is judged by its source.
-      `${VXLAN_VNI} != ${vni} accept`,
+      [isNot(VXLAN_VNI, vni), accept],
       // The verdict has its own rule, because a rule ends early if its set is full.
-      ...FAMILIES.map((family) => `update @${DROPPED_SETS[family]} { ${HEADER[family]} saddr }`),
-      "drop",
+      ...FAMILIES.map((family) => [updateSet([SOURCE[family]], DROPPED_SETS[family])]),
+      [drop],
     ]),
     // After masquerading, a local container's packets would look like this member's own.
-    ...chain(
+    ...buildChain(
+      table,
       "forwarded",
-      FAMILIES.map((family) => `${HEADER[family]} daddr @${SOURCE_SETS[family]} goto vxlan`),
+      FAMILIES.map((family) => [isMember(DESTINATION, family), goto("vxlan")]),
     ),
-    ...chain("arriving", [...exempt("daddr", "saddr"), "fib daddr type != unicast goto vxlan", "goto forwarded"]),
-    ...(isStrict ? [...hook("input", "vxlan"), ...hook("forward", "forwarded")] : []),
-    ...(isStrict && untracked === undefined ? [] : rawHook("prerouting", "arriving")),
+    ...buildChain(table, "arriving", [
+      ...exempt(DESTINATION, SOURCE),
+      [isNot(DESTINATION_TYPE, "unicast"), goto("vxlan")],
+      [goto("forwarded")],
+    ]),
+    ...(isStrict ? [...strictChain("input", "vxlan"), ...strictChain("forward", "forwarded")] : []),
+    ...(isStrict && untracked === undefined ? [] : rawChain("prerouting", "arriving")),
     ...(untracked === undefined
       ? []
-      : [...chain("leaving", exempt("saddr", "daddr")), ...rawHook("output", "leaving")]),
+      : [...buildChain(table, "leaving", exempt(SOURCE, DESTINATION)), ...rawChain("output", "leaving")]),
   ];
 }

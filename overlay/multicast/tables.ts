@@ -1,6 +1,13 @@
 import { MULTICAST_PORT_PREFIX } from "../../firewall/agent-ports.ts";
-import { formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
-import { buildChain } from "../filter-commands.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { IPV4_FRAGMENT, IPV4_PROTOCOL, IPV4_TTL, PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { exceedsRate, gotoByValue, setField, updateSet } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { buildChain } from "../../kernel/packet-path/rules/commands.ts";
+import { DESTINATION, ICMPV6_TYPE, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../../kernel/packet-path/rules/fields.ts";
+import { addSet } from "../../kernel/packet-path/rules/sets.ts";
+import { accept, drop, goto, hasAddress, is, isAnyOf } from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
+import { type Prefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { VXLAN_VNI } from "../guard/tunnel-filter.ts";
 import { MULTICAST_TABLE } from "./model.ts";
 import type { CarriedNetwork } from "./networks.ts";
@@ -11,6 +18,7 @@ export const LIMITED_SET = "limited";
 /** Bounds the bytes too, because br_netfilter reassembles a fragmented datagram, which then counts as one packet. */
 const BYTES_PER_PACKET = 1500;
 const MAX_DATAGRAM_BYTES = 65_536;
+const DONT_FRAGMENT = 0x4000;
 
 /**
  * Returns the table that decides which frames leave through a port. It follows br_netfilter's forward hook, so the
@@ -20,51 +28,53 @@ export function buildSenderTable(
   networks: readonly CarriedNetwork[],
   gateways: readonly Prefix[],
   packetsPerSecond: number,
-): string[] {
+): Command[] {
   if (networks.length === 0) return [];
-  const table = `bridge ${MULTICAST_TABLE}`;
-  const chain = (name: string, rules: readonly string[], hook?: string) => buildChain(table, name, rules, hook);
+  const table: Table = { family: "bridge", name: MULTICAST_TABLE };
   const limits = [
-    `${packetsPerSecond}/second burst ${packetsPerSecond} packets`,
-    `${packetsPerSecond * BYTES_PER_PACKET} bytes/second burst ${MAX_DATAGRAM_BYTES} bytes`,
+    exceedsRate("packets", packetsPerSecond, packetsPerSecond),
+    exceedsRate("bytes", packetsPerSecond * BYTES_PER_PACKET, MAX_DATAGRAM_BYTES),
   ];
+  const toPorts = [is(OUTPUT_LINK, `${MULTICAST_PORT_PREFIX}*`), goto("copy")];
   return [
-    `add set ${table} ${LIMITED_SET} { type ifname ; flags dynamic,timeout ; timeout 2m ; }`,
-    ...chain("excess", [`update @${LIMITED_SET} { oifname }`, "drop"]),
+    addSet(table, { name: LIMITED_SET, key: ["ifname"], dynamic: { timeoutSeconds: 120 } }),
+    ...buildChain(table, "excess", [[updateSet([OUTPUT_LINK], LIMITED_SET)], [drop]]),
     ...networks.flatMap((network) => [
-      ...chain(
+      ...buildChain(
+        table,
         `limit_${network.vni}`,
-        limits.map((limit) => `limit rate over ${limit} goto excess`),
+        limits.map((limit) => [limit, goto("excess")]),
       ),
-      ...chain(`network_${network.vni}`, [
-        ...network.subnets.map((subnet) => `${matchCopied(subnet, network)} goto limit_${network.vni}`),
-        "drop",
+      ...buildChain(table, `network_${network.vni}`, [
+        ...network.subnets.map((subnet) => [...matchCopied(subnet, network), goto(`limit_${network.vni}`)]),
+        [drop],
       ]),
     ]),
-    ...chain("copy", [
+    ...buildChain(table, "copy", [
       // Each bridge tracks its own group members and resolves its own neighbors.
-      "ip protocol igmp drop",
-      "ip6 daddr ff02::1:ff00:0/104 drop",
-      "icmpv6 type nd-neighbor-advert drop",
-      ...gateways.map(({ ip }) => `${ip.family === 4 ? "ip" : "ip6"} saddr ${formatIp(ip)} drop`),
+      [is(IPV4_PROTOCOL, "igmp"), drop],
+      [is(DESTINATION[6], parsePrefix("ff02::1:ff00:0/104")), drop],
+      [is(ICMPV6_TYPE, "nd-neighbor-advert"), drop],
+      ...gateways.map(({ ip }) => [hasAddress(SOURCE, ip), drop]),
       // The port would discard a full-sized subnet broadcast with the DF flag, instead of fragmenting the outer packet.
-      "ip frag-off 0x4000 ip frag-off set 0",
-      `oifname vmap { ${networks.map(({ port, vni }) => `"${port}" : goto network_${vni}`).join(", ")} }`,
-      "drop",
+      [is(IPV4_FRAGMENT, DONT_FRAGMENT), setField(IPV4_FRAGMENT, 0)],
+      [
+        gotoByValue(
+          OUTPUT_LINK,
+          networks.map(({ port, vni }) => [port, `network_${vni}`]),
+        ),
+      ],
+      [drop],
     ]),
-    ...chain(
-      "postrouting",
-      [`oifname "${MULTICAST_PORT_PREFIX}*" goto copy`],
-      "type filter hook postrouting priority 0",
-    ),
+    ...buildChain(table, "postrouting", [toPorts], HOOKS.multicastSender.postrouting),
   ];
 }
 
 /** Omits link-local sources, because no reply could reach them from another node. */
-function matchCopied(subnet: Prefix, { broadcast }: CarriedNetwork): string {
-  if (subnet.ip.family === 6) return `ip6 saddr ${formatPrefix(subnet)} ip6 daddr ff00::/8`;
-  const destinations = ["224.0.0.0/4", "255.255.255.255", ...(broadcast === undefined ? [] : [formatIp(broadcast)])];
-  return `ip saddr ${formatPrefix(subnet)} ip daddr { ${destinations.join(", ")} }`;
+function matchCopied(subnet: Prefix, { broadcast }: CarriedNetwork): Rule {
+  if (subnet.ip.family === 6) return [is(SOURCE[6], subnet), is(DESTINATION[6], parsePrefix("ff00::/8"))];
+  const destinations = [parsePrefix("224.0.0.0/4"), parseIp("255.255.255.255"), ...(broadcast ? [broadcast] : [])];
+  return [is(SOURCE[4], subnet), isAnyOf(DESTINATION[4], destinations)];
 }
 
 /** Returns the table that accepts copies only from the kernels of other nodes, and only through a tunnel. */
@@ -72,12 +82,14 @@ export function buildReceiverTable(
   networks: readonly CarriedNetwork[],
   udpPort: number,
   tunnels: readonly string[],
-): string[] {
+): Command[] {
   if (networks.length === 0) return [];
-  const table = `inet ${MULTICAST_TABLE}`;
-  const isCopy = `udp dport ${udpPort} ${VXLAN_VNI} { ${networks.map(({ vni }) => vni).join(", ")} }`;
+  const table: Table = { family: "inet", name: MULTICAST_TABLE };
+  const identifiers = networks.map(({ vni }) => vni);
+  const isCopy = [is(PORTS.udp.destination, udpPort), isAnyOf(VXLAN_VNI, identifiers)];
+  const accepted = tunnels.map((name) => [is(INPUT_LINK, name), is(IPV4_TTL, COPY_TTL), accept]);
   return [
-    ...buildChain(table, "copy", [...tunnels.map((name) => `iifname "${name}" ip ttl ${COPY_TTL} accept`), "drop"]),
-    ...buildChain(table, "input", [`${isCopy} goto copy`], "type filter hook input priority filter - 10"),
+    ...buildChain(table, "copy", [...accepted, [drop]]),
+    ...buildChain(table, "input", [[...isCopy, goto("copy")]], HOOKS.multicastReceiver.input),
   ];
 }

@@ -1,9 +1,31 @@
+import { HOOKS, type Hook } from "../../kernel/packet-path/hooks.ts";
+import {
+  CLIENT,
+  INPUT_INDEX,
+  SERVER,
+  SERVER_PORT,
+  SOURCE_TYPE,
+  TRANSLATED_CLIENT,
+} from "../../kernel/packet-path/rules/agent-fields.ts";
+import { hasDirection, isBetween, translate } from "../../kernel/packet-path/rules/agent-statements.ts";
+import {
+  DESTINATION,
+  DESTINATION_PORT,
+  DESTINATION_TYPE,
+  INPUT_LINK,
+  OUTPUT_LINK,
+  PROTOCOL,
+  rawField,
+  SOURCE,
+} from "../../kernel/packet-path/rules/fields.ts";
+import { hasState, hasStatus, is, isNot } from "../../kernel/packet-path/rules/statements.ts";
+import type { DirectField, DirectStatement, Key } from "../../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, hostPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { DEFAULT_MESOS_AGENT_PORT, type MesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
 import type { Direction, PolicyProtocol } from "../model.ts";
 import type { BroadChains } from "./broad-chains.ts";
 import { PROTOCOLS, rangeOf } from "./keys.ts";
-import type { Chain, Hook, Statement, TableRule } from "./objects.ts";
+import type { Chain, Statement, TableRule } from "./objects.ts";
 import {
   BRIDGES,
   DNS,
@@ -21,36 +43,16 @@ import type { Site } from "./site.ts";
 import {
   accept,
   between,
-  CLIENT,
   count,
-  DESTINATION,
-  DESTINATION_PORT,
   dispatch,
   drop,
-  type Field,
   goto,
-  hasAddressType,
-  hasDirection,
-  hasLinkPrefix,
-  hasState,
-  hasTranslatedSource,
-  INPUT_LINK,
   inRange,
   inSet,
-  isIcmpv6Type,
-  isLink,
   isProtocol,
-  isRouted,
   isSyn,
   jump,
-  keepSource,
   notInSet,
-  OUTPUT_LINK,
-  PROTOCOL,
-  SERVER,
-  SERVER_PORT,
-  SOURCE,
-  TRANSLATED_CLIENT,
 } from "./statements.ts";
 import { SUBJECT, type VerdictChains } from "./verdict-chains.ts";
 
@@ -58,24 +60,21 @@ import { SUBJECT, type VerdictChains } from "./verdict-chains.ts";
 // connections. Each direction has its own base chains, because a packet must be accepted by both.
 // Set lookups dominate the cost per packet, so comparisons of link names rule them out where possible.
 
-/** Follows the isolation of overlays (-5). */
-export const FILTER_PRIORITY = -4;
-/** Follows IPVS (99), which takes the packets for its virtual IPs from the input hook to the output hook. */
-const AFTER_IPVS_PRIORITY = 115;
-/** Precedes the masquerading of virtual IPs (90), host ports (99) and networks (100). */
-const BEFORE_MASQUERADE_PRIORITY = 85;
-const AFTER_MASQUERADE_PRIORITY = 110;
 /** Covers `m-` and `d-`. */
 const BRIDGE_PREFIX_LENGTH = 2;
 const DNS_PORT = 53;
 const LINK_LOCAL = rangeOf(parsePrefix("fe80::/10"));
 
 /** Multicast listener discovery and neighbor discovery, without router advertisements and redirects. */
-const ACCEPT_DISCOVERY: readonly TableRule[] = [
-  [...isIcmpv6Type(130, 133), accept],
-  [...isIcmpv6Type(135, 136), accept],
-  [...isIcmpv6Type(143, 143), accept],
-];
+const ACCEPT_DISCOVERY: readonly TableRule[] = (
+  [
+    [130, 133],
+    [135, 136],
+    [143, 143],
+  ] as const
+).map(([first, last]) => [is(PROTOCOL, "icmpv6"), isBetween(rawField("transport", 0, 1), first, last), accept]);
+/** In the postrouting hook, packets of the host, of IPVS and within one bridge have no input link. */
+const IS_ROUTED = isNot(INPUT_INDEX, 0);
 
 /** The hooks also see the host's own packets and the tunnel's, so the first rules of each chain are cheap. */
 export function buildBaseChains(
@@ -92,8 +91,8 @@ export function buildBaseChains(
   };
   const masqueraded = buildMasqueradedChain(broad);
   // An end that is behind the tunnel is on another node, which applies that end's rules.
-  const acceptTunnel = (direction: "original" | "reply", link: Field) =>
-    site.tunnels.map((tunnel) => [hasDirection(direction), isLink(link, tunnel), accept]);
+  const acceptTunnel = (direction: "original" | "reply", link: DirectField<string>) =>
+    site.tunnels.map((tunnel) => [hasDirection(direction), is(link, tunnel), accept]);
   const bridges = site.networks.flatMap((network) => network.bridges);
   const prefixes = [...new Set(bridges.map((bridge) => bridge.slice(0, BRIDGE_PREFIX_LENGTH)))];
   // The agent then restores the direction from the containers' sockets.
@@ -102,30 +101,30 @@ export function buildBaseChains(
     rules: [INPUT_LINK, OUTPUT_LINK].map((link) => [inSet([link], BRIDGES), count([PROTOCOL], PICKED_UP)]),
   };
   // Either forward chain can run first and drop the packet.
-  const pickup = [hasState("new"), ...isSyn(false), jump(notePickup)];
+  const pickup = [hasState("new"), isSyn(false), jump(notePickup)];
   return [
-    hooked("forward_egress", "forward", FILTER_PRIORITY, [
+    hooked("forward_egress", HOOKS.policy.forward, [
       pickup,
       ...acceptTunnel("reply", OUTPUT_LINK),
       ...acceptTunnel("original", INPUT_LINK),
       ...egress.rules,
     ]),
-    hooked("forward_ingress", "forward", FILTER_PRIORITY, [
+    hooked("forward_ingress", HOOKS.policy.forward, [
       pickup,
       ...acceptTunnel("original", OUTPUT_LINK),
       // The server of a connection to a previous holder of the address must not open a connection as its reply.
-      [hasDirection("reply"), ...isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
+      [hasDirection("reply"), isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
       ...acceptTunnel("reply", INPUT_LINK),
       ...ingress.rules,
     ]),
-    hooked("input_egress", "input", AFTER_IPVS_PRIORITY, [
+    hooked("input_egress", HOOKS.policyInput.input, [
       [hasDirection("reply"), accept],
-      ...prefixes.map((prefix) => [hasLinkPrefix(INPUT_LINK, prefix), inSet([INPUT_LINK], BRIDGES), goto(toNode)]),
+      ...prefixes.map((prefix) => [is(INPUT_LINK, `${prefix}*`), inSet([INPUT_LINK], BRIDGES), goto(toNode)]),
     ]),
     // The node's own connections are always allowed in, so only its replies are judged.
-    hooked("output_egress", "output", FILTER_PRIORITY, [[hasDirection("reply"), goto(toNode)]]),
-    hooked("postrouting_ingress", "postrouting", AFTER_MASQUERADE_PRIORITY, [
-      [hasTranslatedSource, isRouted(), goto(masqueraded)],
+    hooked("output_egress", HOOKS.policy.output, [[hasDirection("reply"), goto(toNode)]]),
+    hooked("postrouting_ingress", HOOKS.policyMasqueraded.postrouting, [
+      [hasStatus("snat"), IS_ROUTED, goto(masqueraded)],
     ]),
     buildKeepSourceChain(site),
     ...(site.hasIpvs ? buildIpvsChains(site, { egress, ingress }, masqueraded, verdicts.egress) : []),
@@ -139,7 +138,7 @@ function buildIpvsChains(
   masqueraded: Chain,
   { discard }: VerdictChains,
 ): Chain[] {
-  const isFromIpvs = [hasDirection("original"), hasAddressType("source", "local", false)];
+  const isFromIpvs = [hasDirection("original"), isNot(SOURCE_TYPE, "local")];
   const isUnknown = (family: Family) => notInSet([CLIENT[family]], KNOWN[family]);
   const unidentified = goto(buildUnidentifiedChain(site, "egress", INPUT_LINK, discard));
   const isGuarded = [inSet([INPUT_LINK], GUARDED.egress), hasDirection("original")];
@@ -147,34 +146,32 @@ function buildIpvsChains(
     // The output hook cannot tell on which bridge a packet arrived.
     hooked(
       "ipvs_input",
-      "input",
-      FILTER_PRIORITY,
+      HOOKS.policy.input,
       FAMILIES.map((family) => [...isGuarded, isUnknown(family), unidentified]),
     ),
-    hooked("ipvs_egress", "output", FILTER_PRIORITY, [[...isFromIpvs, goto(dispatchers.egress)]]),
-    hooked("ipvs_ingress", "output", FILTER_PRIORITY, [[...isFromIpvs, goto(dispatchers.ingress)]]),
+    hooked("ipvs_egress", HOOKS.policy.output, [[...isFromIpvs, goto(dispatchers.egress)]]),
+    hooked("ipvs_ingress", HOOKS.policy.output, [[...isFromIpvs, goto(dispatchers.ingress)]]),
     hooked(
       "ipvs_masqueraded",
-      "output",
-      FILTER_PRIORITY,
+      HOOKS.policy.output,
       FAMILIES.map((family) => [...isFromIpvs, isUnknown(family), goto(masqueraded)]),
     ),
   ];
 }
 
-export function hooked(name: string, hook: Hook["hook"], priority: number, rules: readonly TableRule[]): Chain {
-  return { name, hook: { type: "filter", hook, priority }, rules };
+export function hooked(name: string, hook: Hook, rules: readonly TableRule[]): Chain {
+  return { name, hook, rules };
 }
 
-function isNoTunnel({ tunnels }: Site, link: Field): Statement[] {
-  return tunnels.map((tunnel) => isLink(link, tunnel, false));
+function isNoTunnel({ tunnels }: Site, link: DirectField<string>): Statement[] {
+  return tunnels.map((tunnel) => isNot(link, tunnel));
 }
 
 /** Sends the packets of a local workload to its rules. */
 function buildDispatchChain(site: Site, direction: Direction, { discard }: VerdictChains): Chain {
   const [requestLink, replyLink] = direction === "egress" ? [INPUT_LINK, OUTPUT_LINK] : [OUTPUT_LINK, INPUT_LINK];
-  const isGuarded = (link: Field) => [...isNoTunnel(site, link), inSet([link], GUARDED[direction])];
-  const unidentified = (link: Field) => goto(buildUnidentifiedChain(site, direction, link, discard));
+  const isGuarded = (link: DirectField<string>) => [...isNoTunnel(site, link), inSet([link], GUARDED[direction])];
+  const unidentified = (link: DirectField<string>) => goto(buildUnidentifiedChain(site, direction, link, discard));
   const address = direction === "egress" ? SOURCE : DESTINATION;
   // Without a connection, only a rule that allows everything matches.
   const untracked: Chain = {
@@ -202,10 +199,10 @@ function buildDispatchChain(site: Site, direction: Direction, { discard }: Verdi
  * any container on the bridge, so it is usable only while no policy restricts one of them. The node of a
  * remote workload has already applied that workload's rules to its multicast.
  */
-function buildUnidentifiedChain(site: Site, direction: Direction, link: Field, discard: Chain): Chain {
+function buildUnidentifiedChain(site: Site, direction: Direction, link: DirectField<string>, discard: Chain): Chain {
   const toGroup = [
-    hasAddressType("destination", "multicast"),
-    hasAddressType("destination", "broadcast"),
+    is(DESTINATION_TYPE, "multicast"),
+    is(DESTINATION_TYPE, "broadcast"),
     ...site.networks.flatMap(({ broadcast }) =>
       broadcast ? inRange(DESTINATION, rangeOf(hostPrefix(broadcast))) : [],
     ),
@@ -220,7 +217,7 @@ function buildUnidentifiedChain(site: Site, direction: Direction, link: Field, d
     ...shared.map((match) => [match, notInSet([link], RESTRICTED[direction]), accept]),
     [goto(discard)],
   ];
-  return { name: `unidentified_${direction}_${link.name}`, rules };
+  return { name: `unidentified_${direction}_${link.text}`, rules };
 }
 
 /**
@@ -233,8 +230,8 @@ function buildRegistrationRules({ mesosAgent }: Site): TableRule[] {
   if (mesosAgent.address !== undefined) return [...rules, buildMesosAgentRule(mesosAgent)];
   return [
     ...rules,
-    [hasDirection("original"), hasAddressType("destination", "local"), ...buildMesosAgentRule(mesosAgent)],
-    [hasDirection("reply"), hasAddressType("source", "local"), ...buildMesosAgentRule(mesosAgent)],
+    [hasDirection("original"), is(DESTINATION_TYPE, "local"), ...buildMesosAgentRule(mesosAgent)],
+    [hasDirection("reply"), is(SOURCE_TYPE, "local"), ...buildMesosAgentRule(mesosAgent)],
   ];
 }
 
@@ -281,7 +278,7 @@ function buildMasqueradedChain({ before, after }: BroadChains): Chain {
 }
 
 /** Builds the rules that look up `server . protocol . port`. */
-export function buildServiceRules(family: Family, build: (key: readonly Field[]) => TableRule): TableRule[] {
+export function buildServiceRules(family: Family, build: (key: Key<DirectStatement>) => TableRule): TableRule[] {
   return PROTOCOLS.map((protocol) => [isProtocol(protocol), ...build([SERVER[family], PROTOCOL, SERVER_PORT])]);
 }
 
@@ -293,15 +290,14 @@ function buildKeepSourceChain(site: Site): Chain {
   const { networks, hasIpvs } = site;
   const ranges = networks.flatMap((network) => network.ranges.map(rangeOf));
   const fromIpvs = [
-    [isRouted(), accept],
-    [hasAddressType("source", "local"), accept],
-    ...ranges.map((range) => [inRange(SOURCE, range), keepSource(range.family)]),
+    [IS_ROUTED, accept],
+    [is(SOURCE_TYPE, "local"), accept],
+    ...ranges.map((range) => [inRange(SOURCE, range), translate("snat", range.family, SOURCE)]),
   ];
   const rules = [
     [...isNoTunnel(site, OUTPUT_LINK), accept],
-    ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), keepSource(family)]),
+    ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), translate("snat", family, SOURCE)]),
     ...(hasIpvs ? fromIpvs : []),
   ];
-  const hook = { type: "nat", hook: "postrouting", priority: BEFORE_MASQUERADE_PRIORITY } as const;
-  return { name: "keep_source", hook, rules };
+  return hooked("keep_source", HOOKS.policyKeepSource.postrouting, rules);
 }

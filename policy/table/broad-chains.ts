@@ -1,9 +1,10 @@
+import { SERVER } from "../../kernel/packet-path/rules/agent-fields.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Policy } from "../model.ts";
 import { listRequiredServices } from "../service-selector.ts";
 import type { Chain, Statement, TableRule } from "./objects.ts";
 import { defineSelectorSets, KNOWN, NOT_REMOTE } from "./sets.ts";
-import { accept, goto, inSet, jump, notInSet, SERVER } from "./statements.ts";
+import { accept, goto, inSet, jump, notInSet } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
 
 // This node applies the ingress rules of remote workloads to the clients that it masquerades. A broad policy can select

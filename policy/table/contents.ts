@@ -1,7 +1,7 @@
+import { ACCEPT } from "../../kernel/packet-path/rules/raw-elements.ts";
 import { IndexedKeys } from "../../lib/collections/indexed-keys.ts";
 import type { Member } from "./member.ts";
 import {
-  ACCEPT,
   type Chain,
   type ElementChanges,
   type Entry,

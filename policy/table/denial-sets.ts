@@ -2,17 +2,17 @@ import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import { addressBits, FAMILIES, type Family, formatIp, ipFromBytes } from "../../lib/address.ts";
 import { fromHex } from "../../lib/formats/bytes.ts";
 import { DIRECTIONS, type Direction } from "../model.ts";
-import { defineSets, type FamilySets } from "./sets.ts";
+import { DYNAMIC, defineSets, type FamilySets, SERVICE } from "./sets.ts";
 
 /** The maximum number of elements in each set. A full set still counts the packets of its existing elements. */
-export const DENIAL_SET_SIZE = 16_384;
+export const DENIAL_SET_SIZE = DYNAMIC.size;
 /** An element expires this long after its last packet. */
-export const DENIAL_TIMEOUT_MS = 3_600_000;
+export const DENIAL_TIMEOUT_MS = 1000 * DYNAMIC.timeoutSeconds;
 
 export type DenialOutcome = "refused" | "audited";
 
 export function defineDenialSets(outcome: DenialOutcome, direction: Direction): FamilySets {
-  return defineSets(`${outcome}_${direction}`, "dynamic", "ADDRESS . ADDRESS . inet_proto . inet_service");
+  return defineSets(`${outcome}_${direction}`, { key: ["address", ...SERVICE], dynamic: DYNAMIC });
 }
 
 export interface DenialSet {

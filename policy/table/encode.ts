@@ -1,32 +1,24 @@
-import { type MessageWriter, NESTED } from "../../kernel/netlink/attribute.ts";
-import { NLM_F_CREATE, type Request } from "../../kernel/netlink/netlink.ts";
-import { encodeCommands, encodeRule } from "../../kernel/nft/batch.ts";
-import { encodeElementLists } from "../../kernel/nft/elements.ts";
-import { textAttribute, u32, u64, type Write } from "../../kernel/nft/expression.ts";
-import { concatenationNumber, parseFieldTypes, valueLength } from "../../kernel/nft/fields.ts";
-import { familyNumber, MESSAGE, startMessage } from "../../kernel/nft/message.ts";
+import type { Request } from "../../kernel/netlink/netlink.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
-import { verdict } from "../../kernel/nft/rule.ts";
-import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "./denial-sets.ts";
-import { ACCEPT, type Chain, type ElementChanges, POLICY_TABLE, type TableChange, type TableSet } from "./objects.ts";
+import { addChain, addRule, deleteChain, flushChain, flushTable } from "../../kernel/packet-path/rules/commands.ts";
+import { encodeRawAdditions, encodeRawDeletions } from "../../kernel/packet-path/rules/raw-elements.ts";
+import { addDirectSet, deleteSet, flushSet } from "../../kernel/packet-path/rules/sets.ts";
+import type { DirectCommand } from "../../kernel/packet-path/rules/syntax.ts";
+import { type ElementChanges, TABLE, type TableChange } from "./objects.ts";
 
-// Constants are from linux/netfilter/nf_tables.h.
-
-const SET_FLAG = { timeout: 0x10, dynamic: 0x20 } as const;
-const TABLE = `inet ${POLICY_TABLE}`;
+function encode(commands: readonly DirectCommand[]): Request[] {
+  return commands.map((command) => command.toRequest());
+}
 
 /** Encodes a change as the requests of one transaction, and yields between steps. */
 export function* encodeChange(change: TableChange): Generator<void, Request[]> {
-  const flushes = change.refilledChains.map(({ name }) => `flush chain ${TABLE} ${name}`);
-  const requests = [
-    ...change.addedSets.map(encodeSet),
-    ...encode([...change.addedChains.map(formatChain), ...flushes]),
-  ];
+  const requests = encode([
+    ...change.addedSets.map((set) => addDirectSet(TABLE, set)),
+    ...change.addedChains.map(({ name, hook }) => addChain(TABLE, name, hook)),
+    ...change.refilledChains.map(({ name }) => flushChain(TABLE, name)),
+  ]);
   for (const { name, rules } of [...change.addedChains, ...change.refilledChains]) {
-    for (const rule of rules) {
-      const expressions = rule.flatMap((statement) => statement.expressions);
-      requests.push(encodeRule("inet", POLICY_TABLE, name, expressions));
-    }
+    for (const rule of rules) requests.push(addRule(TABLE, name, rule).toRequest());
     yield;
   }
   for (const elements of change.elements) {
@@ -34,10 +26,8 @@ export function* encodeChange(change: TableChange): Generator<void, Request[]> {
     yield;
   }
   // A chain can be deleted only after the last rule that leads to it.
-  const removals = ["flush", "delete"].flatMap((verb) =>
-    change.removedChains.map((name) => `${verb} chain ${TABLE} ${name}`),
-  );
-  return [...requests, ...encode(removals), ...change.removedSets.map(encodeSetRemoval)];
+  const removals = [flushChain, deleteChain].flatMap((build) => change.removedChains.map((name) => build(TABLE, name)));
+  return [...requests, ...encode([...removals, ...change.removedSets.map((name) => deleteSet(TABLE, name))])];
 }
 
 /**
@@ -45,79 +35,20 @@ export function* encodeChange(change: TableChange): Generator<void, Request[]> {
  * are reused, because a deleted chain runs its rules until the end of the commit, but finds a deleted map empty.
  */
 export function encodeClearing({ chains, sets }: NftOutline, next: TableChange): Request[] {
-  const kinds = new Map(next.addedSets.map(({ name, kind }) => [name, kind]));
+  const reused = new Map(next.addedSets.filter(({ data, dynamic }) => data ?? dynamic).map((set) => [set.name, set]));
   const wanted = new Set(next.addedChains.map(({ name }) => name));
   // The kernel removes an anonymous set together with its rule.
-  const removedSets = sets.filter((name) => (kinds.get(name) ?? "set") === "set" && !name.startsWith("__"));
+  const removedSets = sets.filter((name) => !reused.has(name) && !name.startsWith("__"));
   const removedChains = chains.filter(({ name, dropping }) => dropping || !wanted.has(name));
-  const flush = (name: string) => request(MESSAGE.deleteElements, 0, `flush map ${name}`, [textAttribute(2, name)]);
-  return [
-    ...encode([`flush table ${TABLE}`]),
-    ...sets.filter((name) => kinds.get(name) === "map").map(flush),
-    ...removedSets.map(encodeSetRemoval),
-    ...encode(removedChains.map(({ name }) => `delete chain ${TABLE} ${name}`)),
-  ];
-}
-
-function encode(commands: readonly string[]): Request[] {
-  const requests = encodeCommands(commands, () => undefined);
-  if (requests === undefined) throw new Error(`cannot encode the commands for table ${TABLE}`);
-  return requests;
-}
-
-function formatChain({ name, hook }: Chain): string {
-  const body = hook === undefined ? "" : ` { type ${hook.type} hook ${hook.hook} priority ${hook.priority}; }`;
-  return `add chain ${TABLE} ${name}${body}`;
-}
-
-function encodeSet({ name, type, kind }: TableSet): Request {
-  const key = parseFieldTypes(type) ?? [];
-  const commands = {
-    set: `add set ${TABLE} ${name} { type ${type}; }`,
-    map: `add map ${TABLE} ${name} { type ${type} : verdict; }`,
-  };
-  const [plain] = kind === "dynamic" ? [] : encode([commands[kind]]);
-  if (plain !== undefined) return plain;
-  return request(MESSAGE.newSet, NLM_F_CREATE, `add set ${name}`, [
-    textAttribute(2, name),
-    u32(3, SET_FLAG.timeout | SET_FLAG.dynamic),
-    u32(4, concatenationNumber(key)),
-    u32(5, valueLength(key)),
-    (writer) => writer.nest(9 | NESTED, u32(1, DENIAL_SET_SIZE)),
-    u32(10, 0),
-    u64(11, DENIAL_TIMEOUT_MS),
+  const maps = sets.flatMap((name) => reused.get(name) ?? []).filter(({ data }) => data !== undefined);
+  return encode([
+    flushTable(TABLE),
+    ...maps.map((map) => flushSet(TABLE, map)),
+    ...removedSets.map((name) => deleteSet(TABLE, name)),
+    ...removedChains.map(({ name }) => deleteChain(TABLE, name)),
   ]);
 }
 
-function encodeSetRemoval(name: string): Request {
-  return request(MESSAGE.deleteSet, 0, `delete set ${name}`, [textAttribute(2, name)]);
-}
-
-function encodeElements({ set: { name, kind }, removed, added }: ElementChanges): Request[] {
-  const encodeAll = <T>(
-    action: "create" | "delete",
-    all: readonly T[],
-    write: (to: MessageWriter, each: T) => void,
-  ) => {
-    const target = { do: action, family: familyNumber("inet"), table: POLICY_TABLE, set: name };
-    const tried = () => `${action} elements of set ${name} in table ${TABLE}`;
-    return encodeElementLists(target, all, write).map((message) => ({ message, tried }));
-  };
-  return [
-    ...encodeAll("delete", removed, writeKey),
-    ...encodeAll("create", added, (writer, [key, target]) => {
-      writeKey(writer, key);
-      if (kind === "map") writer.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target));
-    }),
-  ];
-}
-
-function writeKey(writer: MessageWriter, key: string): void {
-  writer.nest(1 | NESTED, (value) => value.attribute(1, Uint8Array.fromHex(key)));
-}
-
-function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {
-  const writer = startMessage(type, familyNumber("inet"), flags);
-  for (const write of [textAttribute(1, POLICY_TABLE), ...attributes]) write(writer);
-  return { message: writer.finish(), tried: () => `${action} in table ${TABLE}` };
+function encodeElements({ set, removed, added }: ElementChanges): Request[] {
+  return [...encodeRawDeletions(TABLE, set, removed), ...encodeRawAdditions(TABLE, set, added)];
 }

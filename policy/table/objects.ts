@@ -1,17 +1,17 @@
-import type { Write } from "../../kernel/nft/expression.ts";
+import type { Hook } from "../../kernel/packet-path/hooks.ts";
+import type { DirectSet } from "../../kernel/packet-path/rules/sets.ts";
+import type { DirectStatement, Table } from "../../kernel/packet-path/rules/syntax.ts";
 import type { Member } from "./member.ts";
 
 // The objects of the policy table. Most chains and sets are named after a digest of their definition, so equal
 // definitions share one object, and a changed definition is a new object that replaces the old one atomically.
 
 export const POLICY_TABLE = "dcos_policy";
+export const TABLE: Table = { family: "inet", name: POLICY_TABLE };
 
-export interface TableSet {
-  readonly name: string;
-  /** The key's nft type, such as `ipv4_addr . inet_service`. */
-  readonly type: string;
-  /** A `map` has verdicts. A `dynamic` set is filled by traffic. */
-  readonly kind: "set" | "map" | "dynamic";
+/** A map has verdicts. */
+export interface TableSet extends DirectSet {
+  readonly data?: "verdict";
   /** Returns the keys that a workload contributes. Present only if the elements derive from all workloads. */
   readonly keysOf?: (member: Member) => readonly string[];
   /** If present, only workloads with one of these terms contribute keys. */
@@ -19,22 +19,15 @@ export interface TableSet {
 }
 
 /** A match or an action. */
-export interface Statement {
-  /** Identifies the statement in digests. */
-  readonly text: string;
-  readonly expressions: readonly Write[];
+export interface Statement extends DirectStatement {
+  /** Identifies the statement in digests instead of its text. The names of released chains depend on it. */
+  readonly identity?: string;
   /** The objects that must exist as long as the statement does. */
   readonly chain?: Chain;
   readonly set?: TableSet;
 }
 
 export type TableRule = readonly Statement[];
-
-export interface Hook {
-  readonly type: "filter" | "nat";
-  readonly hook: "input" | "forward" | "output" | "postrouting";
-  readonly priority: number;
-}
 
 export interface Chain {
   readonly name: string;
@@ -51,13 +44,10 @@ export interface Entry {
   readonly chain?: Chain;
 }
 
-/** The verdict of a map element without a chain. No chain has this name. */
-export const ACCEPT = "accept";
-
 export interface ElementChanges {
   readonly set: TableSet;
   readonly removed: readonly string[];
-  /** Keys with their verdicts: a chain name or {@link ACCEPT}. Only maps use the verdict. */
+  /** Keys with their verdicts: a chain name or `ACCEPT`. Only maps use the verdict. */
   readonly added: readonly (readonly [key: string, verdict: string])[];
 }
 
@@ -86,5 +76,5 @@ export function sharedChain(prefix: string, rules: readonly TableRule[]): Chain 
 
 /** Returns a text that identifies the rules. */
 export function formatRules(rules: readonly TableRule[]): string {
-  return rules.map((rule) => rule.map(({ text }) => text).join(" ")).join("\n");
+  return rules.map((rule) => rule.map(({ identity, text }) => identity ?? text).join(" ")).join("\n");
 }

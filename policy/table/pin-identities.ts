@@ -1,9 +1,10 @@
-import { encodeRule } from "../../kernel/nft/batch.ts";
 import type { Nftables } from "../../kernel/nft/nftables.ts";
+import { insertRule } from "../../kernel/packet-path/rules/commands.ts";
+import { ACCEPT } from "../../kernel/packet-path/rules/raw-elements.ts";
 import { FAMILIES, hostPrefix, parseIp } from "../../lib/address.ts";
 import type { Direction } from "../model.ts";
 import { rangeOf } from "./keys.ts";
-import { ACCEPT, POLICY_TABLE, type TableRule } from "./objects.ts";
+import { POLICY_TABLE, TABLE, type TableRule } from "./objects.ts";
 import { LOCAL } from "./sets.ts";
 import { accept, goto, inRange } from "./statements.ts";
 import { SUBJECT } from "./verdict-chains.ts";
@@ -15,10 +16,10 @@ import { SUBJECT } from "./verdict-chains.ts";
 export function pinIdentities(nftables: Nftables): void {
   const chains = nftables.chains("inet", POLICY_TABLE) ?? [];
   const requests = (["egress", "ingress"] as const).flatMap((direction) => {
-    const rules = readMapsAsRules(nftables, direction).map((rule) => rule.flatMap(({ expressions }) => expressions));
+    const rules = readMapsAsRules(nftables, direction);
     return chains
       .filter((chain) => chain.startsWith(`unidentified_${direction}_`))
-      .flatMap((chain) => rules.map((rule) => encodeRule("inet", POLICY_TABLE, chain, rule, "first")));
+      .flatMap((chain) => rules.map((rule) => insertRule(TABLE, chain, rule).toRequest()));
   });
   if (requests.length > 0) nftables.transaction(requests);
 }

@@ -1,25 +1,18 @@
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { SERVER_PORT } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { hasDirection } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { DESTINATION, INPUT_LINK, PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
+import { is } from "../../kernel/packet-path/rules/statements.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { listDeciding } from "../evaluate.ts";
 import type { Policy, PolicyProtocol } from "../model.ts";
-import { buildServiceRules, FILTER_PRIORITY, hooked } from "./base-chains.ts";
+import { buildServiceRules, hooked } from "./base-chains.ts";
 import { PROTOCOLS, protocolPortKey, rangeOf, serviceKey } from "./keys.ts";
 import type { Member } from "./member.ts";
 import { type Chain, type Entry, sharedChain, type TableSet } from "./objects.ts";
 import type { RuleChains } from "./rule-chains.ts";
-import { defineSets } from "./sets.ts";
-import {
-  accept,
-  DESTINATION,
-  dispatch,
-  goto,
-  hasDirection,
-  INPUT_LINK,
-  inRange,
-  isLink,
-  isProtocol,
-  PROTOCOL,
-  SERVER_PORT,
-} from "./statements.ts";
+import { defineSets, SERVICE } from "./sets.ts";
+import { accept, dispatch, goto, inRange, isProtocol } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
 import { listJumps } from "./workload-entries.ts";
 
@@ -43,20 +36,20 @@ export interface ProxiedWorkload {
   readonly policies: readonly Policy[];
 }
 
-const PORTS: TableSet = { name: "proxied_ports", kind: "map", type: "inet_proto . inet_service" };
-const BOUND_PORTS = defineSets("proxied_bound", "map", "ADDRESS . inet_proto . inet_service")[6];
+const PORTS: TableSet = { name: "proxied_ports", key: ["inet_proto", "inet_service"], data: "verdict" };
+const BOUND_PORTS = defineSets("proxied_bound", { key: SERVICE, data: "verdict" })[6];
 
 export function buildProxyChain(): Chain {
   const ports: Chain = {
     name: "proxied",
     rules: [
-      [isLink(INPUT_LINK, "lo"), accept],
+      [is(INPUT_LINK, "lo"), accept],
       ...buildServiceRules(6, (key) => [dispatch(key, BOUND_PORTS)]),
       ...PROTOCOLS.map((protocol) => [isProtocol(protocol), dispatch([PROTOCOL, SERVER_PORT], PORTS)]),
     ],
   };
   const isIpv6 = inRange(DESTINATION, rangeOf(parsePrefix("::/0")));
-  return hooked("input_ingress", "input", FILTER_PRIORITY, [[isIpv6, hasDirection("original"), goto(ports)]]);
+  return hooked("input_ingress", HOOKS.policy.input, [[isIpv6, hasDirection("original"), goto(ports)]]);
 }
 
 /** Returns the element that refuses the clients that the workload's ingress rules do not allow. */

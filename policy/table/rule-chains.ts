@@ -1,3 +1,4 @@
+import { SERVER, SERVER_PORT } from "../../kernel/packet-path/rules/agent-fields.ts";
 import { type Family, parsePrefix } from "../../lib/address.ts";
 import { memoWeak } from "../../lib/collections/memo.ts";
 import { ruleMatches } from "../evaluate.ts";
@@ -7,7 +8,7 @@ import { rangeOf, subtractRange } from "./keys.ts";
 import type { HostPort, Member } from "./member.ts";
 import { type Chain, nameByContent, sharedChain, type TableRule } from "./objects.ts";
 import { defineHostPortSets, defineNamedPortSets, defineSelectorSets, NODES } from "./sets.ts";
-import { accept, between, inRange, inSet, isProtocol, jump, SERVER, SERVER_PORT } from "./statements.ts";
+import { accept, between, inRange, inSet, isProtocol, jump } from "./statements.ts";
 import { PEER } from "./verdict-chains.ts";
 
 /** A rule with more combinations of peers and ports matches its ports in a separate chain. */

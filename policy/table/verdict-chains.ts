@@ -1,3 +1,8 @@
+import { CLIENT, NO_PORT, SERVER, SERVER_PORT } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { resetTcp, restoreDestination } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
+import { hasState, isNot } from "../../kernel/packet-path/rules/statements.ts";
+import type { DirectField, DirectStatement, Key } from "../../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES } from "../../lib/address.ts";
 import type { Direction } from "../model.ts";
 import { type DenialOutcome, defineDenialSets } from "./denial-sets.ts";
@@ -5,27 +10,7 @@ import { PROTOCOLS, rangeOf } from "./keys.ts";
 import type { Chain, TableRule, TableSet } from "./objects.ts";
 import { KNOWN, NODES, SELF } from "./sets.ts";
 import type { Site } from "./site.ts";
-import {
-  accept,
-  CLIENT,
-  count,
-  drop,
-  type Field,
-  goto,
-  hasState,
-  inRange,
-  inSet,
-  isProtocol,
-  isSyn,
-  jump,
-  NO_PORT,
-  notInSet,
-  PROTOCOL,
-  resetTcp,
-  restoreDestination,
-  SERVER,
-  SERVER_PORT,
-} from "./statements.ts";
+import { accept, count, drop, goto, inRange, inSet, isProtocol, isSyn, jump, notInSet } from "./statements.ts";
 
 /** The end of a connection that a direction's policies select, and the end that their rules match. */
 export const SUBJECT = { ingress: SERVER, egress: CLIENT } as const;
@@ -54,7 +39,7 @@ export function buildVerdictChains(site: Site, direction: Direction): VerdictCha
     // A reset for one stray packet could end an allowed connection.
     [hasState("invalid", "untracked"), drop],
     // Conntrack takes the sender of the first packet that it sees for the client, which can be wrong in mid-stream.
-    [hasState("new"), ...isSyn(false), drop],
+    [hasState("new"), isSyn(false), drop],
     [jump(countRefused)],
     ...buildResetRules(site, direction),
     [drop],
@@ -79,7 +64,6 @@ export function buildVerdictChains(site: Site, direction: Direction): VerdictCha
  */
 function buildResetRules({ networks }: Site, direction: Direction): TableRule[] {
   const peer = PEER[direction];
-  // Within one bridge, the kernel sends the reset without reversing NAT, so its sender would be unknown to the socket.
   const restore = FAMILIES.flatMap((family) => [
     restoreDestination(family, "original"),
     restoreDestination(family, "reply"),
@@ -97,14 +81,14 @@ function buildCountChain(
   verb: string,
   outcome: DenialOutcome,
   direction: Direction,
-  record: (key: readonly Field[], set: TableSet) => TableRule,
+  record: (key: Key<DirectStatement>, set: TableSet) => TableRule,
 ): Chain {
   const sets = defineDenialSets(outcome, direction);
   const rules = FAMILIES.flatMap((family) => {
-    const recordWith = (port: Field) => record([CLIENT[family], SERVER[family], PROTOCOL, port], sets[family]);
+    const recordWith = (port: DirectField) => record([CLIENT[family], SERVER[family], PROTOCOL, port], sets[family]);
     return [
       ...PROTOCOLS.map((protocol) => [isProtocol(protocol), ...recordWith(SERVER_PORT)]),
-      [...PROTOCOLS.map((protocol) => isProtocol(protocol, false)), ...recordWith(NO_PORT)],
+      [...PROTOCOLS.map((protocol) => isNot(PROTOCOL, protocol)), ...recordWith(NO_PORT)],
     ];
   });
   return { name: `${verb}_${outcome}_${direction}`, rules };

@@ -1,3 +1,4 @@
+import { SERVER } from "../../kernel/packet-path/rules/agent-fields.ts";
 import type { Family } from "../../lib/address.ts";
 import { memoByItems, memoWeak } from "../../lib/collections/memo.ts";
 import { listDeciding } from "../evaluate.ts";
@@ -9,7 +10,7 @@ import type { Member } from "./member.ts";
 import { type Chain, type Entry, formatRules, type Statement, sharedChain, type TableRule } from "./objects.ts";
 import { listMasqueradedRules, RuleChains } from "./rule-chains.ts";
 import { HOST_PORTS, LOCAL, NODES, REMOTE, REMOTE_HOST_PORTS, RESTRICTED, SELF } from "./sets.ts";
-import { accept, goto, inSet, jump, SERVER } from "./statements.ts";
+import { accept, goto, inSet, jump } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
 
 const MAX_CACHED_CHAINS = 8192;

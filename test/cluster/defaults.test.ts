@@ -28,15 +28,7 @@ describeLab("a cluster without isolation, encryption or policy", function () {
     const tables = await listLines("nft list tables | cut -d ' ' -f 3");
     const others = tables.filter(
       (name) =>
-        ![
-          "dcos_dns",
-          "dcos_egress",
-          "dcos_host_ports",
-          "dcos_l4lb",
-          "dcos_masquerade",
-          "dcos_nat",
-          "dcos_traffic",
-        ].includes(name),
+        !["dcos_dns", "dcos_egress", "dcos_host_ports", "dcos_l4lb", "dcos_masquerade", "dcos_traffic"].includes(name),
     );
     expect(others).to.deep.equal(["dcos_tunnel"]);
     expect(await readFilter()).not.to.match(/\bct |\bnat\b|\bflags owner/);

@@ -132,7 +132,7 @@ describeLab("the nftables tables of an agent", function () {
     const waitForOwned = () =>
       retry(() => {
         const owned = ruleset.save().match(/\w+(?= +\{.*\n\tflags owner)/g);
-        expect(owned).to.have.members(["dcos_nat", "dcos_overlay", "dcos_policy", "dcos_tunnel"]);
+        expect(owned).to.have.members(["dcos_nat_anchor", "dcos_overlay", "dcos_policy", "dcos_tunnel"]);
       });
     await lab.restart(1, { protect_tables: "on" });
     await waitForOwned();
@@ -154,6 +154,7 @@ describeLab("the nftables tables of an agent", function () {
     for (const mode of ["on", "off"]) {
       await lab.reload(1, { protect_tables: mode });
       await until(() => isOwned() === (mode === "on"), `protect_tables ${mode}`);
+      await until(() => ruleset.save().includes("dcos_nat_anchor") === (mode === "on"), `the anchor with ${mode}`);
     }
     expect(countRepairs()).to.equal(before);
   });

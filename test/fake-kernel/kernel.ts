@@ -93,7 +93,7 @@ export class FakeKernel implements Kernel {
         this.failures.perform(
           "nftables",
           () => `run nft ${commands.join("; ")}`,
-          () => stack.nftables.run(commands),
+          () => stack.nftables.run(commands.map(String)),
         ),
       // Like a kernel before 6.9, which has no protected tables.
       transaction() {
@@ -113,7 +113,6 @@ export class FakeKernel implements Kernel {
       waitForPackets() {},
       copyContents: () => [],
       findNewStateRule: () => undefined,
-      anchorNat: () => undefined,
       watch: (family, table) => stack.nftables.watch(family, table),
       generation: () => stack.nftables.generation,
       digest: (family, table) => stack.nftables.digest(family, table),

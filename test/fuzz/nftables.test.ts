@@ -2,22 +2,23 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { decodeFlow } from "../../kernel/conntrack/linux.ts";
 import { readAttributes } from "../../kernel/netlink/attribute.ts";
-import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { decodeElements } from "../../kernel/nft/dump.ts";
 import { readRawElements } from "../../kernel/nft/elements.ts";
 import {
   concatenationNumber,
   decodeFieldTypes,
+  FIELD_TYPES,
   formatValue,
-  parseFieldTypes,
   parseValue,
 } from "../../kernel/nft/fields.ts";
 import { readListing } from "../../kernel/nft/json.ts";
+import { changeElement } from "../../kernel/packet-path/rules/sets.ts";
+import type { DirectCommand } from "../../kernel/packet-path/rules/syntax.ts";
 import { NetError } from "../../lib/error.ts";
 
 const RUNS = { numRuns: 2000 };
-const KEY = parseFieldTypes("ipv4_addr . inet_proto . inet_service") ?? [];
-const DATA = parseFieldTypes("ipv6_addr . inet_service") ?? [];
+const KEY = [FIELD_TYPES.ipv4_addr, FIELD_TYPES.inet_proto, FIELD_TYPES.inet_service];
+const DATA = [FIELD_TYPES.ipv6_addr, FIELD_TYPES.inet_service];
 
 /** Runs the decoder, which must return a value or throw a NetError. */
 function decoded<T>(decode: () => T): T | undefined {
@@ -101,17 +102,14 @@ describe("nftables and conntrack fuzzing", () => {
     );
   });
 
-  it("encodes arbitrary commands or defers to libnftables", () => {
-    const verbs = "add create delete flush table chain rule set map element ip ip6 bridge inet t";
-    const rules = "{ } type : ; ipv4_addr . @s vmap saddr daddr meta l4proto th dport iifname != goto return dnat to";
-    const values = ["10.0.0.0/8", "fd00::/8", "80", '"eth0"', 'comment "x"', "masquerade"];
-    const word = fc.constantFrom(...verbs.split(" "), ...rules.split(" "), ...values);
+  it("encodes an element with arbitrary values or defers to libnftables", () => {
+    const set = { name: "s", key: ["ipv4_addr", "inet_proto", "inet_service"] } as const;
+    const value = fc.oneof(fc.constantFrom("10.0.0.1", "10.0.0.0/8", "fd00::1", "tcp", "80", "65536"), fc.string());
     fc.assert(
-      fc.property(fc.array(word, { maxLength: 14 }), fc.string(), (words, junk) => {
-        for (const command of [words.join(" "), `${words.join(" ")}${junk}`]) {
-          const requests = encodeCommands([command], () => ({ key: KEY, data: "verdict" }));
-          if (requests !== undefined) expect(requests[0]?.message.length).to.be.above(16);
-        }
+      fc.property(fc.array(value, { maxLength: 4 }), (key) => {
+        const command = changeElement("create", { family: "ip", name: "t" }, set, { key });
+        expect(command.isDirect).to.equal(parseValue(key, KEY) !== undefined);
+        if (command.isDirect) expect((command as DirectCommand).toRequest().message.length).to.be.above(16);
       }),
       RUNS,
     );
@@ -128,7 +126,7 @@ describe("nftables and conntrack fuzzing", () => {
     const typed = name.chain((type) => field[type].map((text) => ({ type, text })));
     fc.assert(
       fc.property(fc.array(typed, { minLength: 1, maxLength: 4 }), (fields) => {
-        const types = parseFieldTypes(fields.map(({ type }) => type).join(" . ")) ?? [];
+        const types = fields.map(({ type }) => FIELD_TYPES[type]);
         const texts = fields.map(({ text }) => text);
         expect(decodeFieldTypes(concatenationNumber(types))).to.deep.equal(types);
         expect(formatValue(parseValue(texts, types) ?? new Uint8Array(), types)).to.deep.equal(texts);

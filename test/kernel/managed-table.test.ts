@@ -2,9 +2,16 @@ import { expect } from "chai";
 import { openLedgerFiles } from "../../agent/ledger-files.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { addToSet } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { addChain, addRule, buildChain, deleteChain } from "../../kernel/packet-path/rules/commands.ts";
+import { DESTINATION } from "../../kernel/packet-path/rules/fields.ts";
+import { addSet } from "../../kernel/packet-path/rules/sets.ts";
+import { counter, is, leaveChain } from "../../kernel/packet-path/rules/statements.ts";
 import { probe } from "../../kernel/sockets/probe.ts";
 import { createIpvsFirewall } from "../../l4lb/dataplanes/ipvs-firewall.ts";
-import { parseIp } from "../../lib/address.ts";
+import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { NamespaceLab } from "../support/kernel/namespace-lab.ts";
@@ -12,11 +19,12 @@ import { RULESET_DAMAGE, Ruleset } from "../support/kernel/ruleset.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { REPLY_MS } from "../support/wait.ts";
 
+const TABLE = { family: "inet", name: "t" } as const;
 const buildContents = (port: number) => [
-  "add set inet t fixed { type ipv4_addr ; elements = { 192.0.2.1 } ; }",
-  "add set inet t seen { type ipv4_addr ; flags dynamic ; }",
-  "add chain inet t out { type filter hook output priority 0 ; }",
-  `add rule inet t out tcp dport ${port} counter add @seen { ip daddr }`,
+  addSet(TABLE, { name: "fixed", key: ["ipv4_addr"] }, [["192.0.2.1"]]),
+  addSet(TABLE, { name: "seen", key: ["ipv4_addr"], dynamic: {} }),
+  addChain(TABLE, "out", HOOKS.isolation.output),
+  addRule(TABLE, "out", [is(PORTS.tcp.destination, port), counter, addToSet([DESTINATION[4]], "seen")]),
 ];
 const CONTENTS = buildContents(80);
 
@@ -61,14 +69,16 @@ describe("a managed table", () => {
   });
 
   it("marks a replaced rule, but not a chain that was created again in another encoding", () => {
-    const chain = ["add chain ip t shared", "add rule ip t shared ip daddr 9.0.0.0/8 return"];
+    const chain = buildChain({ family: "ip", name: "t" }, "shared", [
+      [is(DESTINATION[4], parsePrefix("9.0.0.0/8")), leaveChain],
+    ]);
     const table = new ManagedTable(kernel.nftables, "t", { family: "ip" });
     const isAltered = () => table.inspect()?.chains.some((each) => each.isAltered);
     const readRules = () => kernel.nftables.digest("ip", "t")?.rules.get("shared");
     ruleset.load(["add table ip t", ...chain].join("\n"));
     const compiled = readRules();
     expect(isAltered()).to.equal(false);
-    kernel.nftables.run(["delete chain ip t shared", ...chain]);
+    kernel.nftables.run([deleteChain({ family: "ip", name: "t" }, "shared"), ...chain]);
     expect(readRules()).not.to.equal(compiled);
     expect(isAltered()).to.equal(false);
     ruleset.load("flush chain ip t shared\nadd rule ip t shared ip daddr 10.0.0.0/8 return");

@@ -1,5 +1,7 @@
 import { expect } from "chai";
+import { openNatAnchor } from "../../kernel/packet-path/nat-anchor.ts";
 import { NamespaceLab } from "../support/kernel/namespace-lab.ts";
+import { hasProtectedTables } from "../support/kernel/release.ts";
 import { Ruleset } from "../support/kernel/ruleset.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { getTraffic } from "../support/policy/traffic.ts";
@@ -21,7 +23,8 @@ describe("the NAT anchor", () => {
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     const ruleset = new Ruleset(kernel);
     ruleset.load(REDIRECT);
-    const release = kernel.nftables.anchorNat() ?? skipBecause(test, "owned nftables tables need Linux 5.12");
+    if (!hasProtectedTables()) skipBecause(test, "the anchor accompanies protected tables, which need Linux 6.9");
+    const release = openNatAnchor(kernel);
     return { kernel, ruleset, release };
   }
 
@@ -38,13 +41,17 @@ describe("the NAT anchor", () => {
     });
   }
 
-  it("does not keep a saved ruleset from loading, and leaves no copy behind", function () {
-    const { ruleset, release } = setUp(this);
-    const saved = ruleset.save();
-    expect(saved).to.include("dcos_nat");
-    ruleset.load(saved);
+  it("has a name that nft can list", function () {
+    const { release } = setUp(this);
+    expect(lab.run("host", "nft list tables")).to.match(/^table inet dcos_nat_anchor$/m);
+    expect(lab.run("host", "nft list table inet dcos_nat_anchor")).to.include("hook input");
     release();
-    ruleset.load(saved);
-    expect(lab.run("host", "nft list tables").trim()).to.equal("table inet published");
+  });
+
+  it("does not keep a ruleset with the anchor of an earlier release from loading", function () {
+    const { ruleset, release } = setUp(this);
+    ruleset.load("flush ruleset\ntable inet dcos_nat  {\n flags owner\n chain tracking { ct status dnat; }\n}");
+    release();
+    expect(lab.run("host", "nft list tables")).to.equal("");
   });
 });

@@ -4,9 +4,60 @@ import { buildDockerPortsEntry, DOCKER_HOLD } from "../../firewall/docker-gatewa
 import { buildMacSpoofEntry } from "../../firewall/macspoof.ts";
 import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
 import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
-import { encodeCommands } from "../../kernel/nft/batch.ts";
+import { MARKS } from "../../kernel/packet-path/identifiers.ts";
+import {
+  CLIENT,
+  CLIENT_PORT,
+  INPUT_INDEX,
+  MARK,
+  OUTPUT_INDEX,
+  PORTS,
+  SERVER_PORT,
+  SOURCE_PORT,
+  SOURCE_TYPE,
+  TRANSLATED_CLIENT,
+} from "../../kernel/packet-path/rules/agent-fields.ts";
+import {
+  countInSet,
+  hasAnyBit,
+  hasDirection,
+  hasTcpFlags,
+  isBetween,
+  isWithinRate,
+  notrack,
+  resetTcp,
+  restoreDestination,
+  setField,
+  startTrace,
+  translate,
+  updateSet,
+} from "../../kernel/packet-path/rules/agent-statements.ts";
+import { addChain, addRule, addTable, buildChain, insertRule } from "../../kernel/packet-path/rules/commands.ts";
+import {
+  DESTINATION,
+  DESTINATION_TYPE,
+  INPUT_LINK,
+  OUTPUT_LINK,
+  PROTOCOL,
+  rawField,
+  SOURCE,
+} from "../../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, addDirectSet, changeElement } from "../../kernel/packet-path/rules/sets.ts";
+import {
+  accept,
+  counter,
+  drop,
+  hasAddress,
+  hasState,
+  hasStatus,
+  is,
+  isNot,
+  leaveChain,
+  notInSet,
+} from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, DirectRule } from "../../kernel/packet-path/rules/syntax.ts";
 import { type MapSpec, planTableRepair } from "../../l4lb/dataplanes/nftables-table.ts";
-import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { FAMILIES, parseIp, parsePrefix } from "../../lib/address.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type FirewallNetwork, openFirewallNetwork, ruleset } from "./firewall-network.ts";
 
@@ -49,7 +100,7 @@ function dockerEntries(): FirewallEntry[] {
 }
 
 /** Returns the virtual IP rules that use map lookups, for a table that has grown. */
-function vipCommands(): string[] {
+function vipCommands(): Command[] {
   const growth = ([4, 6] as const).flatMap((family): MapSpec[] => [
     { kind: "random", family, number: 3 },
     { kind: "hash", family, number: 251 },
@@ -57,6 +108,30 @@ function vipCommands(): string[] {
     ...(family === 4 ? ([{ kind: "affine", family, number: 300 }] as const) : []),
   ]);
   return planTableRepair(undefined, growth).transactions.flat();
+}
+
+const isRule = ({ action }: Command): boolean => action === "add rule";
+
+/** Covers the direct statements and fields that neither the plugins nor the virtual IPs use. */
+function listAgentRules(): DirectRule[] {
+  return [
+    ...FAMILIES.flatMap((family) => [
+      restoreDestination(family, "original"),
+      restoreDestination(family, "reply"),
+      [translate("snat", family, SOURCE)],
+      [isBetween(CLIENT[family], { family, value: 5n }, { family, value: 300n }), accept],
+      [notInSet([TRANSLATED_CLIENT[family]], `seen${family}`), countInSet([SOURCE[family]], `seen${family}`)],
+      [updateSet([DESTINATION[family]], `seen${family}`)],
+    ]),
+    [hasState("invalid", "untracked"), hasStatus("snat"), hasDirection("reply"), drop],
+    [hasTcpFlags(["syn", "ack"], "!=", ["syn"]), hasTcpFlags(["rst"], "==", []), leaveChain],
+    [is(PROTOCOL, "tcp"), isBetween(CLIENT_PORT, 80, 90), is(SERVER_PORT, 443), accept],
+    [is(PORTS.udp.source, 53), isNot(MARK, MARKS.dnsRelay), setField(PORTS.udp.source, 5353), notrack],
+    [is(SOURCE_PORT, 53), is(INPUT_LINK, "m-*"), isNot(OUTPUT_LINK, "lo"), accept],
+    [isNot(INPUT_INDEX, 0), is(OUTPUT_INDEX, 1), isNot(SOURCE_TYPE, "local"), is(DESTINATION_TYPE, "multicast"), drop],
+    [is(rawField("transport", 12, 3), 1024), isWithinRate(200), startTrace],
+    [hasAnyBit(rawField("transport", 30, 1), 6), accept],
+  ];
 }
 
 describe("nft commands encoded directly as netlink", () => {
@@ -71,9 +146,9 @@ describe("nft commands encoded directly as netlink", () => {
   it("produce the same ruleset as the nft tool", () => {
     const commands = [...everyEntry(), ...dockerEntries()].flatMap((entry) => buildAddCommands(entry, undefined));
     expect(
-      encodeCommands(commands, () => undefined),
+      commands.filter(({ isDirect }) => !isDirect),
       "none is left to libnftables",
-    ).to.have.length(commands.length);
+    ).to.deep.equal([]);
     net.host.nftables.run(commands);
     const reported = net.outside.enter(() =>
       Bun.spawnSync(["nft", "-f", "-"], { stdin: new TextEncoder().encode(`${commands.join("\n")}\n`) }),
@@ -84,20 +159,44 @@ describe("nft commands encoded directly as netlink", () => {
 
   it("produce the same virtual IP rules as the nft tool", () => {
     const commands = vipCommands();
-    const sets = commands.filter((command) => !command.startsWith("add rule"));
-    const rules = commands.filter((command) => command.startsWith("add rule"));
-    const encoded = rules.filter((rule) => encodeCommands([rule], () => undefined) !== undefined);
+    const sets = commands.filter((command) => !isRule(command));
+    const rules = commands.filter((command) => isRule(command));
+    const encoded = rules.filter(({ isDirect }) => isDirect);
     expect(encoded.length).to.be.greaterThan(10);
     net.host.nftables.run(sets);
     for (const rule of rules) net.host.nftables.run([rule]);
     const nft = Bun.which("nft") ?? "";
-    const text = `${commands.map(asNftDeclares).join("\n")}\n`;
+    const text = `${commands.map(String).map(asNftDeclares).join("\n")}\n`;
     const reported = net.outside.enter(() =>
       Bun.spawnSync([nft, "-f", "-"], { stdin: new TextEncoder().encode(text) }),
     );
     expect(reported.stderr.toString()).to.equal("");
     const untyped = (kernel: typeof net.host) => ruleset(kernel).replaceAll(/^\s*type(?:of)? .*\n/gm, "");
     expect(untyped(net.host)).to.equal(untyped(net.outside)).and.include("numgen random mod 3 map @random6_3");
+  });
+
+  it("produce the same agent rules as the nft tool", () => {
+    const table = { family: "inet", name: "t" } as const;
+    const dynamic = { size: 64, timeoutSeconds: 60 };
+    const commands = [
+      addTable(table),
+      ...FAMILIES.map((family) => addDirectSet(table, { name: `seen${family}`, key: [ADDRESS_TYPE[family]], dynamic })),
+      addChain(table, "c"),
+      ...listAgentRules().map((rule) => addRule(table, "c", rule)),
+      insertRule(table, "c", [is(PROTOCOL, "tcp"), resetTcp], "first"),
+    ];
+    net.host.nftables.transaction(commands.map((command) => command.toRequest()));
+    net.outside.nftables.run(commands.map(String));
+    expect(ruleset(net.host)).to.equal(ruleset(net.outside)).and.include("reject with tcp reset");
+  });
+
+  it("check the network protocol in a bridge table", () => {
+    const table = { family: "bridge", name: "t" } as const;
+    const rules = ["10.0.0.0/9", "fd00::/9"].map((text) => [hasAddress(SOURCE, parsePrefix(text)), drop]);
+    const commands = [addTable(table), ...buildChain(table, "c", rules)];
+    net.host.nftables.run(commands);
+    net.outside.nftables.run(commands.map(String));
+    expect(ruleset(net.host)).to.equal(ruleset(net.outside)).and.include("ip6 saddr fd00::/9 drop");
   });
 
   it("modify objects created by nft", () => {
@@ -123,39 +222,20 @@ describe("nft commands encoded directly as netlink", () => {
     const { nftables } = net.host;
     nftables.run(["add table ip t", "add set ip t s { type ipv4_addr; }"]);
     const before = ruleset(net.host);
-    const refused = () =>
-      nftables.run([
-        "add chain ip t c",
-        "create element ip t s { 10.0.0.1 }",
-        "create element ip t s { 10.0.0.1 }",
-        "add chain ip t d",
-      ]);
+    const table = { family: "ip", name: "t" } as const;
+    const create = changeElement("create", table, { name: "s", key: ["ipv4_addr"] }, { key: ["10.0.0.1"] });
+    const refused = () => nftables.run([addChain(table, "c"), create, create, addChain(table, "d")]);
     expect(refused).to.throw(/create element ip t s \{ 10\.0\.0\.1 \}: EEXIST/);
     expect(ruleset(net.host)).to.equal(before);
   });
 
-  it("fall back to libnftables for the whole transaction if a command is unsupported", () => {
-    for (const command of [
-      "add rule ip t c tcp dport 80 accept",
-      "add rule ip t c ip saddr { 10.0.0.0/8 } drop",
-      "add rule inet t c ip saddr 10.0.0.0/8 reject",
-      "add set ip t s { type ipv4_addr; flags interval; }",
-      "add set ip t s { type mark; }",
-      "create element ip t missing { 10.0.0.1 }",
-      "create element ip t s { 10.0.0.1, 10.0.0.2 }",
-      'create element ip t i { "eth*" }',
-      "list ruleset",
-      "add  table ip t",
-      "add table ip t { chain c { accept } }",
-      "delete table ip t t",
-      "add chain ip t",
-      "flush chain ip t c c",
-      "add chain ip t c { type filter hook input priority 0; policy drop; }",
-    ]) {
-      const types = { key: [], data: undefined };
-      const typesOf = (_family: string, _table: string, set: string) => (set === "missing" ? undefined : types);
-      expect(encodeCommands(["add table ip t", command], typesOf), command).to.equal(undefined);
-    }
+  it("fall back to libnftables for the whole transaction if a statement has only text", () => {
+    const table = { family: "ip", name: "t" } as const;
+    const counted = addRule(table, "c", [is(INPUT_LINK, "lo"), counter]);
+    // @ts-expect-error Only a direct command has a request.
+    expect(() => counted.toRequest()).to.throw();
+    net.host.nftables.run([addTable(table), addChain(table, "c"), counted]);
+    expect(ruleset(net.host)).to.include('iifname "lo" counter');
   });
 });
 

@@ -1,9 +1,11 @@
 import { expect } from "chai";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import { ownershipOf } from "../../kernel/packet-path/drift/ownership.ts";
 import { createProtectedTable } from "../../kernel/packet-path/drift/protected-table.ts";
+import { addChain, addRule } from "../../kernel/packet-path/rules/commands.ts";
+import { drop } from "../../kernel/packet-path/rules/statements.ts";
 import { openFake } from "../fake-kernel/kernel.ts";
 import { NamespaceLab } from "../support/kernel/namespace-lab.ts";
 import type { Namespace } from "../support/kernel/namespaces.ts";
@@ -11,7 +13,8 @@ import { hasProtectedTables } from "../support/kernel/release.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { silentLog } from "../unit/cluster/allocation/fixture.ts";
 
-const contents = (chain: string) => [`add chain inet t ${chain}`, `add rule inet t ${chain} drop`];
+const TABLE = { family: "inet", name: "t" } as const;
+const contents = (chain: string) => [addChain(TABLE, chain), addRule(TABLE, chain, [drop])];
 
 describe("a protected table", () => {
   let host: Namespace;
@@ -64,14 +67,27 @@ describe("a protected table", () => {
     expect([tables(), chains()]).to.deep.equal(["table inet t", ["second"]]);
   });
 
+  it("announces when its socket gains the first protected table and loses the last one", () => {
+    const ownership = ownershipOf(agent.nftables);
+    const seen: boolean[] = [];
+    ownership.subscribe(() => seen.push(ownership.hasTables()));
+    const [first, second] = [open(), createProtectedTable(agent.nftables, "inet", "u", () => true)];
+    second.replace([]);
+    first.remove();
+    expect([seen, ownership.hasTables()]).to.deep.equal([[], true]);
+    second.release();
+    second.claim();
+    expect(seen).to.deep.equal([false, true]);
+  });
+
   it("keeps its rules if the new ones are invalid", () => {
-    expect(() => open().replace(["add rule inet t missing drop"])).to.throw();
+    expect(() => open().replace([addRule(TABLE, "missing", [drop])])).to.throw();
     expect([tables(), chains()]).to.deep.equal(["table inet t", ["first"]]);
   });
 
   it("can be replaced by encoded requests", () => {
     restart();
-    open().replaceRaw(encodeCommands(contents("raw"), () => undefined) ?? []);
+    open().replaceRaw(contents("raw").map((command) => command.toRequest()));
     shell("nft flush ruleset");
     expect(chains()).to.deep.equal(["raw"]);
   });

@@ -4,6 +4,11 @@ import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
+import { HOOKS } from "../../kernel/packet-path/hooks.ts";
+import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { resetTcp } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { buildChain } from "../../kernel/packet-path/rules/commands.ts";
+import { is } from "../../kernel/packet-path/rules/statements.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 
 const TABLE = "dcos_sample";
@@ -50,11 +55,9 @@ export const sampleFeature: Feature = {
     const table = new ManagedTable(kernel.nftables, TABLE);
     let applied: number | undefined;
     const apply = (): void => {
-      table.put([
-        `add table inet ${TABLE}`,
-        `add chain inet ${TABLE} input { type filter hook input priority 0; }`,
-        `add rule inet ${TABLE} input tcp dport ${config.blocked_port} reject with tcp reset`,
-      ]);
+      const rules = [[is(PORTS.tcp.destination, config.blocked_port), resetTcp]];
+      // A real feature registers its own entry in HOOKS.
+      table.put(buildChain({ family: "inet", name: TABLE }, "input", rules, HOOKS.isolation.input));
       applied = config.blocked_port;
     };
     apply();

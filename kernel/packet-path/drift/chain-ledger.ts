@@ -42,7 +42,7 @@ export class ChainLedger {
       const label = JSON.stringify([chain.name, chain.rules, markers.get(chain.name)]);
       const [handle, found] = [digest.chainHandles.get(chain.name), digest.rules.get(chain.name)];
       const known = this.#entries?.chains[label];
-      // A shared chain is deleted with its last user. The next user may encode the same rules differently (batch.ts).
+      // A shared chain is deleted with its last user. The next user may encode the same rules differently.
       const isRecreated = this.#entries?.tableHandle === digest.tableHandle && known?.handle !== handle;
       const rules = isRecreated ? found : (known?.rules ?? found);
       next.chains[label] = { handle, rules };

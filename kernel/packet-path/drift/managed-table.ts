@@ -2,6 +2,7 @@ import { memoLast } from "../../../lib/collections/memo.ts";
 import { messageOf, tryOr } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import type { Nftables, NftOutline } from "../../nft/nftables.ts";
+import type { Command, Table } from "../rules/syntax.ts";
 import { ChainLedger, type LedgerStore } from "./chain-ledger.ts";
 import { ContentWatcher } from "./content-watcher.ts";
 import { createProtectedTable, listTableAndCopy, type ProtectedTable } from "./protected-table.ts";
@@ -9,7 +10,7 @@ import { TableWatcher } from "./table-watcher.ts";
 
 export interface ManagedTableOptions {
   /** Default: `inet`. */
-  readonly family?: string;
+  readonly family?: Table["family"];
   /** Returns true if other programs must not change the table, on kernels that can prevent it. */
   readonly protects?: () => boolean;
   /** Sets whose elements the caller writes and verifies. Sets that traffic updates are always ignored. */
@@ -26,7 +27,7 @@ export interface ManagedTableOptions {
 /** `repaired` means that only another program's change made the write necessary. */
 export type TableOutcome = "unchanged" | "written" | "repaired" | "removed";
 
-const ABSENT: readonly string[] = [];
+const ABSENT: readonly Command[] = [];
 
 /**
  * An nftables table of dcos-net: protects it, detects changes by other programs, repairs it and removes it.
@@ -47,7 +48,7 @@ export class ManagedTable {
     listTableAndCopy(this.#nftables, this.#family, this.#name),
   );
   /** The commands of the last successful {@link put}. */
-  #declared: readonly string[] | undefined;
+  #declared: readonly Command[] | undefined;
   /** Undefined unless the last write of all contents has succeeded. */
   #written: { readonly epoch: number | undefined; readonly protects: boolean } | undefined;
 
@@ -72,7 +73,7 @@ export class ManagedTable {
    * Makes the table consist of what `commands` add, without a moment in which no rules apply. Without commands, the
    * table must be absent. `fill` supplies the elements of the ignored sets.
    */
-  put(commands: readonly string[], fill: () => readonly string[] = () => []): TableOutcome {
+  put(commands: readonly Command[], fill: () => readonly Command[] = () => []): TableOutcome {
     if (commands.length === 0) return this.#keepAbsent();
     const isSame = this.#isDeclared(commands);
     if (isSame && !this.hasDrift()) return "unchanged";
@@ -82,7 +83,7 @@ export class ManagedTable {
   }
 
   /** Returns true if {@link put} would change nothing. */
-  matches(commands: readonly string[]): boolean {
+  matches(commands: readonly Command[]): boolean {
     return commands.length === 0 ? !this.exists() : this.#isDeclared(commands) && !this.hasDrift();
   }
 
@@ -196,7 +197,7 @@ export class ManagedTable {
     return isPresent ? "removed" : "unchanged";
   }
 
-  #isDeclared(commands: readonly string[]): boolean {
+  #isDeclared(commands: readonly Command[]): boolean {
     return this.isWritten() && Bun.deepEquals(commands, this.#declared);
   }
 

@@ -8,6 +8,9 @@ import {
   TABLE_IS_PERSISTENT,
 } from "../../nft/batch.ts";
 import type { Nftables } from "../../nft/nftables.ts";
+import { addTable, deleteTable, flushTable } from "../rules/commands.ts";
+import type { Command, Table } from "../rules/syntax.ts";
+import { ownershipOf } from "./ownership.ts";
 
 /**
  * A table that other programs cannot change or flush while this process runs, and that stays in effect after the
@@ -15,11 +18,8 @@ import type { Nftables } from "../../nft/nftables.ts";
  * table. Make incremental changes through the same `Nftables` object, because its socket is the owner.
  */
 export interface ProtectedTable {
-  /**
-   * Replaces the table's contents without a moment in which no rules apply. Ignores `add table` and `delete table`.
-   * Every other command must have the form `VERB OBJECT FAMILY NAME …`.
-   */
-  replace(commands: readonly string[]): void;
+  /** Replaces the table's contents without a moment in which no rules apply. Ignores the table's own creation. */
+  replace(commands: readonly Command[]): void;
   /** Like {@link replace}, for encoded requests. A packet that both the old and the new rules accept is never lost. */
   replaceRaw(requests: readonly Request[]): void;
   /** Takes over an existing table, and gives it the wanted protection. Keeps its contents, and loses no packet. */
@@ -32,16 +32,19 @@ export interface ProtectedTable {
 }
 
 const PROTECTED = TABLE_IS_OWNED | TABLE_IS_PERSISTENT;
-const TABLE_COMMAND = /^(add|delete) table /;
 
 export function createProtectedTable(
   nftables: Nftables,
-  family: string,
+  family: Table["family"],
   name: string,
   isEnabled: () => boolean,
 ): ProtectedTable {
   let isSupported: boolean | undefined;
   let isOwner = false;
+  const setOwner = (isOwned: boolean): void => {
+    isOwner = isOwned;
+    ownershipOf(nftables).record(`${family} ${name}`, isOwned);
+  };
   const canProtect = (): boolean => {
     if (!isEnabled()) return false;
     isSupported ??= supportsProtection(nftables, family, `${name}_probe`);
@@ -59,19 +62,19 @@ export function createProtectedTable(
    */
   const retire = (table: string): void => {
     nftables.waitForPackets();
-    nftables.run([`flush table ${family} ${table}`]);
+    nftables.run([flushTable({ family, name: table })]);
     nftables.waitForPackets();
   };
   const discard = (table: string): void => {
     if (!exists(nftables, family, table)) return;
     retire(table);
-    nftables.run([`delete table ${family} ${table}`]);
+    nftables.run([deleteTable({ family, name: table })]);
   };
   /** The kernel cannot add flags to an existing table. The copy enforces the rules while the table is recreated. */
-  const recreateBehindCopy = (flags: number, requests: readonly Request[], commands: readonly string[] = []): void => {
+  const recreateBehindCopy = (flags: number, requests: readonly Request[], commands: readonly Command[] = []): void => {
     if (exists(nftables, family, name)) retire(name);
     recreate(name, flags, requests);
-    isOwner = flags === PROTECTED;
+    setOwner(flags === PROTECTED);
     if (commands.length > 0) nftables.run(commands);
     discard(copy);
   };
@@ -88,7 +91,7 @@ export function createProtectedTable(
       if (hasErrno(error, "EOPNOTSUPP")) return false;
       throw error;
     }
-    isOwner = flags === PROTECTED;
+    setOwner(flags === PROTECTED);
     return true;
   };
   const convert = (flags: number): void => {
@@ -105,17 +108,16 @@ export function createProtectedTable(
   };
   return {
     replace(commands) {
-      const contents = listContents(commands);
+      const contents = commands.filter(({ action }) => action !== "add table");
       if (!canProtect()) {
-        nftables.run([...buildRemoval(nftables, family, name), `add table ${family} ${name}`, ...contents]);
-        isOwner = false;
+        nftables.run([...buildRemoval(nftables, family, name), addTable({ family, name }), ...contents]);
+        setOwner(false);
         return;
       }
-      const reference = new RegExp(`^(\\S+ \\S+ ${family}) ${name} `);
       nftables.run([
-        ...(exists(nftables, family, copy) ? [`delete table ${family} ${copy}`] : []),
-        `add table ${family} ${copy}`,
-        ...contents.map((command) => command.replace(reference, `$1 ${copy} `)),
+        ...(exists(nftables, family, copy) ? [deleteTable({ family, name: copy })] : []),
+        addTable({ family, name: copy }),
+        ...contents.map((command) => command.inTable(copy)),
       ]);
       // libnftables cannot set the flags, so the contents follow in a second transaction.
       recreateBehindCopy(PROTECTED, [], contents);
@@ -126,7 +128,7 @@ export function createProtectedTable(
     release: () => convert(0),
     remove() {
       for (const table of [name, copy]) discard(table);
-      isOwner = false;
+      setOwner(false);
     },
   };
 }
@@ -137,8 +139,8 @@ export function listTableAndCopy(nftables: Nftables, family: string, name: strin
 }
 
 /** The usual `add table` before `delete table` does not work, because the kernel refuses to clear the flags. */
-function buildRemoval(nftables: Nftables, family: string, name: string): string[] {
-  return listTableAndCopy(nftables, family, name).map((each) => `delete table ${family} ${each}`);
+function buildRemoval(nftables: Nftables, family: Table["family"], name: string): Command[] {
+  return listTableAndCopy(nftables, family, name).map((each) => deleteTable({ family, name: each }));
 }
 
 function copyName(name: string): string {
@@ -147,10 +149,6 @@ function copyName(name: string): string {
 
 function exists(nftables: Nftables, family: string, name: string): boolean {
   return nftables.chains(family, name) !== undefined;
-}
-
-function listContents(commands: readonly string[]): string[] {
-  return commands.filter((command) => !TABLE_COMMAND.test(command));
 }
 
 /** Kernels before 5.12 reject unknown table flags with EINVAL, and later ones with EOPNOTSUPP. */

@@ -3,6 +3,7 @@ import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
+import type { Command } from "../../../kernel/packet-path/rules/syntax.ts";
 import type { Prefix } from "../../../lib/address.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
@@ -20,7 +21,7 @@ export class EgressReconciler implements RunningFeature {
   readonly #dependencies: Dependencies;
   readonly #table: ManagedTable;
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
-  #commands: readonly string[] | undefined;
+  #commands: readonly Command[] | undefined;
   readonly #buildCommands = memoLast(
     (cluster: Cluster, node: string, claimed: readonly Prefix[], routes: readonly Route[], keepsSource: boolean) =>
       buildEgressCommands({ cluster, node, claimed, routes }, keepsSource),

@@ -7,6 +7,7 @@ import {
   podmanMarkerDir,
 } from "../../../firewall/host/firewalld.ts";
 import { buildIptablesRemovals } from "../../../firewall/host/iptables.ts";
+import { applyCommands } from "../../../kernel/packet-path/rules/commands.ts";
 import { openDBus } from "../../../lib/clients/dbus.ts";
 
 /**
@@ -23,7 +24,7 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
       return {
         since: "eb7dac5" as const,
         what: `dcos-net chains in table ${family} filter`,
-        remove: () => kernel.nftables.run(commands),
+        remove: () => applyCommands(kernel.nftables, commands),
       };
     }),
     ...(entries.length === 0

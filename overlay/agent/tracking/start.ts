@@ -1,4 +1,6 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { ownershipOf } from "../../../kernel/packet-path/drift/ownership.ts";
+import { openNatAnchor } from "../../../kernel/packet-path/nat-anchor.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { messageOf, tryOr } from "../../../lib/error.ts";
@@ -7,20 +9,23 @@ import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { usesNat } from "./nat-use.ts";
 
 const POLL_INTERVAL_MS = 500;
+const OPERATION = "keep connections open through firewall reloads";
 /** A client that has closed its sending side loses the reply after this many seconds of silence. */
 const HALF_CLOSED = { path: "net/netfilter/nf_conntrack_tcp_timeout_close_wait", kernelDefault: "60", value: "3600" };
 
-type Dependencies = Pick<FeatureContext, "config" | "kernel" | "clock" | "log" | "retries" | "state">;
+type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "log" | "retries" | "state">;
 
 /** Does nothing until dcos-net uses NAT, so that it is never the first to enable connection tracking. */
 export class TrackingKeeper implements RunningFeature {
   readonly #dependencies: Dependencies;
   #usesNat = false;
   #releaseAnchor: Cancel | undefined;
+  readonly #unsubscribe: Cancel;
 
   constructor(dependencies: Dependencies) {
     const { kernel, clock } = dependencies;
     this.#dependencies = dependencies;
+    this.#unsubscribe = ownershipOf(kernel.nftables).subscribe(() => this.#syncAnchor(), clock);
     const usesNatAt = memoLast((_generation: number) => usesNat(dependencies));
     const stopWaiting = startTimer(clock, "nat-use", [POLL_INTERVAL_MS, REST_MS], () => {
       // This is never reset, because the rules are also missing during a firewall reload.
@@ -32,19 +37,23 @@ export class TrackingKeeper implements RunningFeature {
     });
   }
 
-  reload(): void {
-    this.#dependencies.retries.track("keep connections open through firewall reloads", () => this.#syncAnchor());
-  }
-
   stop(): void {
-    this.#releaseAnchor?.();
-    this.#releaseAnchor = undefined;
+    this.#unsubscribe();
+    this.#dependencies.retries.cancel(OPERATION);
+    this.#removeAnchor();
   }
 
   #syncAnchor(): void {
-    const { config, kernel } = this.#dependencies;
-    if (this.#usesNat && config.protect_tables === "on") this.#releaseAnchor ??= kernel.nftables.anchorNat();
-    else this.stop();
+    const { kernel, retries } = this.#dependencies;
+    void retries.attempt(OPERATION, () => {
+      if (this.#usesNat && ownershipOf(kernel.nftables).hasTables()) this.#releaseAnchor ??= openNatAnchor(kernel);
+      else this.#removeAnchor();
+    });
+  }
+
+  #removeAnchor(): void {
+    this.#releaseAnchor?.();
+    this.#releaseAnchor = undefined;
   }
 
   /** Any value other than the default is the operator's choice. */

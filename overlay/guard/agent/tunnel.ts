@@ -8,6 +8,7 @@ import { LIMIT } from "../../../facts/limit.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
+import type { Command } from "../../../kernel/packet-path/rules/syntax.ts";
 import { AUDIT_INTERVAL_MS } from "../../../kernel/routing/route-version.ts";
 import { formatIp, ipFromBytes, parseIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
@@ -202,7 +203,7 @@ export class TunnelGuard {
       log.warn("VXLAN filter unavailable", { problem });
   }
 
-  #apply(commands: readonly string[]): void {
+  #apply(commands: readonly Command[]): void {
     const { log } = this.#dependencies;
     const outcome = this.#table.put(commands);
     this.#hasFilter = commands.length > 0;

@@ -44,6 +44,6 @@ function listResources(host: Host): ManagedResource[] {
   const ports = kernel.links().filter(isMulticastPort);
   return [
     ...ports.map(({ name }) => ({ ...traits, what: `link ${name}`, remove: () => removeLink(kernel, name) })),
-    ...["inet", "bridge"].flatMap((family) => listTable(host, MULTICAST_TABLE, traits, family)),
+    ...(["inet", "bridge"] as const).flatMap((family) => listTable(host, MULTICAST_TABLE, traits, family)),
   ];
 }

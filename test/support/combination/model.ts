@@ -45,6 +45,12 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
     case "restart uplink":
       // The kernel forgets the connections that it masquerades on a link when that link goes down.
       return isMasqueraded(path, state) && findNode(from) === event.node;
+    case "reload firewall":
+      // See "Reboots and firewall reloads" in docs/reference/networks.md.
+      return (
+        isTranslated(path, event.node, state) &&
+        !(hasProtectedTables() && (state.isIsolated || state.policy !== "none"))
+      );
     case "flush conntrack":
       return needsTracking(path, event.node, state);
     default:
@@ -58,17 +64,21 @@ function isMasqueraded({ from, to, isSecondAddress }: Route, { encryption }: Sta
   return to === "outside" || (isSecondAddress === true && encryption === "off");
 }
 
+function isTranslated(path: Path, node: number, state: State): boolean {
+  if (path.via === "published" && findNode(path.to) === node) return true;
+  const usesNat = isMasqueraded(path, state) || (usesVip(path) && state.nodes[1].dataPlane !== "socket");
+  return usesNat && findNode(path.from) === node;
+}
+
 function needsTracking(path: Path, node: number, state: State): boolean {
   const [{ from, to, via, kind }, { nodes, policy }] = [path, state];
-  const [isClientNode, isServerNode] = [findNode(from) === node, findNode(to) === node];
+  const isClientNode = findNode(from) === node;
   // Only the connection tracking entry holds the address translation.
-  if (isMasqueraded(path, state) && isClientNode) return true;
+  if (isTranslated(path, node, state)) return true;
   const usesHostPort = via === "published";
-  if (usesHostPort && isServerNode) return true;
   // See "Starts and failures" in the policy guide. The agent restores the direction only between two overlay addresses.
   const isReversed = kind === "push" && (to === "n2" || usesHostPort);
   if (isReversed && isClientNode && from === "web" && policy !== "none") return true;
-  if (usesVip(path) && isClientNode && nodes[1].dataPlane !== "socket") return true;
   // The host's firewall drops a packet to a client's port unless it belongs to a known connection.
   const isHostClient = via === "layer7" || from === "n1";
   return isHostClient && node === 1 && nodes[1].firewall !== "none";

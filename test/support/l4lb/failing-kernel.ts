@@ -73,7 +73,6 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
     rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
     rawElementsAsync: async (...set) => withFailure(decide, () => nftables.rawElementsAsync(...set)),
-    anchorNat: () => nftables.anchorNat(),
     findNewStateRule: (isOwnTable) => nftables.findNewStateRule(isOwnTable),
     copyContents: (...table) => nftables.copyContents(...table),
     waitForPackets: () => nftables.waitForPackets(),

@@ -5,8 +5,14 @@ const TABLE: FirewallTable = {
   family: "ip",
   since: "0.3.0",
   name: "t",
-  sets: [{ name: "m", kind: "map", type: "ipv4_addr : verdict" }],
-  chains: [],
+  sets: [
+    { name: "m", key: ["ipv4_addr"], data: "verdict" },
+    { name: "macs", key: ["ifname", "ether_addr"] },
+    { name: "links", key: ["ifname"] },
+    { name: "services", key: ["ipv4_addr", "inet_proto", "inet_service"] },
+    { name: "hosts", key: ["ipv6_addr"] },
+  ],
+  listChains: () => [],
   describe: ({ key }) => key.join(),
 };
 const OWNER = { network: "dcos", containerId: "web-1", ifname: "eth0" };
@@ -17,19 +23,25 @@ const held = (key: string, chain: string, comment: string) => ({
   comment,
 });
 
+function describeRemoval(...input: Parameters<typeof planRemoval>) {
+  const removal = planRemoval(...input);
+  return { ...removal, commands: removal.commands.map(String) };
+}
+
 describe("firewall commands", () => {
   it("quote possible nft keywords but not addresses or verdicts", () => {
-    const elements = [["drop", "02:00:00:00:00:05"], ["eth0"], ["10.0.0.1", "tcp", "80"], ["fd01::1"]].map((key) => ({
-      set: "s",
-      key,
-      data: [],
-    }));
+    const elements = [
+      { set: "macs", key: ["drop", "02:00:00:00:00:05"], data: [] },
+      { set: "links", key: ["tcp"], data: [] },
+      { set: "services", key: ["10.0.0.1", "tcp", "80"], data: [] },
+      { set: "hosts", key: ["fd01::1"], data: [] },
+    ];
     const entry = { table: TABLE, owner: OWNER, chains: [], elements, addresses: [], conflicts: [] };
-    expect(buildAddCommands(entry, [])).to.deep.equal([
-      'create element ip t s { "drop" . 02:00:00:00:00:05 comment "dcos web-1 eth0" }',
-      'create element ip t s { "eth0" comment "dcos web-1 eth0" }',
-      'create element ip t s { 10.0.0.1 . tcp . 80 comment "dcos web-1 eth0" }',
-      'create element ip t s { fd01::1 comment "dcos web-1 eth0" }',
+    expect(buildAddCommands(entry, []).map(String)).to.deep.equal([
+      'create element ip t macs { "drop" . 02:00:00:00:00:05 comment "dcos web-1 eth0" }',
+      'create element ip t links { "tcp" comment "dcos web-1 eth0" }',
+      'create element ip t services { 10.0.0.1 . tcp . 80 comment "dcos web-1 eth0" }',
+      'create element ip t hosts { fd01::1 comment "dcos web-1 eth0" }',
     ]);
   });
 
@@ -40,7 +52,7 @@ describe("firewall commands", () => {
       held("10.0.0.3", "net-25", "a"),
     ];
     const existingChains = ["base", "net-24", "net-24.plain", "net-25", "net-25.0f", "net-25.0f-1"];
-    expect(planRemoval(TABLE, elements, existingChains, ({ comment }) => comment === "a")).to.deep.equal({
+    expect(describeRemoval(TABLE, elements, existingChains, ({ comment }) => comment === "a")).to.deep.equal({
       commands: [
         "delete element ip t m { 10.0.0.1 }",
         "delete element ip t m { 10.0.0.3 }",
@@ -53,8 +65,8 @@ describe("firewall commands", () => {
 
   it("delete a table that is or becomes empty", () => {
     const gone = { commands: ["delete table ip t"], remainingChains: undefined };
-    expect(planRemoval(TABLE, [held("10.0.0.1", "net-24", "a")], ["net-24"], () => true)).to.deep.equal(gone);
-    expect(planRemoval(TABLE, [], [], () => true)).to.deep.equal(gone);
+    expect(describeRemoval(TABLE, [held("10.0.0.1", "net-24", "a")], ["net-24"], () => true)).to.deep.equal(gone);
+    expect(describeRemoval(TABLE, [], [], () => true)).to.deep.equal(gone);
   });
 
   it("match stale elements only on the exact network", () => {

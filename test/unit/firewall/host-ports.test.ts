@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { recordChain } from "../../../firewall/commands.ts";
 import { flushFlowsAfterRestore, flushUdpFlows } from "../../../firewall/flows.ts";
 import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
 import type { RestorePlan } from "../../../firewall/restore-plan.ts";
@@ -68,7 +69,11 @@ describe("flushing UDP flows", () => {
     const kernel = openFake();
     for (const each of [...kept, { ...flow(UDP, "192.0.2.50", 7000), source: parseIp("9.0.0.2") }])
       kernel.addFlow(each);
-    flushFlowsAfterRestore(kernel, table, { chains, restored: elements, removed: [] } as unknown as RestorePlan);
+    flushFlowsAfterRestore(kernel, table, {
+      chains: chains.map(recordChain),
+      restored: elements,
+      removed: [],
+    } as unknown as RestorePlan);
     expect(kernel.conntrack.list(4)).to.deep.equal(kept);
   });
 

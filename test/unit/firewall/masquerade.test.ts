@@ -16,15 +16,15 @@ function entries(excludes: readonly string[] = [], addresses: readonly string[] 
 
 /** Returns the commands for a table with the given existing chains. */
 function commands(excludes: readonly string[], present: readonly string[] | undefined, addresses?: readonly string[]) {
-  return entries(excludes, addresses).flatMap((entry) => buildAddCommands(entry, present));
+  return entries(excludes, addresses).flatMap((entry) => buildAddCommands(entry, present).map(String));
 }
 
 describe("the masquerade commands", () => {
   it("create the table, chain and element for the first container", () => {
     expect(commands([], undefined)).to.deep.equal([
       "add table ip dcos_masquerade",
-      "add map ip dcos_masquerade containers { type ipv4_addr : verdict; }",
-      "add chain ip dcos_masquerade postrouting { type nat hook postrouting priority 100; }",
+      "add map ip dcos_masquerade containers { type ipv4_addr : verdict ; }",
+      "add chain ip dcos_masquerade postrouting { type nat hook postrouting priority 100 ; policy accept ; }",
       "add rule ip dcos_masquerade postrouting ip saddr vmap @containers",
       `add chain ip dcos_masquerade ${CHAIN}`,
       `flush chain ip dcos_masquerade ${CHAIN}`,

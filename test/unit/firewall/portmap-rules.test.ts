@@ -23,7 +23,7 @@ function entries(mappings: readonly Mapping[], changes: Partial<HostPortsRequest
 /** Returns the commands for an additional container, without table setup or table names. */
 function commands(mappings: readonly Mapping[], changes: Partial<HostPortsRequest> = {}): string[] {
   return entries(mappings, changes)
-    .flatMap((entry) => buildAddCommands(entry, []))
+    .flatMap((entry) => buildAddCommands(entry, []).map(String))
     .map((line) => line.replace(" dcos_host_ports", "").replace(/^(\w+ \w+) ip /, "$1 "));
 }
 
@@ -32,16 +32,16 @@ const COMMENT = 'comment "dcos web-1 eth0"';
 describe("the host port commands", () => {
   it("create the whole table with its first element", () => {
     const [generated] = entries([HTTP]);
-    const all = generated === undefined ? [] : buildAddCommands(generated, undefined);
+    const all = generated === undefined ? [] : buildAddCommands(generated, undefined).map(String);
     const table = all.slice(0, all.length - commands([HTTP]).length);
     expect(table.map((line) => line.replace("ip dcos_host_ports", "@"))).to.deep.equal([
       "add table @",
-      "add map @ ports { type inet_proto . inet_service : ipv4_addr . inet_service; }",
-      "add map @ bound { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service; }",
-      "add map @ hairpins { type ipv4_addr . inet_proto . inet_service : verdict; }",
-      "add map @ conditions { type inet_proto . inet_service : verdict; }",
-      "add map @ bound_conditions { type ipv4_addr . inet_proto . inet_service : verdict; }",
-      "add set @ own { type ipv4_addr . inet_proto . inet_service; }",
+      "add map @ ports { type inet_proto . inet_service : ipv4_addr . inet_service ; }",
+      "add map @ bound { type ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service ; }",
+      "add map @ hairpins { type ipv4_addr . inet_proto . inet_service : verdict ; }",
+      "add map @ conditions { type inet_proto . inet_service : verdict ; }",
+      "add map @ bound_conditions { type ipv4_addr . inet_proto . inet_service : verdict ; }",
+      "add set @ own { type ipv4_addr . inet_proto . inet_service ; }",
       "add chain @ translate",
       "add rule @ translate dnat ip to ip daddr . meta l4proto . th dport map @bound",
       "add rule @ translate dnat ip to meta l4proto . th dport map @ports",
@@ -49,16 +49,16 @@ describe("the host port commands", () => {
       "add rule @ host_ports ip daddr . meta l4proto . th dport vmap @bound_conditions",
       "add rule @ host_ports meta l4proto . th dport vmap @conditions",
       "add rule @ host_ports goto translate",
-      "add chain @ prerouting { type nat hook prerouting priority -100; }",
+      "add chain @ prerouting { type nat hook prerouting priority -100 ; policy accept ; }",
       "add rule @ prerouting fib daddr type local goto host_ports",
-      "add chain @ output { type nat hook output priority -100; }",
+      "add chain @ output { type nat hook output priority -100 ; policy accept ; }",
       "add rule @ output fib daddr type local goto host_ports",
-      "add chain @ postrouting { type nat hook postrouting priority 99; }",
+      "add chain @ postrouting { type nat hook postrouting priority 99 ; policy accept ; }",
       "add rule @ postrouting ct status dnat ip daddr . meta l4proto . th dport vmap @hairpins",
-      "add chain @ guard { type filter hook prerouting priority -300; }",
+      "add chain @ guard { type filter hook prerouting priority -300 ; policy accept ; }",
       'add rule @ guard iifname != "lo" ip daddr 127.0.0.0/8 drop',
     ]);
-    expect(HOST_PORTS[6].chains.map(({ name }) => name)).to.not.include("guard");
+    expect(HOST_PORTS[6].listChains().map(({ name }) => name)).to.not.include("guard");
   });
 
   it("map a wildcard port in the container's address family", () => {

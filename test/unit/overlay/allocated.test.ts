@@ -42,7 +42,7 @@ describe("the allocated parts of an overlay", () => {
           routes: routed.map((dst) => ({ dst: parsePrefix(dst), dev: "eth0" })),
         },
         false,
-      );
+      ).map(String);
 
     it("exempt allocated subnets and destinations with their own route", () => {
       expect(commands("9.0.0.0/23", "0.0.0.0/0", "9.7.0.0/16").at(-1)).to.include(
@@ -52,7 +52,9 @@ describe("the allocated parts of an overlay", () => {
 
     it("can keep the source address of containers in the tunnel", () => {
       const input = { cluster: clusterWith("9.0.0.0/24", "9.0.1.0/24"), node: "n1", routes: [] };
-      expect(buildEgressCommands({ ...input, claimed: [parsePrefix("9.0.0.0/8")] }, true)).to.include.members([
+      expect(
+        buildEgressCommands({ ...input, claimed: [parsePrefix("9.0.0.0/8")] }, true).map(String),
+      ).to.include.members([
         "add rule inet dcos_egress tunnel ip saddr { 9.0.1.0/24 } snat ip to ip saddr",
         'add rule inet dcos_egress postrouting oifname "vtep1024" goto tunnel',
       ]);

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
+import type { Command } from "../../../kernel/packet-path/rules/syntax.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { buildIsolationCommands, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -17,7 +18,8 @@ function overlay(index: number, isolated: boolean): Overlay {
 
 const TUNNELS = ["vtep1024"];
 
-const rules = (commands: readonly string[]) => commands.filter((command) => command.startsWith("add rule"));
+const rules = (commands: readonly Command[]) =>
+  commands.map(String).filter((command) => command.startsWith("add rule"));
 
 describe("isolation", () => {
   it("needs no table when no overlay is isolated", () => {
@@ -53,7 +55,7 @@ describe("isolation", () => {
   it("replaces or removes the table whether or not it exists", () => {
     const { nftables } = openFake();
     const commands = buildIsolationCommands([overlay(1, true)], TUNNELS, []);
-    const put = (contents: readonly string[]) => new ManagedTable(nftables, ISOLATION_TABLE).put(contents);
+    const put = (contents: readonly Command[]) => new ManagedTable(nftables, ISOLATION_TABLE).put(contents);
     put(commands);
     const first = nftables.table("inet", ISOLATION_TABLE);
     put(commands);

@@ -6,7 +6,7 @@ import { restoreTunnel } from "../../../overlay/release.ts";
 import { OWNER_ALIAS } from "../../../overlay/table.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 
-function rule(subnet: string, priority = RULE_PRIORITIES.overlay, table = AGENT_TABLE): Rule {
+function rule(subnet: string, priority: number = RULE_PRIORITIES.overlay, table = AGENT_TABLE): Rule {
   const from = parsePrefix(subnet);
   return { family: from.ip.family, from, table, priority };
 }

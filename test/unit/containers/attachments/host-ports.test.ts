@@ -8,7 +8,7 @@ import {
   HOST_PORTS,
   type PortMapping,
 } from "../../../../firewall/portmap-rules.ts";
-import { FirewallRecords } from "../../../../firewall/records.ts";
+import { FirewallRecords, recordEntry } from "../../../../firewall/records.ts";
 import type { NodeState } from "../../../../gossip/state.ts";
 import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
@@ -50,7 +50,7 @@ function start(previousState?: NodeState) {
   const forward = (mappings: readonly PortMapping[], prefixes = [`${ADDRESS}/25`, `${ADDRESS6}/80`]): void => {
     const owner = { network: "dcos", containerId: "web", ifname: "eth0" };
     const request = { owner, addresses: prefixes.map(parsePrefix), mappings, ...DEFAULT_NAT_OPTIONS };
-    for (const entry of buildHostPortEntries(request)) records.write(entry.table, OWNER, entry);
+    for (const entry of buildHostPortEntries(request)) records.write(entry.table, OWNER, recordEntry(entry));
     publisher.update(LEASED);
   };
   const addContainer = (): void => {

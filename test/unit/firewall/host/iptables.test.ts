@@ -31,7 +31,7 @@ const jumps = (...targets: string[]) =>
 describe("exceptions to an iptables DROP policy", () => {
   const opening = (links: string[]) => ({ links, ports: [{ protocol: "udp", port: 64000 } as const], uplinks: [] });
   const forward = (text: string, rules = jumps("DOCKER-USER"), links = ["d-dcos"]) =>
-    buildIptablesCommands("ip", "FORWARD", { listing: text, rules }, opening(links));
+    buildIptablesCommands("ip", "FORWARD", { listing: text, rules }, opening(links)).map(String);
 
   it("are appended to FORWARD for managed bridges only", () => {
     expect(forward(listing("FORWARD", "drop"))).to.deep.equal([
@@ -44,7 +44,9 @@ describe("exceptions to an iptables DROP policy", () => {
   it("allow managed links and cluster ports in INPUT", () => {
     const rules = jumps("ufw-before-input");
     expect(
-      buildIptablesCommands("ip", "INPUT", { listing: listing("INPUT", "drop"), rules }, opening(["m-dcos"])),
+      buildIptablesCommands("ip", "INPUT", { listing: listing("INPUT", "drop"), rules }, opening(["m-dcos"])).map(
+        String,
+      ),
     ).to.deep.equal([
       "add chain ip filter DCOS-NET-INPUT",
       "flush chain ip filter DCOS-NET-INPUT",

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import type { Message, Netlink, Request } from "../../../../kernel/netlink/netlink.ts";
 import { dumpUntilStable, readElements } from "../../../../kernel/nft/dump.ts";
-import { parseFieldTypes } from "../../../../kernel/nft/fields.ts";
+import { FIELD_TYPES } from "../../../../kernel/nft/fields.ts";
 
-const KEY = parseFieldTypes("ipv4_addr") ?? [];
+const KEY = [FIELD_TYPES.ipv4_addr];
 
 function attribute(type: number, payload: readonly number[]): number[] {
   return [4 + payload.length, 0, type, 0, ...payload];

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import type { Event, Grant, NodeState, Path, State } from "../../../../support/combination/draw.ts";
 import { isAllowed, mayEnd, suspendsMasquerading } from "../../../../support/combination/model.ts";
+import { hasProtectedTables } from "../../../../support/kernel/release.ts";
 
 const SWITCHES = { flow_cache: "off", direct_routing: "off", traffic_counters: "off" };
 const NODE: NodeState = { dataPlane: "nftables", firewall: "none", switches: SWITCHES };
@@ -17,6 +18,13 @@ describe("the combination test's expectations for a node's second address", () =
   it("lets a conntrack flush on the client's node end only a masqueraded flow", () => {
     expect(listEnding({ type: "flush conntrack", node: 1 }, OFF)).to.deep.equal([SECOND]);
     expect(listEnding({ type: "flush conntrack", node: 1 }, PREFERRED)).to.deep.equal([]);
+  });
+
+  it("lets a firewall reload end a translated flow only on a node without protected tables", () => {
+    const reload = (node: 1 | 2): Event => ({ type: "reload firewall", node });
+    expect(listEnding(reload(1), OFF)).to.deep.equal([SECOND]);
+    expect(listEnding(reload(2), OFF)).to.deep.equal([FIRST, SECOND, FROM_OUTSIDE]);
+    expect(listEnding(reload(1), { ...OFF, isIsolated: true })).to.deep.equal(hasProtectedTables() ? [] : [SECOND]);
   });
 
   it("lets a change of the encryption mode end a flow only if its source address changes", () => {
