@@ -5,6 +5,7 @@ import { cliPage } from "./cli-page.ts";
 import { findingsPage } from "./findings-page.ts";
 import { l7CompatibilityPage } from "./l7-compatibility-page.ts";
 import { metricsPage } from "./metrics-page.ts";
+import { PACKET_PATH_PAGE, packetPathPage } from "./packet-path-page.ts";
 import { settingsPage } from "./settings-page.ts";
 
 /** The manual pages that `make docs` generates from the source, by path. */
@@ -15,6 +16,7 @@ export const GENERATED_PAGES: Readonly<Record<string, () => string>> = {
   "docs/reference/settings.md": settingsPage,
   "docs/reference/api.md": apiPage,
   "docs/reference/metrics.md": metricsPage,
+  [PACKET_PATH_PAGE]: packetPathPage,
 };
 
 if (import.meta.main) {
