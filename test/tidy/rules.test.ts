@@ -20,6 +20,11 @@ const lines = (count: number): string => "x\n".repeat(count);
 
 const CASES: readonly Case[] = [
   {
+    rule: "only the packet path defines priorities, marks, routing tables and nft syntax",
+    bad: { "overlay/a.ts": "const PRIORITY = 95;\n" },
+    good: { "kernel/packet-path/a.ts": "const PRIORITY = 95;\n" },
+  },
+  {
     rule: "directories import only their allowed dependencies",
     bad: { "agent/a.ts": useType("../dns/b.ts") },
     good: { "dns/agent/b.ts": use("../../agent/a.ts") },

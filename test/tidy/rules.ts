@@ -12,6 +12,7 @@ import {
   isApplication,
   isShipped,
 } from "./layers.ts";
+import { checkPacketPath } from "./packet-path.ts";
 import { mustBeRepeatable, UNREPEATABLE } from "./repeatable.ts";
 import { type Import, importsOf, resolve, type SourceFile, topDirectory, withoutComments } from "./source.ts";
 
@@ -132,6 +133,7 @@ export const RULES: readonly Rule[] = [
   { name: "the agent names no feature", check: checkAgentNames },
   { name: "features run periodic work on their own clock", check: checkFeatureClocks },
   { name: "features read containers from the inventory", check: checkInventoryReaders },
+  { name: "only the packet path defines priorities, marks, routing tables and nft syntax", check: checkPacketPath },
   { name: "only the scheduler reads the rest state", check: restReaders },
   {
     name: "Node.js and npm imports outside application directories are allowlisted",
