@@ -8,8 +8,8 @@ import { buildExemption } from "./masquerade.ts";
 import { buildDeviceExclusion, buildHairpinRule, TRANSLATE_CHAIN } from "./portmap-rules.ts";
 
 /**
- * Rebuilds a chain from its record, so that a host without libnftables can restore it. Each form of rule has at most one
- * operand, so the rule is the candidate that has the same text. Any other rule needed libnftables from the start.
+ * Rebuilds a chain from its record, so that a host without libnftables can restore it. Each form of rule has at most
+ * one operand, so the rule is the candidate that has the same text. Any other rule needed libnftables from the start.
  */
 export function reviveChain(chain: RecordedChain): FirewallChain {
   const revive = (text: string): Rule =>

@@ -10,6 +10,9 @@ const UNCONVERTED: readonly string[] = ["overlay/flow-cache/", "l4lb/fence.ts"];
 
 /** Zero stands for no mark and for the default metric. */
 const NUMBER = String.raw`-?(?!0\b)\d\w*`;
+const NFT_ACTION = "(?:add|create|insert|replace|delete|flush) (?:table|chain|rule|set|map|element)";
+/** A family, or a template's placeholder for one. */
+const NFT_FAMILY = String.raw`(?:inet|ip6?|bridge|netdev|arp|\$\{[^}]*\})`;
 const FORBIDDEN: readonly (readonly [what: string, pattern: RegExp])[] = [
   ["a hook priority", /\bhook \S+ (?:device \S+ )?priority\b|\bas Hook\b/],
   ["a priority", new RegExp(String.raw`\bconst \w*PRIORITY = ${NUMBER}|(?<!"SRV", )\bpriority(?::| [=!]==) ${NUMBER}`)],
@@ -21,10 +24,7 @@ const FORBIDDEN: readonly (readonly [what: string, pattern: RegExp])[] = [
     "a routing table number",
     new RegExp(String.raw`\bconst (?!MAX_)(?:\w+_)?TABLE = ${NUMBER}|\btable(?::| [=!]==) ${NUMBER}`),
   ],
-  [
-    "an nft command",
-    /["`](?:add|create|insert|replace|delete|flush) (?:table|chain|rule|set|map|element) (?:(?:inet|ip6?|bridge|netdev|arp) |\$\{[^}]*\} )/,
-  ],
+  ["an nft command", new RegExp(`["\`]${NFT_ACTION} ${NFT_FAMILY} `)],
   ["a call that accepts nft syntax", /\b(?:nft|nftables)\.run\(/],
 ];
 

@@ -20,8 +20,8 @@ import {
 import { IFNAME_BYTES } from "../../nft/fields.ts";
 import { type DirectField, directField, type FieldEncoding, loadMeta, type Operand, textField } from "./syntax.ts";
 
-// The fields that the CNI plugins' rules need, and the factories of all fields. The plugins load this file at each call,
-// so the agent's own fields are in agent-fields.ts. Constants are from linux/netfilter/nf_tables.h.
+// The fields that the CNI plugins' rules need, and the factories of all fields. The plugins load this file at each
+// call, so the agent's own fields are in agent-fields.ts. Constants are from linux/netfilter/nf_tables.h.
 
 type Load = FieldEncoding<never>["load"];
 export type Address = Ip | Prefix;
