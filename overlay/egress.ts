@@ -1,10 +1,13 @@
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
+import { type Cluster, vtepName } from "../cluster/networks/cluster.ts";
 import { findProjectBroadcast, listRanges } from "../cluster/networks/ranges.ts";
+import { bridgeName } from "../cluster/networks/subnet.ts";
+import { SOURCE_PORT } from "../kernel/packet-path/rules/agent-fields.ts";
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
-import { translate } from "../kernel/packet-path/rules/agent-statements.ts";
+import { isAtLeast, isLinkPair, translate, translateSourcePort } from "../kernel/packet-path/rules/agent-statements.ts";
 import { buildChain } from "../kernel/packet-path/rules/commands.ts";
-import { DESTINATION, OUTPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
-import { accept, goto, is, isAnyOf, isNoneOf, masquerade } from "../kernel/packet-path/rules/statements.ts";
+import { DESTINATION, OUTPUT_LINK, PROTOCOL, SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import { accept, goto, hasStatus, is, isAnyOf, isNoneOf, jump, masquerade } from "../kernel/packet-path/rules/statements.ts";
 import type { Command, Rule, Table } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, hostPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/net/address-runs.ts";
@@ -13,6 +16,16 @@ import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 
 export const EGRESS_TABLE = "dcos_egress";
+
+/** The start of the default net.ipv4.ip_local_port_range, which each container has for itself. */
+export const FIRST_CLIENT_PORT = 32_768;
+const FIRST_UNPRIVILEGED_PORT = 1024;
+const TABLE: Table = { family: "inet", name: EGRESS_TABLE };
+
+export interface EgressOptions {
+  readonly keepsSource: boolean;
+  readonly hasShortcut: boolean;
+}
 
 type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed">;
 
@@ -26,7 +39,7 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  * With `keepsSource`, containers also keep their address when they connect to another node through the tunnel. That
  * node would otherwise take them for this node, which its policies may admit.
  */
-export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, keepsSource: boolean): Command[] {
+export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, { keepsSource, hasShortcut }: EgressOptions): Command[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
   const self = cluster.nodes.find(({ name }) => name === node);
   const subnets = [...(self?.subnets.values() ?? [])];
@@ -50,13 +63,38 @@ export function buildEgressCommands({ cluster, node, claimed, routes }: EgressIn
   // The canary checks the containers' masquerading with a connection to another node.
   const canary = tunneled.length > 0 && self !== undefined ? placeCanary(cluster, self)?.v4 : undefined;
   if (canary !== undefined) tunneled.unshift([is(SOURCE[4], canary), accept]);
-  if (rules.length + tunneled.length === 0) return [];
-  const table: Table = { family: "inet", name: EGRESS_TABLE };
+  const ports = hasShortcut ? buildPortRules(cluster) : undefined;
+  if (rules.length + tunneled.length === 0 && ports === undefined) return [];
   const toTunnel = listTunnelDevices(cluster.vni).map((name) => [is(OUTPUT_LINK, name), goto("tunnel")]);
   return [
-    ...buildChain(table, "tunnel", tunneled),
-    ...buildChain(table, "postrouting", [...toTunnel, ...rules], HOOKS.egress.postrouting),
+    ...buildChain(TABLE, "tunnel", tunneled),
+    ...(ports?.chain ?? []),
+    ...buildChain(TABLE, "postrouting", [...(ports?.entry ?? []), ...toTunnel, ...rules], HOOKS.egress.postrouting),
   ];
+}
+
+/**
+ * NAT avoids only the tuples that conntrack knows, and the shortcut's connections are not among them. A connection that
+ * reaches its own network through a virtual IP or a host port therefore gets a source port below those of clients.
+ * Within one bridge, such a connection is masqueraded anyway.
+ */
+function buildPortRules({ overlays, vni }: Cluster): { chain: Command[]; entry: Rule[] } | undefined {
+  if (overlays.length === 0) return undefined;
+  const pairs = overlays.flatMap(({ name }) => {
+    const links = [bridgeName("m", name), bridgeName("d", name), vtepName(vni)];
+    return links.flatMap((from) => links.filter((to) => to !== from).map((to) => [from, to] as const));
+  });
+  // A set of address pairs would need Linux 5.6.
+  const rules = listRanges(overlays).flatMap((range): Rule[] => {
+    const { family } = range.ip;
+    const isWithin = [is(SOURCE[family], range), is(DESTINATION[family], range)];
+    const lowerPort = translateSourcePort(family, FIRST_UNPRIVILEGED_PORT, FIRST_CLIENT_PORT - 1);
+    return (["tcp", "udp"] as const).map((protocol) => [...isWithin, is(PROTOCOL, protocol), lowerPort]);
+  });
+  return {
+    chain: buildChain(TABLE, "ports", rules),
+    entry: [[hasStatus("dnat"), isAtLeast(SOURCE_PORT, FIRST_CLIENT_PORT), isLinkPair(pairs), jump("ports")]],
+  };
 }
 
 function mergeFamily(prefixes: readonly Prefix[], family: Family): Prefix[] {

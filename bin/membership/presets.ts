@@ -17,6 +17,7 @@ const COMMON = {
   dns_reverse_name: "instance",
   lan_access: "closed",
   l7_forwarded_headers: "trusted",
+  shortcut: "on",
 } as const;
 
 /** The values of `init --preset`. A preset only writes ordinary settings, and its name is not stored. */

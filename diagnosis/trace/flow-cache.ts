@@ -4,10 +4,10 @@ import { formatFlowCacheReport } from "../../overlay/flow-cache/report.ts";
 import type { TraceContext } from "./context.ts";
 import type { TraceOrigin } from "./origin.ts";
 
-/** A probe is a new connection, so it never takes the path of a cached connection, and a capture releases all peers. */
+/** A probe is a new connection, so it never takes the path of a cached connection, and a capture pauses the shortcut. */
 export function noteFlowCache({ files }: App, { hasAgent, config }: TraceContext, origin: TraceOrigin): string[] {
   const cache = hasAgent && origin.isContainer ? readStatus(files, config.run_dir)?.flowCache : undefined;
-  if (cache?.state !== "active") return [];
+  if (cache === undefined || cache.connections === 0) return [];
   return [
     `the probes do not test the flow cache (${formatFlowCacheReport(cache)}); to rule it out, set flow_cache to off`,
   ];

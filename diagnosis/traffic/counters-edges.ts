@@ -1,8 +1,8 @@
 import { formatIp, ipFromBytes } from "../../lib/address.ts";
 import { fromHex } from "../../lib/formats/bytes.ts";
-import type { Edge } from "../../lib/net/edge.ts";
+import type { Edge, EdgeCounts } from "../../lib/net/edge.ts";
 import type { CounterDelta } from "./counters-baseline.ts";
-import { type EdgeCounts, type EdgeTraffic, NO_COUNTS } from "./edge.ts";
+import { type EdgeTraffic, NO_COUNTS } from "./edge.ts";
 import { type CounterKind, KINDS, PROTOCOLS, SAMPLING_RATES } from "./table.ts";
 
 /** The length of a padded port or of the kind field, in hexadecimal digits. */

@@ -1,4 +1,4 @@
-import type { Edge } from "../../lib/net/edge.ts";
+import type { Edge, EdgeCounts } from "../../lib/net/edge.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 import {
   addEdgeCounts,
@@ -49,14 +49,13 @@ export class TrafficFeed {
     this.#activeEdges = 0;
   }
 
-  /** Adds bytes that bypassed the kernel's counters to the next reading. */
-  addBytes(edge: Edge, sentBytes: number, receivedBytes: number): void {
+  /** Adds traffic that bypassed the kernel's counters to the next reading. */
+  addCounts(edge: Edge, counts: Partial<EdgeCounts>): void {
     if (this.#status.state !== "on") return;
     const key = edgeKey(edge);
     if (!this.#bypassed.has(key) && this.#bypassed.size >= MAX_COUNTERS) return;
     const sum = this.#bypassed.getOrInsertComputed(key, () => ({ ...edge, ...NO_COUNTS }));
-    sum.sentBytes += sentBytes;
-    sum.receivedBytes += receivedBytes;
+    addEdgeCounts(sum, { ...NO_COUNTS, ...counts });
   }
 
   /** Never rejects. */

@@ -1,17 +1,4 @@
-import type { Edge } from "../../lib/net/edge.ts";
-
-export interface EdgeCounts {
-  /** New TCP connections or UDP flows. */
-  readonly attempts: number;
-  /** TCP connections that the server accepted, or UDP flows that received a reply. */
-  readonly accepted: number;
-  /** TCP attempts that were answered with a reset. An attempt that is neither accepted nor reset had no answer. */
-  readonly resets: number;
-  /** Bytes from the client, including IP headers. Packets are sampled, so this is an estimate. */
-  readonly sentBytes: number;
-  /** Bytes to the client, estimated in the same way. */
-  readonly receivedBytes: number;
-}
+import type { Edge, EdgeCounts } from "../../lib/net/edge.ts";
 
 export type EdgeTraffic = Edge & EdgeCounts;
 

@@ -1,4 +1,4 @@
-import type { EdgeCounts } from "./edge.ts";
+import type { EdgeCounts } from "../../lib/net/edge.ts";
 import { addEdgeCounts, NO_COUNTS } from "./edge.ts";
 import { pairKey, zeroCounts } from "./pairs.ts";
 import type { Pair, PairTraffic } from "./report.ts";

@@ -44,11 +44,14 @@ const HELPER = {
   csum_update: 40,
   get_socket_cookie: 46,
   skb_adjust_room: 50,
+  fib_lookup: 69,
   probe_read_kernel: 113,
   get_netns_cookie: 122,
   ringbuf_output: 130,
   csum_level: 135,
+  redirect_neigh: 152,
   ktime_get_coarse_ns: 160,
+  check_mtu: 163,
   snprintf: 165,
   set_retval: 187,
 } as const;
@@ -77,6 +80,15 @@ const EXIT = 0x90;
 /** In the source register field of a 64-bit load, marks the immediate as a map file descriptor. */
 const PSEUDO_MAP_FD = 1;
 const PSEUDO_MAP_VALUE = 2;
+/** In the source register field of a call, marks the immediate as a BTF ID. */
+const PSEUDO_KFUNC_CALL = 2;
+
+/** A function that the kernel exports to programs by name (kfunc). */
+export interface KernelFunction {
+  readonly id: number;
+  /** True if the function is in the module that `ProgramSpec.module` names. */
+  readonly isInModule: boolean;
+}
 
 interface Instruction {
   readonly code: number;
@@ -188,10 +200,12 @@ export class BpfAssembler {
   }
 
   /**
-   * Calls a kernel helper function with the arguments in r1 to r5. The call overwrites those registers. The result is
+   * Calls a helper or a kernel function with the arguments in r1 to r5. The call overwrites those registers. The result is
    * in r0.
    */
-  call(helper: Helper): this {
+  call(helper: Helper | KernelFunction): this {
+    if (typeof helper === "object")
+      return this.#emit(JMP | CALL, 0, PSEUDO_KFUNC_CALL, Number(helper.isInModule), helper.id);
     return this.#emit(JMP | CALL, 0, 0, 0, HELPER[helper]);
   }
 

@@ -1,6 +1,10 @@
 import { NetError } from "../../lib/error.ts";
 import { fromCString } from "../../lib/formats/bytes.ts";
 
+export const BTF_DIRECTORY = "/sys/kernel/btf";
+export const KERNEL_BTF = `${BTF_DIRECTORY}/vmlinux`;
+export const MAX_BTF_BYTES = 32 << 20;
+
 /** Constants from linux/btf.h. */
 const MAGIC = 0xeb9f;
 const TYPE_BYTES = 12;
@@ -8,6 +12,7 @@ const MEMBER_BYTES = 12;
 const STRUCT = 4;
 const UNION = 5;
 const ENUM = 6;
+const FUNCTION = 12;
 /** Typedefs and qualifiers, which refer to another type. */
 const ALIASES = [8, 9, 10, 11, 18];
 const LAST_KIND = 19;
@@ -25,24 +30,34 @@ export class Btf {
   /** The position of each type by ID. ID 0 is `void`. */
   readonly #positions: number[] = [0];
   readonly #named = new Map<string, number>();
+  readonly #functions = new Map<string, number>();
+  readonly #base: Btf | undefined;
 
-  private constructor(bytes: Uint8Array) {
+  private constructor(bytes: Uint8Array, base: Btf | undefined) {
     this.#bytes = bytes;
+    this.#base = base;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     if (bytes.length < 24 || this.#view.getUint16(0, true) !== MAGIC) throw btfError("the format is unknown");
     this.#strings = this.#u32(4) + this.#u32(16);
   }
 
-  /** Indexes the types in small steps. Only the structs and enums in `names` can be looked up later. */
-  static *parse(bytes: Uint8Array, names: readonly string[]): Generator<void, Btf> {
-    const btf = new Btf(bytes);
+  /**
+   * Indexes the types in small steps. Only the structs, enums and functions in `names` can be looked up later. A module
+   * continues the IDs and the strings of its `base`, and supports only {@link functionId}.
+   */
+  static *parse(bytes: Uint8Array, names: readonly string[], base?: Btf): Generator<void, Btf> {
+    const btf = new Btf(bytes, base);
+    const firstId = base === undefined ? 0 : base.#positions.length - 1;
     const start = btf.#u32(4) + btf.#u32(8);
     const end = start + btf.#u32(12);
     for (let at = start; at < end; ) {
       const [kind, count] = [btf.#kind(at), btf.#count(at)];
       if (kind > LAST_KIND) throw btfError(`type kind ${kind} is unknown`);
-      const name = kind === STRUCT || kind === ENUM ? btf.#name(at) : "";
-      if (names.includes(name) && !btf.#named.has(name)) btf.#named.set(name, at);
+      const name = kind === STRUCT || kind === ENUM || kind === FUNCTION ? btf.#name(at) : "";
+      if (names.includes(name)) {
+        if (kind === FUNCTION) btf.#functions.set(name, firstId + btf.#positions.length);
+        else if (!btf.#named.has(name)) btf.#named.set(name, at);
+      }
       if (btf.#positions.push(at) % TYPES_PER_STEP === 0) yield;
       at += TYPE_BYTES + (FIXED_BYTES[kind] ?? 0) + count * (ENTRY_BYTES[kind] ?? 0);
     }
@@ -60,6 +75,10 @@ export class Btf {
       at = member.type;
     }
     return offset;
+  }
+
+  functionId(name: string): number | undefined {
+    return this.#functions.get(name);
   }
 
   /** Returns an enum's names by value, or undefined if the enum does not exist. */
@@ -98,7 +117,13 @@ export class Btf {
   }
 
   #name(at: number): string {
-    const start = this.#strings + this.#u32(at);
+    return this.#string(this.#u32(at));
+  }
+
+  #string(offset: number): string {
+    const baseBytes = this.#base === undefined ? 0 : this.#base.#u32(20);
+    if (this.#base !== undefined && offset < baseBytes) return this.#base.#string(offset);
+    const start = this.#strings + offset - baseBytes;
     return fromCString(this.#bytes.subarray(start, start + MAX_NAME_BYTES));
   }
 

@@ -20,7 +20,9 @@ const COMMAND = {
   objectInfo: 15,
   programQuery: 16,
   rawTracepointOpen: 17,
+  btfById: 19,
   mapFreeze: 22,
+  btfNextId: 23,
   mapLookupBatch: 24,
   mapUpdateBatch: 26,
   mapDeleteBatch: 27,
@@ -37,7 +39,7 @@ export const BPF_NAME_MAX = 15;
 const ENOENT = 2;
 
 /** Size of the part of union bpf_attr that dcos-net uses. The kernel treats the rest as zero. */
-const ATTRIBUTE_BYTES = 80;
+const ATTRIBUTE_BYTES = 128;
 
 /** Fields of union bpf_attr, keyed by offset. Pointers are plain numbers, so the caller must keep the buffers alive. */
 export interface BpfFields {

@@ -9,6 +9,7 @@ import { DIRECTIONS, type Direction, type LinkId } from "./clsact.ts";
 /** BPF_TCX_INGRESS and BPF_TCX_EGRESS, and BPF_F_BEFORE, which attaches ahead of other programs (linux/bpf.h). */
 const ATTACH_TYPE = { ingress: 46, egress: 47 } as const;
 const BPF_F_BEFORE = 8;
+const BPF_F_REPLACE = 4;
 /** The kernel's limit for one link and direction. */
 const MAX_PROGRAMS = 64;
 
@@ -42,18 +43,35 @@ export function attachTcx(hook: TcxHook, descriptor: number, position: "first" |
   change(hook, "programAttach", descriptor, position === "first" ? BPF_F_BEFORE : 0);
 }
 
+/** Unlike an attachment and a detachment, a replacement leaves no gap and does not wait for the kernel's readers. */
+export function replaceTcx(hook: TcxHook, id: number, descriptor: number): void {
+  withProgram(hook, id, (previous) => change(hook, "programAttach", descriptor, BPF_F_REPLACE, previous));
+}
+
 export function detachTcx(hook: TcxHook, id: number): void {
+  withProgram(hook, id, (descriptor) => change(hook, "programDetach", descriptor, 0));
+}
+
+function withProgram(hook: TcxHook, id: number, action: (descriptor: number) => void): void {
   const descriptor = bpf(describeChange(hook), "programById", encodeBpfAttribute({ u32: { 0: id } }));
   try {
-    change(hook, "programDetach", descriptor, 0);
+    action(descriptor);
   } finally {
     closeProgram(descriptor);
   }
 }
 
-function change(hook: TcxHook, command: "programAttach" | "programDetach", descriptor: number, flags: number): void {
+function change(
+  hook: TcxHook,
+  command: "programAttach" | "programDetach",
+  descriptor: number,
+  flags: number,
+  replaced = 0,
+): void {
   const { kernel, link, direction } = hook;
-  const attribute = encodeBpfAttribute({ u32: { 0: link.index, 4: descriptor, 8: ATTACH_TYPE[direction], 12: flags } });
+  const attribute = encodeBpfAttribute({
+    u32: { 0: link.index, 4: descriptor, 8: ATTACH_TYPE[direction], 12: flags, 16: replaced },
+  });
   kernel.enter(() => bpf(describeChange(hook), command, attribute));
 }
 

@@ -9,17 +9,17 @@ import { AF } from "./address.ts";
 const RTM_NEWRULE = 32;
 const RTM_DELRULE = 33;
 const RTM_GETRULE = 34;
-const FRA_DST = 1;
-const FRA_SRC = 2;
+export const FRA_DST = 1;
+export const FRA_SRC = 2;
 const FRA_IIFNAME = 3;
 const FRA_PRIORITY = 6;
 const FRA_TABLE = 15;
 const FRA_PROTOCOL = 21;
-const FRA_IP_PROTO = 22;
+export const FRA_IP_PROTO = 22;
 const FRA_DPORT_RANGE = 24;
 const IP_PROTOCOL = { tcp: 6, udp: 17 } as const;
 const FR_ACT_TO_TBL = 1;
-const FIB_RULE_HEADER_LENGTH = 12;
+export const FIB_RULE_HEADER_LENGTH = 12;
 
 /** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
 export function encodeRuleMessage(

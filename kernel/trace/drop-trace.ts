@@ -1,6 +1,6 @@
 import { NetError } from "../../lib/error.ts";
 import { cString, fromCString } from "../../lib/formats/bytes.ts";
-import { Btf } from "../bpf/btf.ts";
+import { Btf, KERNEL_BTF } from "../bpf/btf.ts";
 import { BpfMap } from "../bpf/map.ts";
 import { closeProgram, loadProgram } from "../bpf/program.ts";
 import { bpf, encodeBpfAttribute } from "../bpf/syscall.ts";
@@ -10,8 +10,6 @@ import { assembleDropProgram, DROP_PROGRAM_LICENSE, type KernelOffsets, MAX_DROP
 import type { DropEvent, PacketFilter } from "./events.ts";
 import { decodePacket, listPatterns, type PacketPattern } from "./headers.ts";
 
-export const KERNEL_BTF = "/sys/kernel/btf/vmlinux";
-export const MAX_BTF_BYTES = 32 << 20;
 const TRACEPOINT = cString("kfree_skb");
 
 /** The struct offsets and drop reasons of the running kernel. Both change between kernel builds. */

@@ -1,6 +1,6 @@
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { NetworkDelay } from "../../cnm-driver/reconcile.ts";
-import type { Edge } from "../../lib/net/edge.ts";
+import type { Edge, EdgeCounts } from "../../lib/net/edge.ts";
 import type { ServiceSets } from "../service-sets.ts";
 
 // The features that build on the overlay supply these inputs.
@@ -25,8 +25,8 @@ export const SERVICE_SETS_STATE = new StateSlot<ServiceSets>("isolation");
 export interface TrafficSink {
   /** Clients to hide. An address stays after its probes end, because its traffic is still counted. */
   readonly probeAddresses: Set<string>;
-  /** Counts bytes that bypassed netfilter. */
-  readonly addBytes: (edge: Edge, sentBytes: number, receivedBytes: number) => void;
+  /** Counts traffic that bypassed netfilter. */
+  readonly addCounts: (edge: Edge, counts: Partial<EdgeCounts>) => void;
 }
 
 export const TRAFFIC_SINK = new StateSlot<TrafficSink>("traffic");

@@ -51,6 +51,12 @@ export const OVERLAY_SETTINGS = {
       scope: "cluster-default",
       inDcosMode: { values: ["open"], reason: "the feature needs nftables" },
     }),
+    shortcut: choice(["off", "on"], "off", {
+      doc: "Forward the traffic within a network with eBPF, past netfilter, while no policy or firewall rule concerns it.",
+      scope: "cluster-default",
+      reload: "live",
+      inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
+    }),
     lan_clients: subnetList({
       doc: "Subnets that keep their access if lan_access is closed.",
       scope: "cluster-default",

@@ -1,13 +1,13 @@
 import type { Cancel } from "../../lib/clock.ts";
 import { hasErrno, messageOf } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import type { ConnectionsOptions } from "./connections.ts";
-import { Controller } from "./controller.ts";
+import { Controller, type ControllerOptions } from "./controller.ts";
 import type { Datapath, FlowKernel } from "./kernel/datapath.ts";
+import type { Symbols } from "./kernel/shortcut/symbols.ts";
 import { detachAll, releaseLeftovers } from "./leftovers.ts";
-import type { PeersOptions } from "./peers.ts";
-import type { FlowCacheReport } from "./report.ts";
+import { type FlowCacheReport, reportStoppedShortcut, type ShortcutReport } from "./report.ts";
+import type { ShortcutOptions } from "./shortcut/shortcut.ts";
 
 /** The delay after an error, and between checks for an obstacle whose removal causes no notification. */
 export const RETRY_MS = 30_000;
@@ -21,11 +21,12 @@ const FOREIGN_TC = "another program has added a qdisc or a filter to the VXLAN l
  */
 export type Target = { readonly tunnel: number } | { readonly suspended: string } | "off" | "waiting";
 
-export interface FlowCacheOptions extends ConnectionsOptions, PeersOptions {
+export interface FlowCacheOptions
+  extends ConnectionsOptions,
+    Omit<ShortcutOptions, "onSweep" | "onActivityChange" | "onError"> {
   readonly kernel: FlowKernel;
-  readonly log: Log;
   readonly findTarget: () => Target;
-  readonly hasIpsec: () => boolean;
+  readonly wantsShortcut: () => boolean;
   /** Called with true before the first filter is added, and with false after the last one has been removed. */
   readonly setInstalled: (isInstalled: boolean) => void;
   readonly onStateChange: () => void;
@@ -33,6 +34,7 @@ export interface FlowCacheOptions extends ConnectionsOptions, PeersOptions {
 
 interface Running {
   readonly tunnel: number;
+  readonly symbols: Symbols | undefined;
   readonly datapath: Datapath;
   readonly controller: Controller;
 }
@@ -50,6 +52,8 @@ export class FlowCache {
   #mayBeAttached = true;
   #hasResumed = false;
   #trial: Promise<string | undefined> | undefined;
+  /** The result of the shortcut's trial, or the reason for its failure. */
+  #shortcutSupport: Symbols | string | undefined;
   #ipsecCheckedAt = Number.NEGATIVE_INFINITY;
   #cancelRetry: Cancel | undefined;
   #last: Promise<void> = Promise.resolve();
@@ -65,6 +69,15 @@ export class FlowCache {
     return { state: isActive ? "active" : "idle", connections, ...(peers > 0 && { peers }) };
   }
 
+  reportShortcut(): ShortcutReport {
+    const [isWanted, { state, reason }] = [this.#options.wantsShortcut(), this.report()];
+    if (!isWanted || state === "off") return reportStoppedShortcut(isWanted);
+    const [support, none] = [this.#shortcutSupport, { networks: [], excluded: [] }];
+    if (reason !== undefined) return { state, ...none, reason };
+    if (typeof support === "string") return { state: "unsupported", ...none, reason: support };
+    return this.#running?.controller.shortcut ?? { state: "idle", ...none };
+  }
+
   revoke(): void {
     this.#running?.controller.revoke();
   }
@@ -72,12 +85,13 @@ export class FlowCache {
   /** Follows a change of the target, and repairs the tunnel's filter. Calls run in sequence and never reject. */
   reconcile(): Promise<void> {
     this.#last = this.#last.then(async () => {
-      const before = this.report();
+      const [before, shortcutBefore] = [this.report(), this.reportShortcut()];
       await this.#reconcile().catch((error: unknown) => {
         this.#inactive = { state: "failed", reason: messageOf(error) };
         this.#block(this.#inactive);
         return this.#close(false).catch(() => undefined);
       });
+      if (!Bun.deepEquals(shortcutBefore, this.reportShortcut())) this.#options.onStateChange();
       const { state, reason } = this.report();
       if (state === before.state && reason === before.reason) return;
       this.#options.log[state === "failed" ? "warn" : "info"]("flow cache changed", {
@@ -92,6 +106,7 @@ export class FlowCache {
   /** Like {@link reconcile}, but also tries again after a failed trial or an error. */
   reload(): Promise<void> {
     if (this.#obstacle?.state === "unsupported") this.#trial = undefined;
+    if (typeof this.#shortcutSupport === "string") this.#shortcutSupport = undefined;
     this.#obstacle = undefined;
     return this.reconcile();
   }
@@ -106,13 +121,22 @@ export class FlowCache {
   }
 
   async #reconcile(): Promise<void> {
-    const target = this.#finalTarget ?? this.#options.findTarget();
-    const isUsable = typeof target === "object" && "tunnel" in target && this.#obstacle === undefined;
-    const running = this.#running;
-    if (isUsable && running?.tunnel === target.tunnel && running.datapath.isAttached(target.tunnel, "tunnel")) return;
+    const findTarget = (): Target => this.#finalTarget ?? this.#options.findTarget();
+    const isUsable = (target: Target): target is { readonly tunnel: number } =>
+      typeof target === "object" && "tunnel" in target && this.#obstacle === undefined;
+    const wantsShortcut = this.#options.wantsShortcut();
+    if (wantsShortcut && this.#shortcutSupport === undefined && isUsable(findTarget()))
+      this.#shortcutSupport = await this.#options.kernel.prepareShortcut().catch(messageOf);
+    const symbols = wantsShortcut && typeof this.#shortcutSupport === "object" ? this.#shortcutSupport : undefined;
+    const [target, running] = [findTarget(), this.#running];
+    const isSameKind = running === undefined || running.symbols === symbols;
+    const isSame = isUsable(target) && isSameKind && running?.tunnel === target.tunnel;
+    if (isSame && running.datapath.isAttached(target.tunnel, "tunnel")) return;
     this.#inactive = this.#describe(target);
-    await this.#close(isUsable || target === "waiting");
-    if (isUsable && !this.#open(target.tunnel)) await this.#close(false);
+    // Encryption and IPsec must apply at once.
+    const handsOver = this.#obstacle === undefined && (typeof target === "string" || isUsable(target));
+    await this.#close(isSameKind && (isUsable(target) || target === "waiting"), handsOver);
+    if (isUsable(target) && !this.#open(target.tunnel, symbols)) await this.#close(false);
   }
 
   #describe(target: Target): Inactive {
@@ -123,10 +147,10 @@ export class FlowCache {
       : (this.#obstacle ?? { state: "idle" });
   }
 
-  async #close(staysAttached: boolean): Promise<void> {
+  async #close(staysAttached: boolean, handsOver = false): Promise<void> {
     const { kernel, tracking, clock, log, setInstalled } = this.#options;
     try {
-      await this.#running?.controller.close().catch((error: unknown) => {
+      await this.#running?.controller.close(handsOver).catch((error: unknown) => {
         log.warn("flow cache not closed in order", { problem: messageOf(error) });
         this.#mayHaveLeftovers = true;
       });
@@ -147,15 +171,16 @@ export class FlowCache {
   }
 
   /** Returns false if the programs cannot run on this tunnel. */
-  #open(tunnel: number): boolean {
+  #open(tunnel: number, symbols: Symbols | undefined): boolean {
     const { kernel, setInstalled } = this.#options;
     this.#mayBeAttached = true;
     setInstalled(true);
     let datapath: Datapath | undefined;
     try {
-      datapath = kernel.open();
+      datapath = kernel.open(symbols);
       if (datapath.attach(tunnel, "tunnel")) {
-        this.#running = { tunnel, datapath, controller: this.#createController(datapath) };
+        const controller = this.#createController(datapath, symbols && tunnel);
+        this.#running = { tunnel, symbols, datapath, controller };
         return true;
       }
       this.#inactive = { state: "suspended", reason: FOREIGN_TC };
@@ -167,8 +192,8 @@ export class FlowCache {
     return false;
   }
 
-  #createController(datapath: Datapath): Controller {
-    return new Controller(datapath, {
+  #createController(datapath: Datapath, shortcutTunnel: number | undefined): Controller {
+    const options: ControllerOptions = {
       ...this.#options,
       mayAdmit: () => this.#mayAdmit(),
       onSweep: () => {
@@ -177,7 +202,8 @@ export class FlowCache {
       },
       onActivityChange: this.#options.onStateChange,
       onError: (error) => this.#interrupt({ state: "failed", reason: messageOf(error) }),
-    });
+    };
+    return new Controller(datapath, options, shortcutTunnel);
   }
 
   async #mayAdmit(): Promise<boolean> {

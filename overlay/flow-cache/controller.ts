@@ -4,7 +4,8 @@ import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import { Connections, type ConnectionsOptions, DEADLINE_MS } from "./connections.ts";
 import type { Datapath, FlowEvent } from "./kernel/datapath.ts";
 import { Links } from "./links.ts";
-import { Peers, type PeersOptions } from "./peers.ts";
+import type { ShortcutReport } from "./report.ts";
+import { Shortcut, type ShortcutOptions } from "./shortcut/shortcut.ts";
 
 export const SWEEP_INTERVAL_MS = 2000;
 const MAX_BATCH = 512;
@@ -14,12 +15,12 @@ const MAX_BATCH = 512;
  */
 const PAUSE_MS = { batch: 20, useful: 0.25, useless: 2 } as const;
 
-export interface ControllerOptions extends ConnectionsOptions, PeersOptions {
+export interface ControllerOptions extends ConnectionsOptions, ShortcutOptions {
   /** Called before each batch of candidates. If it resolves to false, they are dropped. */
   readonly mayAdmit: () => Promise<boolean>;
   /** Called before each sweep. */
   readonly onSweep: () => void;
-  /** Called when the first connection or peer is added, or the last one is released. */
+  /** Called when the first connection is added or the last one is released, and when the shortcut's report changes. */
   readonly onActivityChange: () => void;
   /** The controller must be closed after this call. */
   readonly onError: (error: unknown) => void;
@@ -31,19 +32,20 @@ export class Controller {
   readonly #options: ControllerOptions;
   readonly #links: Links;
   readonly #connections: Connections;
-  readonly #peers: Peers;
+  readonly #shortcut: Shortcut | undefined;
   #cancelSweeps: Cancel | undefined;
   #cancelPause: Cancel | undefined;
   #isSweeping = false;
   #wasActive = false;
   #isClosed = false;
 
-  constructor(datapath: Datapath, options: ControllerOptions) {
+  /** `shortcutTunnel` is the index of the VXLAN link if the shortcut is to run. */
+  constructor(datapath: Datapath, options: ControllerOptions, shortcutTunnel?: number) {
     this.#datapath = datapath;
     this.#options = options;
     this.#links = new Links(datapath, options.clock);
     this.#connections = new Connections(datapath, this.#links, options);
-    this.#peers = new Peers(datapath, this.#links, options);
+    if (shortcutTunnel !== undefined) this.#shortcut = new Shortcut(datapath, shortcutTunnel, this.#links, options);
     void this.#handleBatch();
   }
 
@@ -52,27 +54,34 @@ export class Controller {
   }
 
   get peers(): number {
-    return this.#peers.size;
+    return this.#shortcut?.peers ?? 0;
+  }
+
+  get shortcut(): ShortcutReport | undefined {
+    return this.#shortcut?.report();
   }
 
   get isActive(): boolean {
-    return this.#connections.size + this.#peers.size > 0;
+    return this.connections + this.peers > 0;
   }
 
   /** Makes the next packet of every cached connection and peer pass through the kernel. Never throws. */
   revoke(): void {
-    if (!this.isActive || this.#isClosed) return;
+    if ((!this.isActive && this.#shortcut === undefined) || this.#isClosed) return;
     try {
       this.#datapath.revoke();
       this.#options.totals.revocations++;
-      if (this.#options.isTracing()) this.#peers.releaseAll();
+      this.#shortcut?.followChange();
     } catch (error) {
       this.#options.onError(error);
     }
   }
 
-  /** Stops caching at once, and releases all connections. The programs stay attached. */
-  async close(): Promise<void> {
+  /**
+   * Stops caching at once, and releases all connections. With `handsOver`, the shortcut's connections continue until
+   * conntrack has them. The programs stay attached.
+   */
+  async close(handsOver: boolean): Promise<void> {
     this.#isClosed = true;
     this.#cancelSweeps?.();
     this.#cancelPause?.();
@@ -80,7 +89,7 @@ export class Controller {
       this.#datapath.renew(0);
       this.#datapath.revoke();
     }
-    this.#peers.releaseAll();
+    await this.#shortcut?.close(handsOver);
     await runSliced(this.#connections.releaseAll(), this.#options.clock);
   }
 
@@ -103,9 +112,7 @@ export class Controller {
     let pauseMs: number = PAUSE_MS.batch;
     for (const event of events) {
       if (event.kind === "ended") this.#connections.end(event.id, event.reason);
-      const isUseful =
-        event.kind === "ended" ||
-        (admits && (event.kind === "peer" ? this.#peers.admit(event) : this.#connections.admit(event)));
+      const isUseful = event.kind === "ended" || (admits && this.#connections.admit(event));
       pauseMs += isUseful ? PAUSE_MS.useful : PAUSE_MS.useless;
       yield;
     }
@@ -129,7 +136,6 @@ export class Controller {
     this.#datapath.renew(DEADLINE_MS);
     const broken = this.#links.findBroken();
     yield* this.#connections.sweep(broken);
-    yield* this.#peers.sweep(broken);
     for (const link of broken) this.#links.detach(link);
     this.#links.detachIdle();
   }
@@ -145,7 +151,7 @@ export class Controller {
 
   #followActivity(): void {
     const { clock, onActivityChange } = this.#options;
-    const { isActive } = this;
+    const isActive = this.connections > 0;
     if (isActive || this.#links.hasIdle)
       this.#cancelSweeps ??= startTimer(clock, "sweep", SWEEP_INTERVAL_MS, () => this.#sweep());
     else {

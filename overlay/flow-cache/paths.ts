@@ -16,7 +16,7 @@ export interface Paths {
   findContainer(from: number, address: Ip): number | undefined;
   /** Returns the link through which the tunnel reaches the node that has the overlay address `address`. */
   findUplink(address: Ip): number | undefined;
-  /** Like {@link findUplink}, but only if the link can carry the packets of a cached peer. */
+  /** Returns the link that leads to a node's underlay address, if it can carry the packets of a cached peer. */
   findPeerUplink(address: Ip): number | undefined;
 }
 
@@ -50,9 +50,12 @@ export class LinuxPaths implements Paths {
   }
 
   findUplink(address: Ip): number | undefined {
-    const { kernel, findPeer } = this.#options;
-    const peer = findPeer(address);
-    if (peer === undefined) return undefined;
+    const peer = this.#options.findPeer(address);
+    return peer && this.#findRoute(peer);
+  }
+
+  #findRoute(peer: Ip): number | undefined {
+    const { kernel } = this.#options;
     return this.#remember(formatIp(peer), () => {
       const [route] = kernel.enter(() => lookUpRoutes([{ to: peer }]));
       const link = route && kernel.linkAt(route.link);
@@ -61,7 +64,7 @@ export class LinuxPaths implements Paths {
   }
 
   findPeerUplink(address: Ip): number | undefined {
-    const uplink = this.findUplink(address);
+    const uplink = this.#findRoute(address);
     const kind = uplink === undefined ? undefined : this.#options.kernel.linkAt(uplink)?.kind;
     return kind !== undefined && SWITCHES.has(kind) ? undefined : uplink;
   }

@@ -111,6 +111,24 @@ export const SHORT_DATAGRAM_FLOWS: Load = {
   },
 };
 
+/** The server never answers. One thread is both client and server. */
+export const ONE_WAY_DATAGRAMS: Load = {
+  name: "One-way UDP",
+  unit: "k/CPU-s",
+  async start(path, slot) {
+    const port = FIRST_PORT + 2 + slot;
+    const server = RawSocket.serve(path.server, "udp", 4, port).block();
+    const client = RawSocket.open(path.client, "udp", 4).block();
+    client.connect(encodeEndpoint(path.address, port));
+    const step = () => {
+      for (let count = 0; count < 64; count++) client.send(DATAGRAM);
+      for (let count = 0; count < 64; count++) server.receive(BUFFER);
+      return 64 / 1000;
+    };
+    return { step, close: () => [client, server].forEach((socket) => void socket.close()) };
+  },
+};
+
 /** Each connection carries one request and one response. The server closes it. */
 export const CONNECTIONS: Load = {
   name: "New connections",

@@ -1,11 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
-import { runIn } from "../support/kernel/namespace-shell.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import {
-  addRules,
   attachBriefly,
   drain,
   expectCut,
@@ -30,9 +28,9 @@ import { describeCachedFiltering } from "../support/overlay/flow-cache/flow-cach
 import { describeCachedPackets } from "../support/overlay/flow-cache/flow-cache-packets.ts";
 import type { LabContainer } from "../support/policy/lab.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
-import { type FlowPath, MIB, RawFlow, REQUEST } from "../support/traffic/raw-flow.ts";
+import { type FlowPath, MIB, type RawFlow, REQUEST } from "../support/traffic/raw-flow.ts";
 import { RawSocket } from "../support/traffic/raw-socket.ts";
-import { HANG_MS, PROBE_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
+import { HANG_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const OPEN = { name: "server", tasks: { name: "server" }, ingress: [{ from: [{ name: "client" }] }] };
 const SECRET = Buffer.from("a message that must not cross the underlay in plaintext");
@@ -61,47 +59,6 @@ describeLab("the flow cache", function () {
       writeFileSync(file, JSON.stringify({ ...OPEN, ingress: [] }));
       await keepBusy(flows, () => lab.command(1, "policy", "apply", file, "--wait", String(HANG_MS / 1000)));
       expectCut(flows);
-    });
-
-    it("applies policies, the tunnel's firewall rules and traces to the new connections of a cached peer", async () => {
-      const path = newPath(lab, 4);
-      const connectOften = () => {
-        for (let count = 0; count < 200; count++) RawFlow.open("tcp", path).finish();
-      };
-      /** The VXLAN links count only the packets that their drivers handle. */
-      const countByDrivers = async () => {
-        const links = await Promise.all(lab.kernels.map((host) => runIn(host, "ip -j -s link show vtep1024")));
-        return links.map((text): number => JSON.parse(text)[0].stats64.tx.packets);
-      };
-      const waitUntilCached = () =>
-        retry(async () => {
-          const before = await countByDrivers();
-          connectOften();
-          for (const [index, count] of (await countByDrivers()).entries())
-            expect(count - (before[index] ?? 0), `n${index + 1}`).to.be.below(100);
-        });
-      await waitUntilCached();
-      await retry(async () => expect((await lab.tryCommand(1, "status")).stdout).to.match(/^flow cache .*, 1 peer$/m));
-
-      lab.defer(() => enforcePolicies(lab, []));
-      await enforcePolicies(lab, [{ ...OPEN, ingress: [] }]);
-      expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
-      await enforcePolicies(lab, [OPEN]);
-
-      await waitUntilCached();
-      await addRules(lab, "udp dport 64000 @th,312,8 6 drop", { hosts: [lab.host(2)], hook: "input" });
-      const trace = await retry(async () => {
-        const { stdout } = await lab.tryCommand(
-          1,
-          "trace",
-          "--from",
-          getClient(lab).netns,
-          `${path.address}:${path.port}`,
-        );
-        expect(stdout).to.include("operator");
-        return stdout;
-      });
-      expect(trace).to.include("VXLAN packet");
     });
 
     it("cuts the flows of a removed backend, and moves UDP to the remaining one", async () => {

@@ -153,7 +153,7 @@ describe("the flow cache's data path", () => {
       const syn = rig.build("container", connection, { tcpFlags: TCP_FLAG.syn });
       for (let count = 0; count < 600; count++) rig.forward("container", syn);
       for (let count = 0; count < 600; count++) own.sendMessage(message);
-      expect(rig.datapath.takeEvents(1000).filter(({ kind }) => kind !== "peer")).to.deep.equal([]);
+      expect(rig.datapath.takeEvents(1000)).to.deep.equal([]);
     });
 
     it("does not report a long flow whose packets are too far apart", async () => {

@@ -3,12 +3,14 @@ import { describeCacheLifecycle } from "../support/overlay/flow-cache/flow-cache
 import { describeCachedFiltering } from "../support/overlay/flow-cache/flow-cache-netfilter.ts";
 import { describeCachedPackets } from "../support/overlay/flow-cache/flow-cache-packets.ts";
 import { describeCachedPeers } from "../support/overlay/flow-cache/flow-peer-suite.ts";
+import { describeShortcutPrograms } from "../support/overlay/flow-cache/shortcut-programs.ts";
 import { runGuestSuites } from "./guest-mocha.ts";
 
 // The program that flow-cache.test.ts bundles and runs in the virtual machine.
 
 runGuestSuites(() => {
   describeCachedPeers();
+  describeShortcutPrograms();
   describe("the flow cache", () => {
     const lab = useFlowCacheLab();
     describeCachedPackets(lab);

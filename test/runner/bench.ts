@@ -26,6 +26,7 @@ import { PEERS_PROGRAMMED } from "../bench/peers.ts";
 import { POLICY } from "../bench/policy.ts";
 import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
+import { SHORTCUT } from "../bench/shortcut.ts";
 import { STARTUP } from "../bench/startup.ts";
 import { TRAFFIC } from "../bench/traffic.ts";
 import { TRAFFIC_CACHED, TUNNEL, TUNNEL_FLOWS, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
@@ -56,6 +57,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   NEW_CONNECTIONS,
   TUNNEL_FRAMES,
   TUNNEL_FLOWS,
+  SHORTCUT,
   TUNNEL_IPERF,
   ENCRYPTION,
   ENCRYPTION_CPU,

@@ -68,7 +68,8 @@ export class ContainerDrops {
 
   async #open(): Promise<void> {
     const { files, clock } = this.#context;
-    const { KERNEL_BTF, MAX_BTF_BYTES, parseDropLayout } = await import("../../../kernel/trace/drop-trace.ts");
+    const { KERNEL_BTF, MAX_BTF_BYTES } = await import("../../../kernel/bpf/btf.ts");
+    const { parseDropLayout } = await import("../../../kernel/trace/drop-trace.ts");
     const { DropWatch } = await import("../../../kernel/trace/drop-watch.ts");
     const layout = await runSliced(parseDropLayout(files.read(KERNEL_BTF, MAX_BTF_BYTES)), clock);
     if (this.#watch === undefined) this.#watch = new DropWatch(layout);

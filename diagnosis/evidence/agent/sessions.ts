@@ -1,5 +1,6 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { type DropLayout, KERNEL_BTF, MAX_BTF_BYTES, parseDropLayout } from "../../../kernel/trace/drop-trace.ts";
+import { KERNEL_BTF, MAX_BTF_BYTES } from "../../../kernel/bpf/btf.ts";
+import { type DropLayout, parseDropLayout } from "../../../kernel/trace/drop-trace.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";

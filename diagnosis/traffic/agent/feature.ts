@@ -16,12 +16,12 @@ export const trafficFeature: Feature<RunningTraffic> = {
   async start({ config, log }) {
     const feed = new TrafficFeed((error) => log.warn("traffic listener failed", { problem: messageOf(error) }));
     const { probeAddresses } = feed;
-    const addBytes: TrafficSink["addBytes"] = (edge, sentBytes, receivedBytes) => {
-      if (config.traffic_counters === "on") feed.addBytes(edge, sentBytes, receivedBytes);
+    const addCounts: TrafficSink["addCounts"] = (edge, counts) => {
+      if (config.traffic_counters === "on") feed.addCounts(edge, counts);
     };
     return {
       feed,
-      state: { ...TRAFFIC.provide(() => feed), ...TRAFFIC_SINK.provide(() => ({ probeAddresses, addBytes })) },
+      state: { ...TRAFFIC.provide(() => feed), ...TRAFFIC_SINK.provide(() => ({ probeAddresses, addCounts })) },
     };
   },
   metrics: TRAFFIC_METRICS,

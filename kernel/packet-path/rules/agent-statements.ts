@@ -30,7 +30,9 @@ import {
 import {
   type AddressField,
   DESTINATION,
+  INPUT_LINK,
   IP_KEYWORD,
+  OUTPUT_LINK,
   integerField,
   loadPayload,
   ORIGINAL_DESTINATION,
@@ -86,6 +88,11 @@ export function isBetween<Value, Result extends Statement>(
 
 export function isAtLeast({ text }: Field<number>, value: number): Statement {
   return textStatement(`${text} >= ${value}`);
+}
+
+export function isLinkPair(pairs: readonly (readonly [input: string, output: string])[]): Statement {
+  const keys = pairs.map(([input, output]) => `${INPUT_LINK.format(input)} . ${OUTPUT_LINK.format(output)}`);
+  return textStatement(`${formatKey([INPUT_LINK, OUTPUT_LINK])} { ${keys.join(", ")} }`);
 }
 
 /** Matches one in `rate` packets, at random. */
@@ -230,6 +237,11 @@ export function translate(type: keyof typeof NAT_TYPES, family: Family, to: Addr
     ...encodeLoads([to[family]], scope),
     integerExpression("nat", [NAT_TYPES[type], NFPROTO[family], REG_1]),
   ]);
+}
+
+/** Keeps the source address, and moves the source port into a range. The rule must match TCP or UDP first. */
+export function translateSourcePort(family: Family, first: number, last: number): Statement {
+  return textStatement(`snat ${IP_KEYWORD[family]} to ${IP_KEYWORD[family]} saddr : ${first}-${last}`);
 }
 
 /** Translates the destination to a port of this host. */

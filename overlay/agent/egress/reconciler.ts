@@ -23,8 +23,14 @@ export class EgressReconciler implements RunningFeature {
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
   #commands: readonly Command[] | undefined;
   readonly #buildCommands = memoLast(
-    (cluster: Cluster, node: string, claimed: readonly Prefix[], routes: readonly Route[], keepsSource: boolean) =>
-      buildEgressCommands({ cluster, node, claimed, routes }, keepsSource),
+    (
+      cluster: Cluster,
+      node: string,
+      claimed: readonly Prefix[],
+      routes: readonly Route[],
+      keepsSource: boolean,
+      hasShortcut: boolean,
+    ) => buildEgressCommands({ cluster, node, claimed, routes }, { keepsSource, hasShortcut }),
   );
 
   constructor(dependencies: Dependencies) {
@@ -34,8 +40,8 @@ export class EgressReconciler implements RunningFeature {
   }
 
   overlayApplied({ cluster, node, claimed, routes }: AppliedOverlay): void {
-    const keepsSource = this.#dependencies.config.tunnel_masquerade === "off";
-    this.#commands = this.#buildCommands(cluster, node, claimed, routes, keepsSource);
+    const { tunnel_masquerade: masquerade, shortcut } = this.#dependencies.config;
+    this.#commands = this.#buildCommands(cluster, node, claimed, routes, masquerade === "off", shortcut === "on");
     this.#reconcile();
   }
 

@@ -1,6 +1,14 @@
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
-import { createTotals, type FlowCacheReport, type FlowCacheTraffic, formatFlowCacheReport } from "../report.ts";
+import {
+  createTotals,
+  type FlowCacheReport,
+  type FlowCacheTraffic,
+  formatFlowCacheReport,
+  formatShortcutReport,
+  reportStoppedShortcut,
+  type ShortcutReport,
+} from "../report.ts";
 import { listMarkers } from "./marker.ts";
 import { FLOW_CACHE_METRICS } from "./metrics.ts";
 import { listFlowCacheResources } from "./resources.ts";
@@ -35,8 +43,9 @@ declare module "../../../agent/config/schema.ts" {
 
 declare module "../../../agent/status/status-file.ts" {
   interface AgentStatus {
-    /** Older releases omit these two fields. */
+    /** Older releases omit these fields. */
     readonly flowCache?: FlowCacheReport;
+    readonly shortcut?: ShortcutReport;
     readonly flowCacheTraffic?: Readonly<FlowCacheTraffic>;
   }
 }
@@ -55,14 +64,20 @@ export const flowCacheFeature: Feature = {
   metrics: FLOW_CACHE_METRICS,
   resources: listFlowCacheResources,
   status: {
-    read({ state }) {
+    read({ state, config }) {
       const cache = FLOW_CACHE.read(state);
       return {
         flowCache: cache?.report() ?? { state: "off", connections: 0 },
+        shortcut: cache?.reportShortcut() ?? reportStoppedShortcut(config.shortcut === "on"),
         flowCacheTraffic: (cache?.totals ?? createTotals()).traffic,
       };
     },
-    format: ({ flowCache }, { isInactive }) =>
-      flowCache === undefined || isInactive ? [] : [`flow cache      ${formatFlowCacheReport(flowCache)}`],
+    format: ({ flowCache, shortcut }, { isInactive }) =>
+      isInactive
+        ? []
+        : [
+            ...(flowCache === undefined ? [] : [`flow cache      ${formatFlowCacheReport(flowCache)}`]),
+            ...(shortcut === undefined ? [] : [`shortcut        ${formatShortcutReport(shortcut)}`]),
+          ],
   },
 };

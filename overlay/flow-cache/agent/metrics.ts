@@ -20,8 +20,21 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
   ),
   gauge(
     "dcos_net_flow_cache_peers",
-    "Number of nodes whose new connections the flow cache accelerates.",
+    "Number of nodes for which the flow cache handles the tunnel's headers.",
     ({ state }) => FLOW_CACHE.read(state)?.report().peers ?? 0,
+  ),
+  labelled(
+    "gauge",
+    "dcos_net_shortcut_networks",
+    "state",
+    "Number of local networks on and off the shortcut.",
+    ({ state }) => {
+      const report = FLOW_CACHE.read(state)?.reportShortcut();
+      return [
+        ["active", report?.networks.length ?? 0],
+        ["excluded", report?.excluded.length ?? 0],
+      ];
+    },
   ),
   counter(
     "dcos_net_flow_cache_admissions_total",

@@ -1,4 +1,5 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
+import { IPVS_USERS } from "../../../agent/contracts/packet-path.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { findAddressOwner } from "../../../cluster/networks/address-owners.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
@@ -13,13 +14,15 @@ import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import type { Edge } from "../../../lib/net/edge.ts";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";
+import { adoptOpenConnections } from "../../../policy/open-connections.ts";
 import { TRAFFIC_SINK } from "../../agent/inputs.ts";
 import { FlowCache, type Target } from "../cache.ts";
-import type { Connection } from "../kernel/datapath.ts";
+import type { Connection, Tuple } from "../kernel/datapath.ts";
 import { createFlowKernel } from "../kernel/linux.ts";
 import { detachAll, releaseLeftovers } from "../leftovers.ts";
 import { LinuxPaths } from "../paths.ts";
 import { createTotals } from "../report.ts";
+import { createSurveyor } from "../shortcut/survey.ts";
 import { Tracking, type TrackingOptions } from "../tracking.ts";
 import { WatchFile } from "../watch-file.ts";
 import { markerPath, watchFilePath } from "./marker.ts";
@@ -32,12 +35,13 @@ const NEEDS_QDISC = "attaching would briefly drop packets on this kernel; to acc
 export async function startFlowCache(context: FeatureContext): Promise<RunningFeature> {
   const totals = createTotals();
   let overlay: AppliedOverlay | undefined;
-  const { kernel, files, clock, log } = context;
-  const { addBytes } = TRAFFIC_SINK.get(context.state);
+  const { config, kernel, files, clock, log } = context;
+  const { addCounts } = TRAFFIC_SINK.get(context.state);
   const findPeer = (address: Ip) => {
     const cluster = overlay?.cluster;
     return cluster && findAddressOwner(cluster, address)?.address;
   };
+  let ownNeed: string | undefined;
   const edges = new WeakMap<Connection, Edge>();
   const cache = new FlowCache({
     kernel: createFlowKernel(kernel),
@@ -49,7 +53,26 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
     findTarget: () => findTarget(context, overlay),
     hasIpsec: () => kernel.enter(hasXfrmPolicies),
     isTracing,
-    countBytes: (connection, sent, received) => addBytes(edges.getOrInsertComputed(connection, toEdge), sent, received),
+    countBytes: (connection, sentBytes, receivedBytes) =>
+      addCounts(
+        edges.getOrInsertComputed(connection, ({ original, reply }) => toEdge(original, reply.source)),
+        { sentBytes, receivedBytes },
+      ),
+    wantsShortcut: () => config.shortcut === "on",
+    surveyor: createSurveyor(kernel, files),
+    readOverlay: () => overlay,
+    findOwnNeed: () => ownNeed,
+    adopt: (sites) => {
+      const bridges = sites.flatMap((site) => site.bridges.map(({ name }) => name));
+      return adoptOpenConnections(
+        kernel,
+        bridges,
+        sites.flatMap(({ ranges }) => ranges),
+        clock,
+      );
+    },
+    countsTraffic: () => config.traffic_counters === "on",
+    countEdge: (edge) => addCounts(toEdge(edge, edge.destination), edge),
     setInstalled(isInstalled) {
       if (isInstalled) files.write(markerPath(context), "");
       else files.remove(markerPath(context));
@@ -58,14 +81,27 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
   });
   // Policies, isolation, encryption and virtual IPs all take effect through such changes, and report success later.
   const unsubscribe = onForwardingChange(() => cache.revoke(), context.clock);
+  const followOwnNeed = (): void => {
+    const previous = ownNeed;
+    ownNeed = overlay && config.shortcut === "on" ? findOwnNeed(context, overlay) : undefined;
+    if (ownNeed !== previous) cache.revoke();
+  };
   await cache.reconcile();
   return {
-    state: FLOW_CACHE.provide(() => ({ report: () => cache.report(), totals })),
+    state: FLOW_CACHE.provide(() => ({
+      report: () => cache.report(),
+      reportShortcut: () => cache.reportShortcut(),
+      totals,
+    })),
     // A cache that is off still restores the conntrack timeouts of the connections that it has released.
     isBusy: () => true,
-    reload: () => void cache.reload(),
+    reload() {
+      followOwnNeed();
+      void cache.reload();
+    },
     overlayApplied(applied) {
       overlay = applied;
+      followOwnNeed();
       void cache.reconcile();
     },
     stop: (reason) => cache.stop(reason === "leave").finally(unsubscribe),
@@ -106,12 +142,20 @@ function findTarget({ config, kernel }: Host, overlay: AppliedOverlay | undefine
   return link.vxlan.local?.family === 6 ? { suspended: "the tunnel runs over IPv6" } : { tunnel: link.index };
 }
 
-function toEdge({ original, reply }: Connection): Edge {
+/** A policy's guard is applied before the policy counts as enforced. */
+function findOwnNeed(context: FeatureContext, { networks }: AppliedOverlay): string | undefined {
+  if (networks.some(({ guard }) => guard?.bridgeNetfilter === true)) return "the cluster has network policies";
+  // IPVS translates the replies of a backend without a conntrack entry.
+  const usesIpvs = IPVS_USERS.list(context.features).some((test) => test(context));
+  return usesIpvs ? "virtual IPs use IPVS" : undefined;
+}
+
+function toEdge({ protocol, source, destination, destinationPort }: Omit<Tuple, "sourcePort">, backend: Ip): Edge {
   return {
-    protocol: original.protocol === TCP ? "tcp" : "udp",
-    client: formatIp(original.source),
-    destination: formatIp(original.destination),
-    port: original.destinationPort,
-    backend: formatIp(reply.source),
+    protocol: protocol === TCP ? "tcp" : "udp",
+    client: formatIp(source),
+    destination: formatIp(destination),
+    port: destinationPort,
+    backend: formatIp(backend),
   };
 }

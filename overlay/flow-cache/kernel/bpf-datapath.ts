@@ -31,26 +31,26 @@ import {
 } from "./filters.ts";
 import { ENTRY, MAPS, type MapDescriptors, type MapName, PEER } from "./layout.ts";
 import { assembleLearn } from "./learn.ts";
-import { assembleTake } from "./take.ts";
+import { ShortcutMaps } from "./shortcut/maps.ts";
+import { SHORTCUT_LICENSE } from "./shortcut/symbols.ts";
+import { assembleTake, type TakeOptions } from "./take.ts";
 import { assembleWatch } from "./watch.ts";
 
-/** Only tests and the trial set these options. */
-export interface DatapathOptions {
+/** Only tests and the trial set options other than `symbols`. */
+export interface DatapathOptions extends TakeOptions {
   readonly leaseMs?: number;
-  /** Replaces the time within which a flow or a peer must send enough packets to be reported. */
+  /** Replaces the time within which a flow must send enough packets to be reported. */
   readonly watchWindowNs?: bigint;
-  /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
-  readonly gsoDecapFlag?: bigint;
 }
 
 const PROGRAMS = {
-  dcos_fc_watch: (maps, { watchWindowNs }) => assembleWatch(maps, { hasPeers: false, windowNs: watchWindowNs }),
-  dcos_fc_watch_p: (maps, { watchWindowNs }) => assembleWatch(maps, { hasPeers: true, windowNs: watchWindowNs }),
-  dcos_fc_take: (maps) => assembleTake(maps, "container"),
+  dcos_fc_watch: (maps, { symbols, watchWindowNs }) =>
+    assembleWatch(maps, { hasPeers: symbols !== undefined, windowNs: watchWindowNs }),
+  dcos_fc_take: (maps, options) => assembleTake(maps, "container", options),
   dcos_fc_learn: (maps) => assembleLearn(maps, "plain"),
-  dcos_fc_take_w: (maps, { gsoDecapFlag }) => assembleTake(maps, "uplink", gsoDecapFlag),
+  dcos_fc_take_w: (maps, options) => assembleTake(maps, "uplink", options),
   dcos_fc_learn_w: (maps) => assembleLearn(maps, "wire"),
-  dcos_fc_take_t: (maps) => assembleTake(maps, "tunnel"),
+  dcos_fc_take_t: (maps, options) => assembleTake(maps, "tunnel", options),
 } as const satisfies Record<string, (maps: MapDescriptors, options: DatapathOptions) => Uint8Array>;
 
 type ProgramName = keyof typeof PROGRAMS;
@@ -69,15 +69,16 @@ export class BpfDatapath implements Datapath {
   readonly #events: RingReader;
   readonly #options: DatapathOptions;
   readonly #tunnels = new Map<number, Link>();
-  readonly #peers = new Set<Mac>();
-  /** Tunnels get their take program only with the first uplink, because it needs the flow maps. */
-  #hasUplink = false;
+  readonly shortcut = new ShortcutMaps((name) => this.#map(name));
+  /** Without the shortcut, a tunnel gets its take program only with the first uplink, because it needs the flow maps. */
+  #takesFromTunnel: boolean;
   #terms: Terms;
   #isClosed = false;
 
   constructor(kernel: Kernel, options: DatapathOptions = {}) {
     this.#options = options;
     this.#kernel = kernel;
+    this.#takesFromTunnel = options.symbols !== undefined;
     this.#terms = { deadlineNs: 0n, leaseNs: toNanoseconds(options.leaseMs ?? LEASE_MS), generation: 1 };
     try {
       this.programsFor("tunnel");
@@ -91,8 +92,10 @@ export class BpfDatapath implements Datapath {
 
   /** Loads the programs for a role, unless they are loaded already. */
   programsFor(role: LinkRole): LinkPrograms {
-    const egress = this.#program(role === "tunnel" && this.#peers.size > 0 ? "dcos_fc_watch_p" : ROLES[role].egress);
-    return role === "tunnel" && !this.#hasUplink ? { egress } : { egress, ingress: this.#program(ROLES[role].ingress) };
+    const egress = this.#program(ROLES[role].egress);
+    return role === "tunnel" && !this.#takesFromTunnel
+      ? { egress }
+      : { egress, ingress: this.#program(ROLES[role].ingress) };
   }
 
   attach(index: number, role: LinkRole): boolean {
@@ -102,8 +105,8 @@ export class BpfDatapath implements Datapath {
       throw new NetError("not-found", { tried, said: "the link does not exist", errno: "ENODEV" });
     }
     if (role === "tunnel" && !this.#canBypass(link)) return false;
-    if (role === "uplink" && !this.#hasUplink) {
-      this.#hasUplink = true;
+    if (role === "uplink" && !this.#takesFromTunnel) {
+      this.#takesFromTunnel = true;
       this.#updateTunnels();
     }
     const isAttached = attachFilters(this.#kernel, link, this.programsFor(role));
@@ -172,12 +175,10 @@ export class BpfDatapath implements Datapath {
       this.deletePeer(mac);
       throw error;
     }
-    if (this.#peers.add(mac).size === 1) this.#updateTunnels();
   }
 
   deletePeer(mac: Mac): void {
     for (const key of encodePeerKeys(mac)) this.#map("peers").delete(key);
-    if (this.#peers.delete(mac) && this.#peers.size === 0) this.#updateTunnels();
   }
 
   readPeer(mac: Mac): FlowCacheTraffic {
@@ -212,6 +213,7 @@ export class BpfDatapath implements Datapath {
     if (this.#isClosed) return;
     try {
       this.#setTerms(STOPPED);
+      if (this.#maps.has("terms")) this.shortcut.stop();
     } finally {
       this.#events.close();
       this.#closeDescriptors();
@@ -248,7 +250,9 @@ export class BpfDatapath implements Datapath {
     const loaded = this.#programs.get(name);
     if (loaded !== undefined) return loaded;
     const instructions = PROGRAMS[name]((map) => this.#map(map).descriptor, this.#options);
-    const descriptor = loadProgram({ name, hook: "traffic", instructions });
+    const { symbols } = this.#options;
+    const access = symbols && { license: SHORTCUT_LICENSE, module: symbols.module };
+    const descriptor = loadProgram({ name, hook: "traffic", instructions, ...access });
     const program = { name, descriptor, id: programInfo(descriptor).id };
     this.#programs.set(name, program);
     return program;

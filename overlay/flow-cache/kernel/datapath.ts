@@ -1,10 +1,12 @@
 import type { Mac } from "../../../kernel/kernel.ts";
 import type { Ip } from "../../../lib/address.ts";
 import type { FlowCacheTraffic } from "../report.ts";
+import type { ShortcutMaps } from "./shortcut/maps.ts";
+import type { Symbols } from "./shortcut/symbols.ts";
 
 /** Maximum number of cached connections of each address family. */
 export const MAX_CONNECTIONS = 16_384;
-export const MAX_PEERS = 1024;
+export const MAX_PEERS = 16_384;
 /** The time for which the programs trust one verdict of the kernel. */
 export const LEASE_MS = 1000;
 
@@ -37,11 +39,6 @@ export type FlowEvent =
    * that stays uncached is reported at most once per second.
    */
   | { readonly kind: "candidate"; readonly tuple: Tuple; readonly tunnel: number; readonly from: number }
-  /**
-   * Forwarded TCP connections with the peer whose VXLAN link has this MAC address start at over about 250 per second.
-   * `destination` is one of the addresses behind the peer. Repeats at most once per second, also for a cached peer.
-   */
-  | { readonly kind: "peer"; readonly mac: Mac; readonly destination: Ip }
   /** One direction of a connection has ended and takes the kernel's path from now on. */
   | { readonly kind: "ended"; readonly id: number; readonly reason: EndReason };
 
@@ -85,6 +82,8 @@ export interface Datapath {
   /** Reads all entries in batches. */
   entries(): FlowEntry[];
 
+  /** Has an effect only if the data path was opened with symbols, like the methods for peers. */
+  readonly shortcut: Pick<ShortcutMaps, keyof ShortcutMaps>;
   /** Adds both directions of the tunnel to a peer, or neither. They are cached only on an attached uplink. */
   insertPeer(mac: Mac): void;
   deletePeer(mac: Mac): void;
@@ -114,7 +113,7 @@ export interface Leftovers {
 /** The entry points for one network namespace. */
 export interface FlowKernel {
   /** Loads the watch program. The other programs and the flow maps are created on first use. */
-  open(): Datapath;
+  open(symbols?: Symbols): Datapath;
   /** Returns the indexes of the links that have our filters. Changes nothing. */
   findLinks(): number[];
   /** Finds the filters of a previous run, stops their caching and reads their maps. Loads no program. */
@@ -123,4 +122,6 @@ export interface FlowKernel {
   detach(link: number): void;
   /** Sends real traffic through the cache in temporary namespaces. Resolves to the reason if that fails. */
   trial(): Promise<string | undefined>;
+  /** Finds the kernel functions of the shortcut, and runs a trial with them. Rejects if the shortcut cannot work. */
+  prepareShortcut(): Promise<Symbols>;
 }

@@ -2,10 +2,11 @@ import type { Field } from "../../../kernel/bpf/struct.ts";
 import type { Mac } from "../../../kernel/kernel.ts";
 import { macBytes } from "../../../kernel/links/link.ts";
 import type { PortRange } from "../../../kernel/sockets/port-range.ts";
-import { type Family, formatMac, ipBytes, ipFromBytes } from "../../../lib/address.ts";
+import { type Family, ipBytes, ipFromBytes } from "../../../lib/address.ts";
 import { equalBytes } from "../../../lib/formats/bytes.ts";
 import type { EndReason, FlowEntry, FlowEvent, Tuple } from "./datapath.ts";
-import { defineEvent, defineKey, definePeerKey, END, ENTRY, EVENT_ENDED, EVENT_PEER, LEASE, PEER } from "./layout.ts";
+import { defineKey } from "./headers.ts";
+import { defineEvent, definePeerKey, END, ENTRY, EVENT_ENDED, LEASE, PEER } from "./layout.ts";
 
 const KEY = { 4: defineKey(4), 6: defineKey(6) } as const;
 const PEER_KEY = definePeerKey();
@@ -108,8 +109,6 @@ export function decodeEvent(record: Uint8Array): FlowEvent {
   const read = ({ offset }: Field) => view.getUint32(offset, true);
   const [kind, subject, detail] = [read(EVENT.kind), read(EVENT.subject), read(EVENT.detail)];
   if (kind === EVENT_ENDED) return { kind: "ended", id: subject, reason: END_REASONS.get(detail) ?? "closing" };
-  const tuple = decodeKey(kind % EVENT_PEER === 4 ? 4 : 6, record.subarray(EVENT.bytes));
-  if (kind < EVENT_PEER) return { kind: "candidate", tuple, tunnel: subject, from: detail };
-  const mac = formatMac(bytesOf(record, definePeerKey(EVENT.subject.offset).mac));
-  return { kind: "peer", mac, destination: tuple.destination };
+  const tuple = decodeKey(kind === 4 ? 4 : 6, record.subarray(EVENT.bytes));
+  return { kind: "candidate", tuple, tunnel: subject, from: detail };
 }

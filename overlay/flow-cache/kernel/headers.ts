@@ -47,6 +47,11 @@ export function defineFrame(family: Family, offset: number) {
 
 export type Frame = ReturnType<typeof defineFrame>;
 
+/** The key of an entry: a tuple in network byte order. It starts like struct bpf_sock_tuple. */
+export function defineKey(family: Family, offset = 0) {
+  return defineStruct({ addresses: family === 4 ? 8 : 32, ports: 4, protocol: 4 }, offset);
+}
+
 /** The outer headers of a VXLAN packet. */
 export const OUTER = defineFrame(4, 0);
 export const OUTER_SOURCE_PORT = slice(OUTER.udp.ports, 0, 2);

@@ -2,11 +2,8 @@ import type { MapSpec } from "../../../kernel/bpf/map.ts";
 import { defineStruct } from "../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../lib/address.ts";
 import { MAX_CONNECTIONS, MAX_PEERS } from "./datapath.ts";
-
-/** The key of an entry: a tuple in network byte order. */
-export function defineKey(family: Family, offset = 0) {
-  return defineStruct({ addresses: family === 4 ? 8 : 32, ports: 4, protocol: 4 }, offset);
-}
+import { defineKey } from "./headers.ts";
+import { SHORTCUT_MAPS } from "./shortcut/layout.ts";
 
 export const MAX_KEY_BYTES = defineKey(6).bytes;
 /** Room for the words that identify the way on which a packet arrived. See `listArrivalWords`. */
@@ -108,6 +105,8 @@ export const NOTES = 128;
 export const TOKEN_FLAG = 0x8000;
 /** The `tc_index` of a packet that the uplink's take program leaves to the tunnel's. */
 export const HANDED_OVER = 0x7dc0;
+/** The `tc_index` of a packet that the uplink's take program has unpacked, and that must take the kernel's path. */
+export const UNPACKED = 0x7dc1;
 
 export const CONTROL = defineStruct({
   /** No lease lasts beyond this time. */
@@ -128,8 +127,6 @@ export function defineEvent(offset = 0) {
 
 /** For this kind, `subject` is the entry's ID and `detail` the reason. For candidates, they are the two links. */
 export const EVENT_ENDED = 0;
-/** Added to the address family if `subject` and `detail` hold the key of a peer. */
-export const EVENT_PEER = 0x100;
 
 function defineFlows(family: Family): MapSpec {
   const name = `dcos_fc_flows${family}`;
@@ -152,6 +149,9 @@ export const MAPS = {
     valueBytes: PEER.bytes,
     capacity: 2 * MAX_PEERS,
   },
+  /** Nonzero while the VXLAN driver may have a packet in this CPU's queue. */
+  queued: { name: "dcos_fc_queued", type: "per-cpu-array", keyBytes: 4, valueBytes: 8, capacity: 1 },
+  ...SHORTCUT_MAPS,
 } as const satisfies Record<string, MapSpec>;
 
 export type MapName = keyof typeof MAPS;

@@ -6,10 +6,11 @@ import { recoverLeftovers } from "./recover.ts";
 
 export function createFlowKernel(kernel: Kernel): FlowKernel {
   return {
-    open: () => new BpfDatapath(kernel),
+    open: (symbols) => new BpfDatapath(kernel, { symbols }),
     findLinks: () => [...new Set(findFilters(kernel).map(({ link }) => link))],
     recover: () => recoverLeftovers(kernel),
     detach: (link) => detachFilters(kernel, link),
     trial: async () => (await import("./trial.ts")).runTrial(kernel),
+    prepareShortcut: async () => (await import("./trial.ts")).prepareShortcut(kernel),
   };
 }

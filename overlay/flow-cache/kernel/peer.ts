@@ -1,8 +1,8 @@
 import type { Register } from "../../../kernel/bpf/assembler.ts";
 import { type Operand, slice } from "../../../kernel/bpf/struct.ts";
 import { requireIpChecksum, requireOuterUdpChecksum, requireUnchangedEcn } from "./checks.ts";
-import { defineFrame, type Frame, OUTER, OUTER_SOURCE_PORT, PROTOCOL, type Side, TCP_FLAG } from "./headers.ts";
-import { LEASE, NOTE, PEER, STAGE, TOKEN_FLAG } from "./layout.ts";
+import { defineFrame, type Frame, OUTER, OUTER_SOURCE_PORT, type Side } from "./headers.ts";
+import { LEASE, NOTE, PEER, STAGE, TOKEN_FLAG, UNPACKED } from "./layout.ts";
 import { grantLease, notePacket, readLease, requireNotedPacket, TERMS } from "./lease.ts";
 import { forEachFamily, listHeaderWords } from "./parse.ts";
 import {
@@ -10,50 +10,52 @@ import {
   inNote,
   inPacket,
   LOCAL,
+  LOCAL_DEPARTURE,
   LOCAL_PEER,
-  localKey,
   onStack,
   PASS,
   type Program,
   R,
   SKB,
 } from "./program.ts";
-import { addRoom, decapsulate, redirect, writeHeaders } from "./rewrite.ts";
+import { addRoom, countPacket, decapsulate, depart, redirect, writeHeaders } from "./rewrite.ts";
+import { SHORTCUT_TERMS } from "./shortcut/layout.ts";
 
-// A peer's entries replace only the work between the VXLAN link and the uplink, for TCP connections that have no entry
-// of their own. The inner packet still passes the bridge, netfilter and routing.
+// A peer's entries replace the work between the VXLAN link and the uplink, for packets that have no entry of their own.
 
 const DSCP = slice(LOCAL.dscpAndTtl, 1, 1);
 
-/** Writes the key of the peer that sends or receives this frame to the stack. */
-export function buildPeerKey(p: Program, { ethernet }: Frame, direction: "sent" | "received"): void {
+/** Finds the entry of the peer that sends or receives this frame. */
+function findPeer(p: Program, { ethernet }: Frame, direction: "sent" | "received"): void {
   const { mac, isReceived } = LOCAL_PEER;
+  p.loadControl("r1", "terms").require(["r1", SHORTCUT_TERMS.pausesPeers], 0).require(SKB.mark, 0);
   p.copy(onStack(mac), inPacket(slice(ethernet.macs, direction === "sent" ? 0 : mac.bytes, mac.bytes)));
   p.put(onStack(isReceived), Number(direction === "received"));
+  p.lookUp(R.entry, "peers", onStack(LOCAL_PEER));
 }
+
+const listSentWords = (frame: Frame): Operand[] => [SKB.priority, onStack(DSCP), ...listHeaderWords("plain", frame)];
 
 /** For the egress of the VXLAN link. Both ways to the uplink are synchronous, so packets stay in order. */
 export function sendToPeer(p: Program): void {
-  const plain = defineFrame(4, 0);
-  p.require(SKB.gsoSize, 0).require(SKB.mark, 0).loadPacket(plain.ethernet);
-  buildPeerKey(p, plain, "sent");
-  p.lookUp(R.entry, "peers", onStack(LOCAL_PEER));
   forEachFamily(p, "plain", (frame) => {
-    const arrival = [SKB.link, SKB.priority, onStack(DSCP), ...listHeaderWords("plain", frame)];
-    p.require(onStack(localKey(frame.family).protocol), PROTOCOL.tcp);
-    computePortHash(p);
-    p.block((miss) => {
-      readPeerLease(p, "wire", arrival, miss);
-      addRoom(p, PASS);
-      writeHeaders(p, "wire", frame.family);
-      p.get("r1", inEntry(PEER.portCount));
-      selectPort(p, onStack(LOCAL.portHash), "r1");
-      p.put(inPacket(OUTER_SOURCE_PORT), "r0");
-      redirect(p, "egress");
-    });
-    notePacket(p, frame, { stage: "toPeer", key: onStack(LOCAL_PEER), arrival });
+    p.block((miss) => encapsulate(p, frame, miss));
+    notePacket(p, frame, { stage: "toPeer", key: onStack(LOCAL_PEER), arrival: listSentWords(frame) });
     p.copy(inNote(NOTE.portHash), onStack(LOCAL.portHash), 8).jump(PASS);
   });
+}
+
+/** Sends a parsed frame for the VXLAN link to the uplink. Jumps to `miss` if the peer has no lease for the frame. */
+export function encapsulate(p: Program, frame: Frame, miss: string): void {
+  findPeer(p, frame, "sent");
+  computePortHash(p);
+  readPeerLease(p, "wire", listSentWords(frame), miss);
+  addRoom(p, PASS);
+  writeHeaders(p, "wire", frame.family);
+  p.get("r1", inEntry(PEER.portCount));
+  selectPort(p, onStack(LOCAL.portHash), "r1");
+  p.put(inPacket(OUTER_SOURCE_PORT), "r0");
+  depart(p);
 }
 
 /** The kernel's udp_flow_src_port is repeated, so that a connection takes one route through the underlay both ways. */
@@ -87,30 +89,41 @@ function learnPortCount(p: Program): void {
 }
 
 /**
- * For a parsed packet at the ingress of the uplink. The VXLAN driver has a queue of its own, which this way can
- * overtake. So it takes only the segments whose order does not matter: those without data, a FIN or an RST.
+ * For a parsed packet at the ingress of the uplink. `deliver` can take the unpacked frame. The VXLAN driver has a queue
+ * on each CPU, which this way could overtake, so packets follow one that is left to the driver until it has come out.
  */
-export function receiveFromPeer(p: Program, frame: Frame, gsoDecapFlag: bigint | undefined): void {
-  const { family, ip, tcp } = frame;
+export function receiveFromPeer(
+  p: Program,
+  frame: Frame,
+  gsoDecapFlag: bigint | undefined,
+  deliver: (plain: Frame) => void,
+): void {
+  const { family } = frame;
   const arrival = [SKB.link, ...listHeaderWords("wire", frame)];
-  p.require(onStack(localKey(family).protocol), PROTOCOL.tcp).requireData(tcp);
-  p.get("r0", onStack(LOCAL.flags)).compute("and", "r0", TCP_FLAG.fin | TCP_FLAG.rst);
-  p.jumpIf("r0", "!=", 0, PASS);
-  p.get("r0", inPacket(tcp.dataOffset)).compute("rsh", "r0", 4).compute("lsh", "r0", 2).compute("add", "r0", ip.bytes);
-  p.get("r1", onStack(LOCAL.length)).jumpIf("r0", "!=", "r1", PASS);
-  buildPeerKey(p, frame, "received");
-  p.require(SKB.mark, 0).lookUp(R.entry, "peers", onStack(LOCAL_PEER));
-  requireIpChecksum(p, OUTER);
-  p.block((miss) => {
-    readPeerLease(p, "plain", arrival, miss);
-    requireUnchangedEcn(p, PASS);
-    requireOuterUdpChecksum(p, frame, PASS);
-    decapsulate(p, family, PASS, gsoDecapFlag);
-    writeHeaders(p, "plain", family);
-    redirect(p, "ingress");
+  p.attempt(() => {
+    findPeer(p, frame, "received");
+    requireIpChecksum(p, OUTER);
+    p.block((miss) => {
+      readPeerLease(p, "plain", arrival, miss);
+      p.require(findQueueFlag(p), 0);
+      requireUnchangedEcn(p, PASS);
+      requireOuterUdpChecksum(p, frame, PASS);
+      decapsulate(p, family, PASS, gsoDecapFlag);
+      writeHeaders(p, "plain", family);
+      countPacket(p);
+      p.copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
+      p.attempt(() => deliver(defineFrame(family, 0)));
+      redirect(p, onStack(LOCAL_DEPARTURE.link), "ingress", UNPACKED);
+    });
+    notePacket(p, frame, { stage: "fromPeer", key: onStack(LOCAL_PEER), arrival });
   });
-  notePacket(p, frame, { stage: "fromPeer", key: onStack(LOCAL_PEER), arrival });
-  p.jump(PASS);
+  p.put(findQueueFlag(p), 1).jump(PASS);
+}
+
+/** Overwrites the note's register. */
+function findQueueFlag(p: Program): Operand {
+  p.put(onStack(LOCAL.index), 0).lookUp(R.note, "queued", onStack(LOCAL.index));
+  return inNote({ offset: 0, bytes: 4 });
 }
 
 function readPeerLease(p: Program, departure: Side, arrival: readonly Operand[], miss: string): void {
@@ -121,11 +134,12 @@ function readPeerLease(p: Program, departure: Side, arrival: readonly Operand[],
   readLease(p, { departure, arrival, miss, requireTerms });
 }
 
-/** For the ingress of the VXLAN link. Falls through unless the packet has a token. */
+/** For a packet that the VXLAN driver has unpacked. Falls through. */
 export function learnFromPeer(p: Program): void {
-  p.block((notNoted) => {
+  p.attempt(() => {
     const token = R.entry;
-    p.get(token, SKB.tcIndex).jumpIf(token, "<", TOKEN_FLAG, notNoted);
+    p.put(findQueueFlag(p), 0);
+    p.get(token, SKB.tcIndex).jumpIf(token, "<", TOKEN_FLAG, PASS);
     // The note of a connection must survive until its packet reaches the container.
     p.findNote(token).require(inNote(NOTE.stage), STAGE.fromPeer);
     p.put(inNote(NOTE.token), 0).move("r0", 0).put(SKB.tcIndex, "r0");

@@ -1,10 +1,10 @@
-import type { Register } from "../../../kernel/bpf/assembler.ts";
+import type { Comparison, Register } from "../../../kernel/bpf/assembler.ts";
 import { defineStruct, type Field, type Operand, StructAssembler, split } from "../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../lib/address.ts";
+import { defineKey } from "./headers.ts";
 import {
   defineDeparture,
   defineEvent,
-  defineKey,
   definePeerKey,
   END,
   ENTRY,
@@ -56,6 +56,10 @@ const LOCAL_SIZES = {
   outerId: 8,
   peer: definePeerKey().bytes,
   portHash: 8,
+  routeResult: 8,
+  /** The arguments of helper calls. */
+  otherKey: MAX_KEY_BYTES,
+  scratch: 64,
 };
 
 /** The stack frame of all programs. */
@@ -70,13 +74,18 @@ export const inEntry = (field: Field): Operand => [R.entry, field];
 export const inNote = (field: Field): Operand => [R.note, field];
 export const onStack = (field: Field): Operand => [R.stack, field];
 
-/** The label at which a program leaves the packet to the next filter and the kernel. */
+/** Leaves the packet to the next filter and the kernel, or ends the enclosing {@link Program.attempt}. */
 export const PASS = "pass";
 const TC_ACT_UNSPEC = -1;
+/** BPF_ANY and BPF_NOEXIST. */
+const UPDATE_MODE = { replace: 0, add: 1 } as const;
+/** A prime near 2^32 divided by the golden ratio, as a signed number. */
+const HASH_MULTIPLIER = 0x9e3779b1 | 0;
 
 /** A tc program under construction, with the building blocks that all flow cache programs share. */
 export class Program extends StructAssembler {
   readonly #maps: MapDescriptors;
+  #pass = PASS;
 
   private constructor(maps: MapDescriptors) {
     super();
@@ -87,7 +96,31 @@ export class Program extends StructAssembler {
   static assemble(maps: MapDescriptors, body: (program: Program) => void): Uint8Array {
     const program = new Program(maps).move(R.skb, "r1");
     body(program);
-    return program.label(PASS).move("r0", TC_ACT_UNSPEC).exit().finish();
+    return program.label(PASS).leave().finish();
+  }
+
+  /** Emits `body`, in which {@link PASS} continues with the instruction that follows it. */
+  attempt(body: () => void): this {
+    const outer = this.#pass;
+    this.block((end) => {
+      this.#pass = end;
+      body();
+    });
+    this.#pass = outer;
+    return this;
+  }
+
+  override jump(label: string): this {
+    return super.jump(label === PASS ? this.#pass : label);
+  }
+
+  override jumpIf(dst: Register, comparison: Comparison, src: Register | number, label: string): this {
+    return super.jumpIf(dst, comparison, src, label === PASS ? this.#pass : label);
+  }
+
+  /** Ends the program, and leaves the packet to the next filter and the kernel. */
+  leave(): this {
+    return this.move("r0", TC_ACT_UNSPEC).exit();
   }
 
   /** Jumps unless the field has this value. Overwrites only r0. */
@@ -106,9 +139,31 @@ export class Program extends StructAssembler {
     return this.get(R.packet, SKB.data).requireData(field, otherwise);
   }
 
-  /** Loads the address of the control block. */
-  loadControl(dst: Register): this {
-    return this.mapValue(dst, this.#maps("control"));
+  /** Loads the address of the control block, or of the shortcut's terms. */
+  loadControl(dst: Register, map: "control" | "terms" = "control"): this {
+    return this.mapValue(dst, this.#maps(map));
+  }
+
+  /** Adds an element, or replaces it. The helper's failure is ignored. */
+  update(map: MapName, key: Operand, value: Operand, mode: keyof typeof UPDATE_MODE): this {
+    this.address("r2", key).address("r3", value).map("r1", this.#maps(map));
+    return this.move("r4", UPDATE_MODE[mode]).call("map_update_elem");
+  }
+
+  /** Fills a field, which must be aligned to eight bytes, with zeros. */
+  clear([base, field]: Operand): this {
+    for (const piece of split(field, 8)) this.put([base, piece], 0);
+    return this;
+  }
+
+  /** Loads a 32-bit hash of a field on the stack. Overwrites only r0. */
+  hash(dst: Register, field: Field): this {
+    this.move(dst, 0);
+    for (const piece of split(field, 4)) {
+      this.get("r0", onStack(piece)).compute32("xor", dst, "r0").compute32("mul", dst, HASH_MULTIPLIER);
+      this.move("r0", dst).compute32("rsh", "r0", 15).compute32("xor", dst, "r0");
+    }
+    return this;
   }
 
   /** Loads a pointer to the element with this key, or jumps. */

@@ -8,6 +8,7 @@ import type { Leftovers } from "./datapath.ts";
 import { decodeEntry, decodeKey, decodeLeavingTuple } from "./entries.ts";
 import { findFilters } from "./filters.ts";
 import { ENTRY, MAPS, type MapName } from "./layout.ts";
+import { ShortcutMaps } from "./shortcut/maps.ts";
 
 /**
  * Nothing is pinned: the filters keep their programs alive, and the programs their maps. Following these references
@@ -21,6 +22,7 @@ export function recoverLeftovers(kernel: Kernel): Leftovers {
   const openAll = (name: MapName): BpfMap[] =>
     [...mapIds].flatMap((id) => BpfMap.byId(id, MAPS[name]) ?? []).map((map) => open.adopt(map, () => map.close()));
   for (const control of openAll("control")) writeTerms(control, STOPPED);
+  for (const terms of openAll("terms")) new ShortcutMaps(() => terms).stop();
   return {
     links: [...new Set(filters.map(({ link }) => link))],
     connections: FAMILIES.flatMap((family) => openAll(`flows${family}`).flatMap((map) => readConnections(family, map))),

@@ -1,9 +1,10 @@
-import { slice } from "../../../kernel/bpf/struct.ts";
+import { type Operand, slice } from "../../../kernel/bpf/struct.ts";
 import type { Direction } from "../../../kernel/links/clsact.ts";
 import type { Family } from "../../../lib/address.ts";
 import {
   DSCP_MASK,
   defineFrame,
+  defineKey,
   ECN,
   ENCAPSULATION,
   ETHER_TYPE,
@@ -13,7 +14,7 @@ import {
   PROTOCOL,
   type Side,
 } from "./headers.ts";
-import { defineKey, ENTRY, LEASE } from "./layout.ts";
+import { ENTRY, LEASE } from "./layout.ts";
 import { inEntry, inPacket, LOCAL, LOCAL_DEPARTURE, localKey, onStack, type Program, R, SKB } from "./program.ts";
 
 /** The mode and flags of bpf_skb_adjust_room (linux/bpf.h). */
@@ -75,16 +76,27 @@ export function rewritePacket(p: Program, departure: Side, family: Family): void
     p.require(inEntry(ENTRY.isTranslated), 1, done);
     translate(p, frame);
   });
-  if (family === 6) updateReceiveChecksum(p);
   writeHeaders(p, departure, family);
+  decrementTtl(p, frame, inEntry(ENTRY.addressDelta));
+}
+
+/** `addressDelta` is the change of the checksum by a translation of the addresses. */
+export function decrementTtl(p: Program, frame: Frame, addressDelta?: Operand): void {
+  const addDelta = (): void => void (addressDelta && p.get("r0", addressDelta).compute("add", "r2", "r0"));
   p.get("r0", inPacket(frame.ip.ttl)).compute("sub", "r0", 1).put(inPacket(frame.ip.ttl), "r0");
-  if (family === 4) {
+  if (frame.family === 4) {
     // The TTL is the first byte of its word.
     p.get("r2", inPacket(frame.ipv4.checksum))
       .compute("xor", "r2", 0xffff)
       .compute("add", "r2", 0xffff - 1);
-    p.get("r0", inEntry(ENTRY.addressDelta)).compute("add", "r2", "r0");
+    addDelta();
     p.fold("r2").compute("xor", "r2", 0xffff).put(inPacket(frame.ipv4.checksum), "r2");
+  } else {
+    // IPv6 has no header checksum that would cancel the changes in the device's sum of the whole packet
+    // (CHECKSUM_COMPLETE). The hop limit is the second byte of its word.
+    p.move("r2", 0xffff - 0x100);
+    addDelta();
+    p.move("r1", R.skb).call("csum_update");
   }
 }
 
@@ -135,16 +147,6 @@ function translate(p: Program, frame: Frame): void {
   p.copy(inPacket(ip.addresses), inEntry(translated.addresses), 8).copy(inPacket(udp.ports), inEntry(translated.ports));
 }
 
-/**
- * Keeps the device's sum of the whole packet (CHECKSUM_COMPLETE) correct. In IPv4, the header checksum cancels the
- * changes of the addresses and the TTL. IPv6 has none.
- */
-function updateReceiveChecksum(p: Program): void {
-  // The hop limit is the second byte of its word.
-  p.get("r2", inEntry(ENTRY.addressDelta)).compute("add", "r2", 0xffff - 0x100);
-  p.move("r1", R.skb).call("csum_update");
-}
-
 /** Sets the fields of the outer headers that differ between packets. */
 function completeEncapsulation(p: Program): void {
   const { ipv4, udp } = OUTER;
@@ -162,13 +164,24 @@ function completeEncapsulation(p: Program): void {
   p.move("r2", 0).addWords("r2", ipv4).fold("r2").compute("xor", "r2", 0xffff).put(inPacket(ipv4.checksum), "r2");
 }
 
-/** Counts the packet and sends it to its link, where qdiscs, filters and captures still see it. */
-export function redirect(p: Program, direction: Direction): void {
+/** Adds the packet to the counts of its entry. */
+export function countPacket(p: Program): void {
   p.move("r0", 1).atomicAdd(R.entry, LEASE.packets.offset, "r0");
   p.get("r0", onStack(LOCAL.length)).atomicAdd(R.entry, LEASE.byteCount.offset, "r0");
+}
+
+/** Counts the packet and sends it to the link of its lease. */
+export function depart(p: Program): void {
+  countPacket(p);
+  p.copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
+  redirect(p, onStack(LOCAL_DEPARTURE.link), "egress");
+}
+
+/** Sends the packet to a link, where qdiscs, filters and captures still see it. */
+export function redirect(p: Program, link: Operand, direction: Direction, tcIndex = 0): void {
   // A token that came with the packet must not pass for netfilter's verdict.
-  p.move("r0", 0).put(SKB.tcIndex, "r0").copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
-  p.get("r1", onStack(LOCAL_DEPARTURE.link))
+  p.move("r0", tcIndex).put(SKB.tcIndex, "r0");
+  p.get("r1", link)
     .move("r2", direction === "ingress" ? BPF_F_INGRESS : 0)
     .call("redirect")
     .exit();

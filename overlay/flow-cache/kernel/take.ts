@@ -1,35 +1,79 @@
 import { requireIpChecksum, requireOuterUdpChecksum, requireUnchangedEcn } from "./checks.ts";
 import type { LinkRole } from "./datapath.ts";
 import { type Frame, OUTER, type Side, TCP_FLAG } from "./headers.ts";
-import { CONTROL, ENTRY, HANDED_OVER, type MapDescriptors } from "./layout.ts";
+import { CONTROL, ENTRY, HANDED_OVER, type MapDescriptors, UNPACKED } from "./layout.ts";
 import { notePacket, readLease, TERMS } from "./lease.ts";
 import { forEachFamily, listArrivalWords } from "./parse.ts";
 import { learnFromPeer, receiveFromPeer } from "./peer.ts";
-import { inEntry, LOCAL, localKey, onStack, PASS, Program, R, SKB } from "./program.ts";
-import { addRoom, decapsulate, redirect, rewritePacket } from "./rewrite.ts";
+import { inEntry, LOCAL, LOCAL_DEPARTURE, localKey, onStack, PASS, Program, R, SKB } from "./program.ts";
+import { addRoom, decapsulate, depart, rewritePacket } from "./rewrite.ts";
+import { takeShortcut } from "./shortcut/forward.ts";
+import { learnFromOtherFrame } from "./shortcut/stations.ts";
+import type { Symbols } from "./shortcut/symbols.ts";
 
 /** The cache forwards an RST for this long after the lease. The agent releases an idle connection sooner. */
 const RESET_GRACE_NS = 30_000_000_000n;
 
+export interface TakeOptions {
+  /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
+  readonly gsoDecapFlag?: bigint;
+  /** Includes the code for peers and for the shortcut. */
+  readonly symbols?: Symbols | undefined;
+}
+
 /**
- * The program for the ingress of a link. It forwards a packet itself if the packet's entry has a lease. Otherwise it
- * notes the packet for the learn program and leaves it to the kernel.
+ * The program for the ingress of a link. It forwards a packet itself if the packet's entry has a lease, and otherwise
+ * notes the packet for the learn program and leaves it to the kernel. A packet without an entry may take the shortcut.
  */
-export function assembleTake(maps: MapDescriptors, role: LinkRole, gsoDecapFlag?: bigint): Uint8Array {
+export function assembleTake(maps: MapDescriptors, role: LinkRole, options: TakeOptions): Uint8Array {
+  const { gsoDecapFlag, symbols } = options;
   return Program.assemble(maps, (p) => {
-    if (role === "tunnel") {
-      learnFromPeer(p);
-      p.require(SKB.tcIndex, HANDED_OVER).move("r0", 0).put(SKB.tcIndex, "r0");
-    }
-    forEachFamily(p, sideOf(role), (frame) => {
+    const takeConnection = (frame: Frame): void => {
       p.block((noEntry) => {
         p.lookUp(R.entry, `flows${frame.family}`, onStack(LOCAL.key), noEntry);
         takePacket(p, role, frame, gsoDecapFlag);
       });
-      if (role === "uplink") receiveFromPeer(p, frame, gsoDecapFlag);
-      else p.jump(PASS);
-    });
+    };
+    const takeConnections = (): void =>
+      forEachFamily(p, sideOf(role), (frame) => {
+        takeConnection(frame);
+        p.jump(PASS);
+      });
+    if (symbols === undefined) {
+      if (role === "tunnel") claimTcIndex(p, HANDED_OVER, PASS);
+      takeConnections();
+    } else if (role === "uplink") {
+      forEachFamily(p, "wire", (frame) => {
+        takeConnection(frame);
+        const from = onStack(LOCAL_DEPARTURE.link);
+        receiveFromPeer(p, frame, gsoDecapFlag, (plain) => takeShortcut(p, plain, { role: "tunnel", from, symbols }));
+      });
+    } else if (role === "tunnel") {
+      p.block((byDriver) => claimTcIndex(p, UNPACKED, byDriver).leave());
+      learnFromPeer(p);
+      p.block((notHandedOver) => {
+        claimTcIndex(p, HANDED_OVER, notHandedOver);
+        takeConnections();
+        p.jump(PASS);
+      });
+      forEachFamily(p, "plain", (frame) => takeShortcut(p, frame, { role, from: SKB.link, symbols }));
+    } else {
+      p.attempt(() =>
+        forEachFamily(p, "plain", (frame) => {
+          p.attempt(() => {
+            takeConnection(frame);
+            takeShortcut(p, frame, { role, from: SKB.link, symbols });
+          }).leave();
+        }),
+      );
+      learnFromOtherFrame(p);
+    }
   });
+}
+
+/** Jumps unless the packet has this `tc_index`, and clears it. */
+function claimTcIndex(p: Program, value: number, otherwise: string): Program {
+  return p.require(SKB.tcIndex, value, otherwise).move("r0", 0).put(SKB.tcIndex, "r0");
 }
 
 function sideOf(role: LinkRole): Side {
@@ -56,7 +100,7 @@ function takePacket(p: Program, role: LinkRole, frame: Frame, gsoDecapFlag: bigi
   }
   rewritePacket(p, departure, frame.family);
   p.block((done) => p.require(onStack(LOCAL.flags), TCP_FLAG.rst, done).endEntry("reset"));
-  redirect(p, "egress");
+  depart(p);
 
   p.label(unsuitable);
   if (role === "uplink") handOver(p);

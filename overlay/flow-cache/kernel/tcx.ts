@@ -1,6 +1,6 @@
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { DIRECTIONS, type Direction, type LinkId } from "../../../kernel/links/clsact.ts";
-import { attachTcx, detachTcx, hasTcx, listTcxPrograms } from "../../../kernel/links/tcx.ts";
+import { attachTcx, detachTcx, hasTcx, listTcxPrograms, replaceTcx } from "../../../kernel/links/tcx.ts";
 import { ignoreErrno } from "../../../lib/error.ts";
 
 // The kernel drops a link's output for about 2 ms while it adds or deletes a clsact qdisc. A link without that qdisc
@@ -13,11 +13,15 @@ const isOurs = ({ name }: { readonly name: string }): boolean => name.startsWith
 /** Adds or replaces our programs, after all others. Returns false if the kernel has no tcx. */
 export function attachTcxPrograms(kernel: Kernel, link: LinkId, programs: Programs): boolean {
   if (!hasTcx(kernel, link)) return false;
-  detachTcxPrograms(kernel, link);
   // The learn program goes first, so that every noted packet loses its token again.
   for (const direction of DIRECTIONS.toReversed()) {
-    const program = programs[direction];
-    if (program !== undefined) attachTcx({ kernel, link, direction }, program.descriptor, "last");
+    const [hook, program] = [{ kernel, link, direction }, programs[direction]];
+    const present = listTcxPrograms(hook) ?? [];
+    const replaced = program && present.slice(-1).find(isOurs);
+    for (const { id } of present.filter((each) => each !== replaced && isOurs(each))) detachTcx(hook, id);
+    if (program === undefined || replaced?.id === program.id) continue;
+    if (replaced === undefined) attachTcx(hook, program.descriptor, "last");
+    else replaceTcx(hook, replaced.id, program.descriptor);
   }
   return true;
 }

@@ -1,6 +1,6 @@
 import type { Kernel, Mac, Operation } from "../../../kernel/kernel.ts";
 import type { ScratchNamespaces } from "../../../kernel/netns/scratch.ts";
-import { type Family, type Ip, parseIp } from "../../../lib/address.ts";
+import { type Family, type Ip, parseIp, parsePrefix } from "../../../lib/address.ts";
 import type { Datapath, LinkRole } from "./datapath.ts";
 
 /** One end of a link. The last byte of its MAC address and of its IP addresses is `host`. */
@@ -21,6 +21,7 @@ export const ENDPOINTS = {
 } as const satisfies Record<string, LinkEnd>;
 
 const ROLES: readonly LinkRole[] = ["tunnel", "container", "uplink"];
+const RANGES = ["198.18.0.0/22", "2001:db8::/46"].map(parsePrefix);
 export const TUNNEL = { kind: "vxlan", name: "tunnel", vni: 0x123456, port: 4790, learning: false, mtu: 1450 } as const;
 
 export function addressOf({ subnet, host }: LinkEnd, family: Family): Ip {
@@ -73,6 +74,15 @@ export class TunnelNetwork {
     for (const role of ROLES) {
       if (!datapath.attach(this.indexOf(role), role)) throw new Error(`a new ${role} link is unsuitable`);
     }
+  }
+
+  /** Makes the container and the peer one network. The container's link is its own bridge. */
+  openShortcut(datapath: Datapath, routeMs: number): void {
+    const [container, tunnel] = [this.indexOf("container"), this.indexOf("tunnel")];
+    datapath.insertPeer(macOf(ENDPOINTS.peer));
+    datapath.shortcut.setLink(container, { bridge: container, mac: macOf(ENDPOINTS.gateway), ranges: RANGES });
+    datapath.shortcut.setLink(tunnel, { bridge: tunnel, mac: macOf(ENDPOINTS.tunnel) });
+    datapath.shortcut.setTerms({ routeMs, ruleset: this.host.nftables.generation(), counts: true });
   }
 
   #addTunnel(own: LinkEnd, other: LinkEnd, remote: LinkEnd): Operation[] {

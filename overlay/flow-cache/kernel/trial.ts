@@ -2,13 +2,17 @@ import { invertTuple } from "../../../kernel/conntrack/linux.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { ScratchNamespaces } from "../../../kernel/netns/scratch.ts";
 import { ClientSocket } from "../../../kernel/sockets/client.ts";
+import { linuxFiles } from "../../../kernel/system/file.ts";
 import { type Family, formatIp } from "../../../lib/address.ts";
+import { systemClock } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { equalBytes } from "../../../lib/formats/bytes.ts";
+import { runSliced } from "../../../lib/scheduling/time-slice.ts";
 import { BpfDatapath } from "./bpf-datapath.ts";
 import type { Datapath } from "./datapath.ts";
 import { PROTOCOL } from "./headers.ts";
-import { addressOf, ENDPOINTS, macOf, TunnelNetwork } from "./trial-network.ts";
+import { findSymbols, type Symbols } from "./shortcut/symbols.ts";
+import { addressOf, ENDPOINTS, TunnelNetwork } from "./trial-network.ts";
 
 const PORT = 80;
 const REPLY_TIMEOUT_MS = 5000;
@@ -21,30 +25,56 @@ const MESSAGE_BYTES = { tcp: [8000, 8000, 8000, 100, 100], udp: [1000, 1000, 100
  * Returns the reason why the flow cache does not work on this kernel, if any. Loading the programs proves little,
  * because bpf_skb_adjust_room checks its flags only when it runs.
  */
-export async function runTrial(machine: Kernel): Promise<string | undefined> {
-  try {
-    using scratch = new ScratchNamespaces(machine);
-    using open = new DisposableStack();
-    const network = new TunnelNetwork(scratch);
-    const datapath = open.adopt(new BpfDatapath(network.host, { leaseMs: TRIAL_LEASE_MS }), (each) => each.close());
-    network.attach(datapath);
-    datapath.renew(TRIAL_LEASE_MS);
-    for (const family of network.families) {
-      for (const protocol of ["udp", "tcp"] as const) {
-        const problem = await tryConnection(network, datapath, family, protocol);
-        if (problem !== undefined) return `a test connection (${protocol.toUpperCase()}, IPv${family}) ${problem}`;
-      }
+export function runTrial(machine: Kernel): Promise<string | undefined> {
+  return withTrialNetwork(machine, undefined, (network, datapath) =>
+    tryAllConnections(network, (family, protocol) => tryConnection(network, datapath, family, protocol)),
+  ).catch(messageOf);
+}
+
+/** Implements `FlowKernel.prepareShortcut`. */
+export async function prepareShortcut(machine: Kernel): Promise<Symbols> {
+  const symbols = await runSliced(findSymbols(linuxFiles), systemClock);
+  const problem = await withTrialNetwork(machine, symbols, (network, datapath) => {
+    network.openShortcut(datapath, TRIAL_LEASE_MS);
+    return tryAllConnections(network, async (family, protocol) => {
+      const countAnswers = () => sum(datapath.shortcut.takeEdges().map(({ accepted }) => accepted));
+      // A peer that earns no lease does no harm, so only the shortcut's own count is checked.
+      const problem = await tryConnection(network, undefined, family, protocol);
+      return problem ?? (countAnswers() === 0 ? "did not take the shortcut" : undefined);
+    });
+  });
+  if (problem !== undefined) throw new Error(problem);
+  return symbols;
+}
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0);
+
+async function withTrialNetwork(
+  machine: Kernel,
+  symbols: Symbols | undefined,
+  run: (network: TunnelNetwork, datapath: Datapath) => Promise<string | undefined>,
+): Promise<string | undefined> {
+  using scratch = new ScratchNamespaces(machine);
+  using open = new DisposableStack();
+  const network = new TunnelNetwork(scratch);
+  const datapath = new BpfDatapath(network.host, { leaseMs: TRIAL_LEASE_MS, symbols });
+  open.defer(() => datapath.close());
+  network.attach(datapath);
+  datapath.renew(TRIAL_LEASE_MS);
+  return await run(network, datapath);
+}
+
+async function tryAllConnections(
+  { families }: TunnelNetwork,
+  attempt: (family: Family, protocol: "tcp" | "udp") => Promise<string | undefined>,
+): Promise<string | undefined> {
+  for (const family of families) {
+    for (const protocol of ["udp", "tcp"] as const) {
+      const problem = await attempt(family, protocol);
+      if (problem !== undefined) return `a test connection (${protocol.toUpperCase()}, IPv${family}) ${problem}`;
     }
-    datapath.insertPeer(macOf(ENDPOINTS.peer));
-    for (const family of network.families) {
-      // A peer that earns no lease does no harm, so only the data is checked.
-      const problem = await tryConnection(network, undefined, family, "tcp");
-      if (problem !== undefined) return `a test connection (IPv${family}) with a cached peer ${problem}`;
-    }
-    return undefined;
-  } catch (error) {
-    return messageOf(error);
   }
+  return undefined;
 }
 
 /** Without `datapath`, the connection gets no entry of its own. */

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { expect } from "chai";
 import { answerTo } from "../dns/upstream.ts";
 import { type BpfSandbox, openBpfSandbox } from "../kernel/bpf-sandbox.ts";
@@ -13,11 +14,11 @@ import { retry, until } from "../wait.ts";
 import type { Choices, Combination, EncryptionMode, NodeState, State } from "./draw.ts";
 import { buildFirewallScript, buildNodeScript, buildOutsideScript } from "./host-scripts.ts";
 import { buildPolicies } from "./policies.ts";
-import { NODES, type NodeNumber, TENANT_OVERLAY } from "./topology.ts";
+import { NODES, type NodeNumber, TENANT_OVERLAY, TENANT_RANGES } from "./topology.ts";
 
 // Sets the features of the two nodes.
 
-const OVERLAYS = ["dcos=9.0.0.0/8,fd01:b::/64", `${TENANT_OVERLAY}=10.91.0.0/16,fd00:91::/64,isolated`];
+const OVERLAYS = ["dcos=9.0.0.0/8,fd01:b::/64", `${TENANT_OVERLAY}=${TENANT_RANGES[4]},${TENANT_RANGES[6]},isolated`];
 
 /** The nodes share the machine's cgroups, so each needs a separate one for its `socket` data plane. */
 const sandboxes = LabState.setBy<Record<NodeNumber, BpfSandbox>>("startCluster");
@@ -113,8 +114,22 @@ export function waitForFeatures(lab: ClusterLab, state: State): Promise<void> {
       // The tenants' flows are always allowed, but they leave the tunnel if their network is routed directly.
       if (encryption === "off" && !routesDirectly(state) && nodes[node].switches.flow_cache === "auto")
         expect(status.flowCache?.state, JSON.stringify(status.flowCache)).to.be.oneOf(["active", "suspended"]);
+      const expected = listShortcutNetworks(state, node);
+      // A qdisc on the tunnel suspends the whole flow cache, and a node that has ever used IPVS may still have services.
+      const mayBeExcluded = status.flowCache?.state === "suspended" || existsSync("/proc/net/ip_vs");
+      const { networks = [] } = status.shortcut ?? {};
+      if (mayBeExcluded) expect(expected, JSON.stringify(status.shortcut)).to.include.members([...networks]);
+      else expect(networks, JSON.stringify(status.shortcut)).to.have.members(expected);
     }
   });
+}
+
+/** See "Shortcut" in docs/guides/fast-paths.md. */
+function listShortcutNetworks({ encryption, policy, isIsolated, nodes }: State, node: NodeNumber): string[] {
+  const { switches, firewall, hasUserRule } = nodes[node];
+  const isOn = switches.shortcut === "on" && switches.flow_cache === "auto";
+  if (!isOn || encryption !== "off" || policy !== "none" || firewall !== "none") return [];
+  return isIsolated || hasUserRule ? ["dcos"] : ["dcos", TENANT_OVERLAY];
 }
 
 /** Only for the start of a seed: after an outage, a node deliberately stays in the tunnel for a growing time. */

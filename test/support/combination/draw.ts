@@ -22,9 +22,11 @@ const GRANTS = [
 /** The values of the settings that a reload applies. */
 const SWITCHES = {
   flow_cache: ["auto", "off"],
+  shortcut: ["on", "off"],
   direct_routing: ["on", "off"],
   traffic_counters: ["on", "connections", "off"],
 } as const;
+const SHORTCUT_SWITCHES = { flow_cache: "auto", shortcut: "on", direct_routing: "off" };
 
 export type EncryptionMode = (typeof ENCRYPTION_MODES)[number];
 export type Uplink = (typeof UPLINKS)[number];
@@ -48,6 +50,8 @@ export interface Choices {
 export interface NodeState {
   readonly dataPlane: DataPlane;
   readonly firewall: Firewall;
+  /** An operator's rule in a table of its own drops the traffic between the tenants. */
+  readonly hasUserRule: boolean;
   readonly switches: Switches;
 }
 
@@ -89,6 +93,7 @@ export interface Combination {
 
 const NODE_EVENTS = [
   "reload firewall",
+  "toggle user rule",
   "reload settings",
   "switch data plane",
   "restart agent",
@@ -101,7 +106,16 @@ const NODE_EVENTS = [
 /** The types that change the most rules appear twice. */
 const EVENT_TYPES = [
   ...NODE_EVENTS,
-  ...(["reload firewall", "encryption", "encryption", "policy", "policy", "isolation", "replace container"] as const),
+  ...([
+    "reload firewall",
+    "toggle user rule",
+    "encryption",
+    "encryption",
+    "policy",
+    "policy",
+    "isolation",
+    "replace container",
+  ] as const),
 ];
 
 type Random = () => number;
@@ -114,13 +128,20 @@ export function drawCombination(seed: number, choices: Choices): Combination {
   const drawRuntime = () => pick(random, choices.runtimes);
   const web = drawRuntime();
   const runtimes = { web, near: web, db: drawRuntime(), tenant1: drawRuntime(), tenant2: drawRuntime() };
+  // Most features exclude the shortcut, so a third of the seeds start without them.
+  const isPlain = seed % 3 === 0 && choices.initialModes.includes("off");
   // Direct routing needs both nodes, so they start with the same settings.
-  const switches = drawSwitches(random);
-  const drawNode = () => ({ dataPlane: pick(random, choices.dataPlanes), firewall: pick(random, FIREWALLS), switches });
+  const switches = { ...drawSwitches(random), ...(isPlain && SHORTCUT_SWITCHES) };
+  const drawNode = (): NodeState => ({
+    dataPlane: pick(random, choices.dataPlanes),
+    firewall: isPlain ? "none" : pick(random, FIREWALLS),
+    hasUserRule: false,
+    switches,
+  });
   const initial: State = {
-    encryption: pick(random, choices.initialModes),
-    policy: drawPolicy(random),
-    isIsolated: random() < 0.5,
+    encryption: isPlain ? "off" : pick(random, choices.initialModes),
+    policy: isPlain ? "none" : drawPolicy(random),
+    isIsolated: random() < 0.5 && !isPlain,
     nodes: { 1: drawNode(), 2: drawNode() },
   };
   const steps: Step[] = [];
@@ -138,6 +159,7 @@ export function drawCombination(seed: number, choices: Choices): Combination {
 function drawSwitches(random: Random): Switches {
   return {
     flow_cache: pick(random, SWITCHES.flow_cache),
+    shortcut: pick(random, SWITCHES.shortcut),
     direct_routing: pick(random, SWITCHES.direct_routing),
     traffic_counters: pick(random, SWITCHES.traffic_counters),
   };
@@ -184,7 +206,9 @@ function drawStep(random: Random, state: State, choices: Choices): Step {
     case "replace container":
       return { event: { type, name: pick(random, ["web", "near", "db"] as const) }, state };
     case "reload firewall":
-      return { event: { type, node }, state: changeNode({ firewall: pick(random, FIREWALLS) }) };
+      return { event: { type, node }, state: changeNode({ firewall: pick(random, FIREWALLS), hasUserRule: false }) };
+    case "toggle user rule":
+      return { event: { type, node }, state: changeNode({ hasUserRule: !state.nodes[node].hasUserRule }) };
     case "reload settings": {
       const switches = drawOther(state.nodes[node].switches, () => drawSwitches(random));
       return { event: { type, node }, state: changeNode({ switches }) };

@@ -1,10 +1,16 @@
 import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import type { ClusterLab } from "../lab/cluster.ts";
+import { LEASE_END_MS } from "../overlay/flow-cache/flow-cache-lab.ts";
 import { until } from "../wait.ts";
-import { buildSettings, setEncryption, setIsolation, setPolicy, waitForRules } from "./cluster.ts";
+import { buildSettings, setEncryption, setIsolation, setPolicy, waitForFeatures, waitForRules } from "./cluster.ts";
 import type { Combination, Step } from "./draw.ts";
 import type { Flows } from "./flows.ts";
-import { buildFirewallScript, buildQdiscScript, buildUplinkRestartScript } from "./host-scripts.ts";
+import {
+  buildFirewallScript,
+  buildQdiscScript,
+  buildUplinkRestartScript,
+  buildUserRuleScript,
+} from "./host-scripts.ts";
 import { isRefusedByIsolation, suspendsMasquerading, suspendsRules } from "./model.ts";
 import type { Places } from "./places.ts";
 import type { NodeNumber } from "./topology.ts";
@@ -32,6 +38,11 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
       return places.replace(event.name);
     case "reload firewall":
       return reloadFirewall(scene, event.node, { event, state });
+    case "toggle user rule":
+      await lab.shell(event.node, buildUserRuleScript(state.nodes[event.node].hasUserRule));
+      // The shortcut ends when the agent notices the rule, and a cached connection when its lease ends.
+      await waitForFeatures(lab, state);
+      return Bun.sleep(LEASE_END_MS);
     case "reload settings":
       return lab.reload(event.node, state.nodes[event.node].switches);
     case "switch data plane":

@@ -2,7 +2,7 @@ import { CANARY_PORT } from "../../../diagnosis/canary/agent/echo.ts";
 import { CANARY_VIP } from "../../../lib/dcos/names.ts";
 import { OUTSIDER } from "../traffic/encrypted-lab.ts";
 import type { Combination, EncryptionMode, Firewall, Uplink } from "./draw.ts";
-import { getNodeAddress, type NodeNumber, PORTS, SECOND_ADDRESS } from "./topology.ts";
+import { getNodeAddress, type NodeNumber, PORTS, SECOND_ADDRESS, TENANT_RANGES } from "./topology.ts";
 
 // The shell scripts with which an operator or a network manager changes a host.
 
@@ -79,6 +79,19 @@ export function buildQdiscScript(uplink: Uplink, encryption: EncryptionMode): st
       tc qdisc show dev $link | grep -q clsact || tc qdisc add dev $link clsact
       tc filter replace dev $link ingress pref 9 handle 1 bpf bytecode '1,6 0 0 0'
     done`;
+}
+
+/** Adds or removes a rule without touching the other tables. */
+export function buildUserRuleScript(isPresent: boolean): string {
+  const rules = [
+    `ip saddr ${TENANT_RANGES[4]} ip daddr ${TENANT_RANGES[4]}`,
+    `ip6 saddr ${TENANT_RANGES[6]} ip6 daddr ${TENANT_RANGES[6]}`,
+  ]
+    .map((match) => `${match} meta l4proto { tcp, udp } drop;`)
+    .join(" ");
+  return isPresent
+    ? `nft 'table inet user { chain forward { type filter hook forward priority filter; ${rules} }; }'`
+    : "nft delete table inet user";
 }
 
 /**

@@ -5,7 +5,12 @@ import { findNode, type Place, type Route } from "./topology.ts";
 // The expectations of the combination test. They come from the manual, and never from observing the product.
 
 export function isAllowed(route: Route, state: State): boolean {
-  return !isRefusedByIsolation(route, state) && !isRefusedByPolicy(route, state);
+  return !isRefusedByIsolation(route, state) && !isRefusedByPolicy(route, state) && !isRefusedByUser(route, state);
+}
+
+/** The tenants are on different nodes, so the rule of either node applies. */
+function isRefusedByUser({ from, to }: Route, { nodes }: State): boolean {
+  return isTenant(from) && isTenant(to) && Object.values(nodes).some(({ hasUserRule }) => hasUserRule);
 }
 
 /** See "Isolated networks" in docs/reference/networks.md. No route of a tenant uses a virtual IP or a host port. */

@@ -7,6 +7,7 @@ export type Family = 4 | 6;
 export const FRAMEWORK = "shop";
 /** The overlay whose isolation the test switches. */
 export const TENANT_OVERLAY = "shut";
+export const TENANT_RANGES = { 4: "10.91.0.0/16", 6: "fd00:91::/64" } as const;
 
 /** `web` and `near` share a bridge. `db` has a virtual IP, a published port and a layer 7 route. */
 export const CONTAINERS = {

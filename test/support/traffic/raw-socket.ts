@@ -78,12 +78,18 @@ export class RawSocket {
     return RawSocket.#create(family === 4 ? AF_INET : AF_INET6, protocol === "tcp" ? SOCK_STREAM : SOCK_DGRAM);
   }
 
-  /** Opens a socket that accepts connections or datagrams on all addresses of a family. */
-  static serve(kernel: Kernel, protocol: Protocol, family: Family, port: number): RawSocket {
+  /** Opens a socket on all addresses of a family. TCP sockets can share the port. */
+  static openAt(kernel: Kernel, protocol: Protocol, family: Family, port: number): RawSocket {
     const socket = RawSocket.open(kernel, protocol, family);
     if (protocol === "tcp") socket.set(SO_REUSEADDR, 1);
     if (family === 6) socket.set(IPV6_V6ONLY, 1);
     socket.#bind(encodeEndpoint(family === 4 ? "0.0.0.0" : "::", port));
+    return socket;
+  }
+
+  /** Opens a socket that accepts connections or datagrams on all addresses of a family. */
+  static serve(kernel: Kernel, protocol: Protocol, family: Family, port: number): RawSocket {
+    const socket = RawSocket.openAt(kernel, protocol, family, port);
     if (protocol === "tcp") systemCall("listen", "listen", socket.#fd, 128);
     return socket;
   }

@@ -4,9 +4,17 @@ import type { DatapathOptions } from "../../../../overlay/flow-cache/kernel/bpf-
 import { ECN, TCP_FLAG } from "../../../../overlay/flow-cache/kernel/headers.ts";
 import { addressOf, ENDPOINTS, macOf, TUNNEL } from "../../../../overlay/flow-cache/kernel/trial-network.ts";
 import { RawFlow, readCounter } from "../../traffic/raw-flow.ts";
-import { TEST_LIMIT_MS, until } from "../../wait.ts";
+import { until } from "../../wait.ts";
 import { AT, type FrameOptions, fixIpChecksum, normalizeTunneled } from "./flow-frames.ts";
-import { DECAPSULATED_FAMILIES, type Entrance, FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "./flow-rig.ts";
+import {
+  DECAPSULATED_FAMILIES,
+  type Entrance,
+  FlowRig,
+  findTestSymbols,
+  OLD_KERNEL,
+  runIn,
+  SERVER_PORT,
+} from "./flow-rig.ts";
 
 const PEER = macOf(ENDPOINTS.peer);
 const EMPTY: FrameOptions = { payload: new Uint8Array() };
@@ -43,7 +51,7 @@ export function describeCachedPeers(): void {
     /** Shows the programs how the kernel chooses source ports. Each packet does so with a probability of one half. */
     function start(options?: DatapathOptions): void {
       rig?.[Symbol.dispose]();
-      rig = new FlowRig(options);
+      rig = new FlowRig({ ...options, symbols: findTestSymbols() });
       rig.datapath.insertPeer(PEER);
       for (let count = 0; count < 60; count++) {
         rig.forward("container", rig.build("container", rig.describe("tcp", 4), { tcpFlags: TCP_FLAG.rst }));
@@ -67,19 +75,6 @@ export function describeCachedPeers(): void {
 
     beforeEach(() => start());
     afterEach(() => rig[Symbol.dispose]());
-
-    it("is reported for many handshakes, also while it is cached", () => {
-      for (const family of FAMILIES) {
-        using counting = new FlowRig({ watchWindowNs: 1_000_000n * BigInt(TEST_LIMIT_MS) }).silenceEnds();
-        if (family === 6) counting.datapath.insertPeer(PEER);
-        for (let count = 0; count < 600; count++) {
-          const syn = counting.build("container", counting.describe("tcp", family), { tcpFlags: TCP_FLAG.syn });
-          counting.forward("container", syn);
-        }
-        const destination = addressOf(ENDPOINTS.peer, family);
-        expect(counting.datapath.takeEvents(1000)[0]).to.deep.equal({ kind: "peer", mac: PEER, destination });
-      }
-    });
 
     for (const family of FAMILIES) {
       it(`gets the same IPv${family} bytes as from the kernel, including the outer source port`, () => {
@@ -129,24 +124,23 @@ export function describeCachedPeers(): void {
       }
     });
 
-    it("leaves UDP, larger packets and marked packets to the kernel", () => {
+    it("leaves larger packets and marked packets to the kernel", () => {
       rig.silenceEnds();
       const [tcp, udp, marked] = [rig.describe("tcp", 4), rig.describe("udp", 4), rig.describe("tcp", 4)];
       rig.addRules("forward", `tcp sport ${marked.original.sourcePort} meta mark set 1`);
       const send = (connection = tcp, bytes = 100) =>
         isCached("container", rig.build("container", connection, { payload: new Uint8Array(bytes) }));
-      expect([send(), send(), send(udp), send(udp), send(marked), send(marked)]).to.deep.equal([
+      expect([send(), send(), send(udp, 10), send(marked), send(marked)]).to.deep.equal([
         false,
         true,
-        false,
-        false,
+        true,
         false,
         false,
       ]);
       expect([send(tcp, 101), send(tcp, 101)]).to.deep.equal([false, true]);
     });
 
-    it("receives only segments whose order does not matter", () => {
+    it("receives every segment except one with a congestion mark", () => {
       rig.silenceEnds();
       const connection = rig.describe("tcp", 4);
       rig.forward("container", rig.build("container", connection));
@@ -154,12 +148,36 @@ export function describeCachedPeers(): void {
         [1, 2].map(() => isCached("uplink", rig.build("uplink", connection, inner, outer))).at(-1);
       expect(receive({ ...EMPTY, tcpFlags: TCP_FLAG.syn | TCP_FLAG.ack })).to.equal(true);
       expect(receive(EMPTY)).to.equal(true);
-      expect(receive({ payload: Uint8Array.of(1) }), "data").to.equal(false);
+      expect(receive({ payload: Uint8Array.of(1) }), "data").to.equal(true);
       expect(receive({ ...EMPTY, trafficClass: ECN.capable0 }, { trafficClass: ECN.congested }), "congestion").to.equal(
         false,
       );
       for (const flag of [TCP_FLAG.fin, TCP_FLAG.rst])
-        expect(receive({ ...EMPTY, tcpFlags: flag | TCP_FLAG.ack }), `flag ${flag}`).to.equal(false);
+        expect(receive({ ...EMPTY, tcpFlags: flag | TCP_FLAG.ack }), `flag ${flag}`).to.equal(true);
+    });
+
+    it("lets no packet overtake one that it has left to the VXLAN driver", () => {
+      const frame = rig.build("uplink", rig.silenceEnds().describe("udp", 4));
+      expect([isCached("uplink", frame), isCached("uplink", frame)]).to.deep.equal([false, true]);
+      const larger = rig.build("uplink", rig.describe("udp", 4), { payload: new Uint8Array(500) });
+      // Each CPU has its own queue, and a test run leaves its packet in none.
+      const cores =
+        Bun.spawnSync(["taskset", "-p", `${process.pid}`])
+          .stdout.toString()
+          .split(": ")[1]
+          ?.trim() ?? "";
+      const pin = (mask: string) => Bun.spawnSync(["taskset", "-p", mask, `${process.pid}`]);
+      pin((BigInt(`0x${cores}`) & -BigInt(`0x${cores}`)).toString(16));
+      try {
+        expect([frame, larger, frame].map((each) => rig.run("uplink", each).isTaken)).to.deep.equal([
+          true,
+          false,
+          false,
+        ]);
+        expect([isCached("uplink", frame), isCached("uplink", frame)]).to.deep.equal([false, true]);
+      } finally {
+        pin(cores);
+      }
     });
 
     it("takes nothing that differs in an outer header from the packet that the kernel accepted", () => {
@@ -198,7 +216,7 @@ export function describeCachedPeers(): void {
           for (let count = 0; count < 5; count++) rig.tap(at).send(frame);
           // A datagram that takes the same queues shows that the frames have been handled.
           rig.network.host.nftables.run(["flush chain inet outer c"]);
-          rig.forward(at, rig.build(at, rig.describe("udp", 4)));
+          rig.forward(at, rig.build(at, rig.describe("udp", 4), { payload: new Uint8Array(500) }));
           expect(countHits(at)).to.equal(1);
         });
       }

@@ -5,10 +5,12 @@ import type { Kernel } from "../../../../kernel/kernel.ts";
 import { openLinux } from "../../../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../../../kernel/netns/scratch.ts";
 import { bufferAddress } from "../../../../kernel/system/ffi.ts";
+import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { type Family, formatIp, parseIp } from "../../../../lib/address.ts";
 import { BpfDatapath, type DatapathOptions } from "../../../../overlay/flow-cache/kernel/bpf-datapath.ts";
 import type { Connection, Tuple } from "../../../../overlay/flow-cache/kernel/datapath.ts";
 import { PROTOCOL } from "../../../../overlay/flow-cache/kernel/headers.ts";
+import { findSymbols, type Symbols } from "../../../../overlay/flow-cache/kernel/shortcut/symbols.ts";
 import {
   addressOf,
   ENDPOINTS,
@@ -40,6 +42,14 @@ export interface RunOptions {
   readonly link?: number;
   readonly mark?: number;
   readonly flags?: number;
+}
+
+let symbols: Symbols | undefined;
+
+/** Returns the option that adds peers and the shortcut to the programs. */
+export function findTestSymbols(): Symbols {
+  for (const steps = findSymbols(linuxFiles); symbols === undefined; ) symbols = steps.next().value ?? undefined;
+  return symbols;
 }
 
 /** Runs a shell script in a namespace, and returns its output. */

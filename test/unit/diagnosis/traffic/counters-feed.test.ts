@@ -38,10 +38,10 @@ describe("the traffic feed", () => {
   });
 
   it("adds bytes that bypassed the counters to exactly one reading", async () => {
-    feed.addBytes(ENDS, 1, 1);
+    feed.addCounts(ENDS, { sentBytes: 1, receivedBytes: 1 });
     feed.setStatus({ state: "on" });
-    feed.addBytes(ENDS, 100, 20);
-    feed.addBytes(ENDS, 1000, 0);
+    feed.addCounts(ENDS, { sentBytes: 100, receivedBytes: 20 });
+    feed.addCounts(ENDS, { sentBytes: 1000, receivedBytes: 0 });
     await feed.publish(reading(10, { sentBytes: 64 }));
     expect(feed.report()).to.include({ activeEdges: 1 });
     await feed.publish(reading(20, {}));

@@ -18,6 +18,7 @@ import type {
 import { createTotals, createTraffic, type FlowCacheTraffic } from "../../../../overlay/flow-cache/report.ts";
 import { Tracking } from "../../../../overlay/flow-cache/tracking.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
+import { FakeShortcut } from "./fake-shortcut.ts";
 
 export const [TUNNEL, BRIDGE, VETH, UPLINK] = [10, 11, 12, 13];
 export const ESTABLISHED_S = 432_000;
@@ -72,6 +73,7 @@ export class FakeHost {
   readonly filters = new Map<number, LinkRole>();
   readonly flows = new Map<string, { connection: Connection; entries: [Mutable<FlowEntry>, Mutable<FlowEntry>] }>();
   readonly peers = new Map<string, FlowCacheTraffic>();
+  readonly shortcut = new FakeShortcut(this.clock);
   readonly unsuitable = new Set<number>();
   readonly counted = { sent: 0, received: 0 };
   readonly totals = createTotals();
@@ -119,6 +121,7 @@ export class FakeHost {
       ),
       totals: this.totals,
       findTarget: () => this.target,
+      ...this.shortcut.options,
       hasIpsec: () => this.hasIpsec,
       isTracing: () => this.isTracing,
       countBytes: (_, sent, received) => {
@@ -154,10 +157,6 @@ export class FakeHost {
     if (this.filters.get(TUNNEL) !== "tunnel") return;
     const tuple = invertTuple(isReply ? connection.original : connection.reply);
     this.#emit({ kind: "candidate", tuple, tunnel: TUNNEL, from });
-  }
-
-  reportPeer(mac: string): void {
-    this.#emit({ kind: "peer", mac, destination: parseIp("9.0.2.2") });
   }
 
   forward(connection: Connection, sent: number, received = 0): void {
@@ -217,6 +216,7 @@ export class FakeHost {
         this.trials++;
         return this.trialResult;
       },
+      prepareShortcut: () => this.shortcut.prepare(),
     };
   }
 
@@ -243,6 +243,7 @@ export class FakeHost {
       },
       lookup,
       entries: () => [...this.flows.values()].flatMap(({ entries }) => entries.map((entry) => ({ ...entry }))),
+      shortcut: this.shortcut.maps,
       insertPeer: (mac) => void this.peers.set(mac, createTraffic()),
       deletePeer: (mac) => void this.peers.delete(mac),
       readPeer: (mac) => ({ ...createTraffic(), ...this.peers.get(mac) }),

@@ -3,8 +3,8 @@ import type { Event, Grant, NodeState, Path, State } from "../../../../support/c
 import { isAllowed, mayEnd, suspendsMasquerading } from "../../../../support/combination/model.ts";
 import { hasProtectedTables } from "../../../../support/kernel/release.ts";
 
-const SWITCHES = { flow_cache: "off", direct_routing: "off", traffic_counters: "off" };
-const NODE: NodeState = { dataPlane: "nftables", firewall: "none", switches: SWITCHES };
+const SWITCHES = { flow_cache: "off", shortcut: "off", direct_routing: "off", traffic_counters: "off" };
+const NODE: NodeState = { dataPlane: "nftables", hasUserRule: false, firewall: "none", switches: SWITCHES };
 const OFF: State = { encryption: "off", policy: "none", isIsolated: false, nodes: { 1: NODE, 2: NODE } };
 const PREFERRED: State = { ...OFF, encryption: "preferred" };
 const FIRST: Path = { from: "web", to: "db", via: "published", kind: "push", family: 4, size: 200 };

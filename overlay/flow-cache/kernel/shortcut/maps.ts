@@ -1,0 +1,110 @@
+import type { BpfMap } from "../../../../kernel/bpf/map.ts";
+import type { Mac } from "../../../../kernel/kernel.ts";
+import { macBytes } from "../../../../kernel/links/link.ts";
+import { addressBits, FAMILIES, type Family, ipBytes, networkPrefix, type Prefix } from "../../../../lib/address.ts";
+import { toHex } from "../../../../lib/formats/bytes.ts";
+import type { EdgeCounts } from "../../../../lib/net/edge.ts";
+import { readKernelClockNs, toNanoseconds } from "../control.ts";
+import type { Tuple } from "../datapath.ts";
+import { decodeKey } from "../entries.ts";
+import { EDGE, LINK, type SHORTCUT_MAPS, SHORTCUT_TERMS } from "./layout.ts";
+
+/** A link that takes part in the shortcut: a bridge, one of its ports, or the VXLAN link, which is its own bridge. */
+export interface ShortcutLink {
+  /** The index and the address of the bridge. */
+  readonly bridge: number;
+  readonly mac: Mac;
+  /** The addresses of the bridge's network on all nodes, at most one prefix for each family. The tunnel has none. */
+  readonly ranges?: readonly Prefix[];
+}
+
+export interface ShortcutTerms {
+  /** The time from now for which packets may take the shortcut. */
+  readonly routeMs: number;
+  /** The examined generation of the nftables ruleset. Without it, new TCP connections take the kernel's path. */
+  readonly ruleset?: number | undefined;
+  readonly pausesPeers?: boolean;
+  readonly counts?: boolean;
+}
+
+/** The traffic from one client address to one port of a server. */
+export interface ShortcutEdge extends EdgeCounts, Omit<Tuple, "sourcePort"> {}
+
+const COUNTS = ["attempts", "accepted", "resets", "sentBytes", "receivedBytes"] as const;
+
+/** The agent's side of the shortcut's maps. */
+export class ShortcutMaps {
+  readonly #map: (name: keyof typeof SHORTCUT_MAPS) => BpfMap;
+  /** The counts at the last reading, by key. */
+  #counted = new Map<string, readonly number[]>();
+
+  constructor(map: (name: keyof typeof SHORTCUT_MAPS) => BpfMap) {
+    this.#map = map;
+  }
+
+  setTerms({ routeMs, ruleset = 0, pausesPeers = false, counts = false }: ShortcutTerms): void {
+    const view = new DataView(new ArrayBuffer(SHORTCUT_TERMS.bytes));
+    const untilNs = routeMs === 0 ? 0n : readKernelClockNs() + toNanoseconds(routeMs);
+    view.setBigUint64(SHORTCUT_TERMS.until.offset, untilNs, true);
+    view.setUint32(SHORTCUT_TERMS.ruleset.offset, ruleset, true);
+    view.setUint16(SHORTCUT_TERMS.pausesPeers.offset, Number(pausesPeers), true);
+    view.setUint16(SHORTCUT_TERMS.counts.offset, Number(counts), true);
+    this.#map("terms").set(new Uint8Array(4), new Uint8Array(view.buffer));
+  }
+
+  stop(): void {
+    this.setTerms({ routeMs: 0 });
+  }
+
+  /** Routes that the programs have already found follow a change only after `Datapath.revoke`. */
+  setLink(index: number, { bridge, mac, ranges }: ShortcutLink): void {
+    const entry = new Uint8Array(LINK.bytes);
+    const view = new DataView(entry.buffer);
+    view.setUint32(LINK.bridge.offset, bridge, true);
+    entry.set(macBytes(mac), LINK.mac.offset);
+    view.setUint16(LINK.isTunnel.offset, Number(ranges === undefined), true);
+    for (const family of FAMILIES) {
+      const range = ranges?.find(({ ip }) => ip.family === family);
+      entry.set(encodeRange(family, range), LINK[`range${family}`].offset);
+    }
+    this.#map("links").set(encodeIndex(index), entry);
+  }
+
+  deleteLink(index: number): void {
+    this.#map("links").delete(encodeIndex(index));
+  }
+
+  /** Returns the traffic since the previous call. */
+  takeEdges(): ShortcutEdge[] {
+    const previous = this.#counted;
+    this.#counted = new Map();
+    return FAMILIES.flatMap((family) => {
+      const map = this.#map(`edges${family}`);
+      const { keys, values, count } = map.dump();
+      const view = new DataView(values.buffer, values.byteOffset);
+      return Array.from({ length: count }).flatMap((_, index) => {
+        const key = keys.subarray(index * map.spec.keyBytes, (index + 1) * map.spec.keyBytes);
+        const counts = COUNTS.map((name) => Number(view.getBigUint64(index * EDGE.bytes + EDGE[name].offset, true)));
+        const id = toHex(key);
+        this.#counted.set(id, counts);
+        const changes = counts.map((value, at) => value - (previous.get(id)?.[at] ?? 0));
+        if (changes.every((change) => change === 0)) return [];
+        // A full map evicts its oldest edge, which starts again at zero if it returns.
+        const added = changes.some((change) => change < 0) ? counts : changes;
+        const [attempts = 0, accepted = 0, resets = 0, sentBytes = 0, receivedBytes = 0] = added;
+        return { ...decodeKey(family, key), attempts, accepted, resets, sentBytes, receivedBytes };
+      });
+    });
+  }
+}
+
+function encodeIndex(index: number): Uint8Array {
+  return new Uint8Array(Uint32Array.of(index).buffer);
+}
+
+/** Without a range, the address has bits outside its mask, so that nothing matches. */
+function encodeRange(family: Family, range: Prefix | undefined): number[] {
+  const all = (1n << BigInt(addressBits(family))) - 1n;
+  const values = range === undefined ? [all, 0n] : [networkPrefix(range).ip.value, all ^ (all >> BigInt(range.length))];
+  return values.flatMap((value) => [...ipBytes({ family, value })]);
+}

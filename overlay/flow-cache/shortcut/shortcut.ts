@@ -1,0 +1,251 @@
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { messageOf } from "../../../lib/error.ts";
+import type { Log } from "../../../lib/log.ts";
+import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
+import { runSliced } from "../../../lib/scheduling/time-slice.ts";
+import { DEADLINE_MS } from "../connections.ts";
+import type { Datapath } from "../kernel/datapath.ts";
+import type { ShortcutEdge, ShortcutLink } from "../kernel/shortcut/maps.ts";
+import type { Links } from "../links.ts";
+import { Peers, type PeersOptions } from "../peers.ts";
+import type { ShortcutReport } from "../report.ts";
+import { listSiteLinks, type Site, type Surveyor } from "./survey.ts";
+
+/** The interval at which the agent looks for new rules and containers, while it is active and at rest. */
+export const POLL_MS = [500, 1000] as const;
+/** The shortcut ends this long after the last look, so a dead or hung agent cannot miss a new rule for longer. */
+export const ROUTE_MS = 3000;
+/** The interval of the counts, and of the checks for changes of traffic control, which the kernel does not announce. */
+export const REVIEW_MS = 10_000;
+const MIN_GAP_MS = 100;
+/** Each attachment blocks until the kernel's readers have left the link's previous programs. */
+const MAX_ATTACHMENTS_PER_PASS = 8;
+const TRACING = "a trace is capturing packets";
+
+export interface ShortcutOptions extends PeersOptions {
+  readonly log: Log;
+  readonly surveyor: Surveyor;
+  readonly readOverlay: () => AppliedOverlay | undefined;
+  /** Returns the reason why another feature of the agent needs all packets at once, if there is one. */
+  readonly findOwnNeed: () => string | undefined;
+  /** Returns true while a trace follows packets through netfilter. */
+  readonly isTracing: () => boolean;
+  readonly hasIpsec: () => boolean;
+  /** Gives the open connections on these sites conntrack entries with the right direction. */
+  readonly adopt: (sites: readonly Site[]) => Promise<unknown>;
+  readonly countsTraffic: () => boolean;
+  readonly countEdge: (edge: ShortcutEdge) => void;
+  /** Makes the flow cache check its own conditions. */
+  readonly onSweep: () => void;
+  readonly onActivityChange: () => void;
+  readonly onError: (error: unknown) => void;
+}
+
+/** Keeps the peers, and lets each network's packets skip netfilter while no rule concerns them. */
+export class Shortcut {
+  readonly #datapath: Datapath;
+  readonly #tunnel: number;
+  readonly #links: Links;
+  readonly #options: ShortcutOptions;
+  readonly #peers: Peers;
+  readonly #controller: Controller;
+  /** The entries in the kernel, and the ports among them. */
+  readonly #installed = new Map<number, ShortcutLink>();
+  readonly #ports = new Set<number>();
+  #found: { readonly overlay: AppliedOverlay; readonly revision: number; readonly sites: Site[] } | undefined;
+  #examined: { readonly of: Site[]; readonly generation: number; readonly sites: Site[] } | undefined;
+  /** The sites as they are in effect. */
+  #sites: readonly Site[] = [];
+  #hasMorePorts = false;
+  #reviewedAt: number;
+  /** The end of the last grant, in monotonic time. Only an examination extends it. */
+  #routesUntil = 0;
+  #isClosed = false;
+
+  constructor(datapath: Datapath, tunnel: number, links: Links, options: ShortcutOptions) {
+    this.#datapath = datapath;
+    this.#tunnel = tunnel;
+    this.#links = links;
+    this.#options = options;
+    this.#peers = new Peers(datapath, links, options);
+    this.#reviewedAt = options.clock.monotonic();
+    this.#controller = startController(options.clock, {
+      name: "shortcut",
+      run: () => this.#run().catch((error: unknown) => this.#isClosed || options.onError(error)),
+      pace: POLL_MS,
+      minGapMs: MIN_GAP_MS,
+    });
+  }
+
+  get peers(): number {
+    return this.#peers.size;
+  }
+
+  report(): ShortcutReport {
+    const { open = [], closed = [] } = Object.groupBy(this.#sites, ({ obstacle }) => (obstacle ? "closed" : "open"));
+    return {
+      state: open.length > 0 ? "active" : closed.length > 0 ? "suspended" : "idle",
+      networks: open.map(({ name }) => name),
+      excluded: closed.map(({ name, obstacle = "" }) => ({ network: name, reason: obstacle })),
+    };
+  }
+
+  /** Follows a change by the agent. If that change needs all packets, the shortcut ends before this call returns. */
+  followChange(): void {
+    if (this.#findUrgentObstacle() !== undefined) this.#grant();
+    this.#controller.request();
+  }
+
+  /** With `handsOver`, first gives the open connections to conntrack. */
+  async close(handsOver: boolean): Promise<void> {
+    this.#isClosed = true;
+    if (!handsOver) this.#datapath.shortcut.stop();
+    await this.#controller.stop();
+    if (handsOver) await this.#handOver(this.#sites.filter(isOpen));
+    this.#datapath.shortcut.stop();
+    this.#count();
+    this.#peers.releaseAll();
+  }
+
+  async #run(): Promise<void> {
+    const { clock, readOverlay, hasIpsec, onSweep, onActivityChange } = this.#options;
+    const overlay = readOverlay();
+    if (overlay === undefined) return;
+    if (hasIpsec()) return onSweep();
+    const before = [this.report(), this.peers];
+    if (clock.monotonic() - this.#reviewedAt >= REVIEW_MS) this.#review();
+    const examined = await this.#examine(overlay);
+    if (this.#isClosed) return;
+    if (examined !== undefined) await this.#apply(examined.sites);
+    if (this.#isClosed) return;
+    this.#grant(examined?.generation);
+    await this.#slice(this.#peers.follow(overlay));
+    if (this.#hasMorePorts || examined === undefined) this.#controller.request();
+    if (!Bun.deepEquals(before, [this.report(), this.peers])) onActivityChange();
+  }
+
+  /** Returns undefined if the ruleset has changed during the examination. */
+  async #examine(overlay: AppliedOverlay): Promise<{ generation: number; sites: readonly Site[] } | undefined> {
+    const { surveyor } = this.#options;
+    const revision = surveyor.readRevision();
+    if (this.#found?.overlay !== overlay || this.#found.revision !== revision)
+      this.#found = { overlay, revision, sites: (await this.#slice(surveyor.findSites(overlay, this.#tunnel))) ?? [] };
+    const of = this.#found.sites;
+    const generation = surveyor.readGeneration();
+    const obstacle = this.#findUrgentObstacle() ?? surveyor.findUnannouncedObstacle();
+    if (obstacle !== undefined) return { generation, sites: of.map((site) => ({ ...site, obstacle })) };
+    if (this.#examined?.of === of && this.#examined.generation === generation) return this.#examined;
+    try {
+      this.#examined = { of, generation, sites: (await this.#slice(surveyor.examineRules(of))) ?? [] };
+    } catch (error) {
+      // A transaction can delete a chain or a set between two requests.
+      if (surveyor.readGeneration() === generation) throw error;
+      return undefined;
+    }
+    return this.#examined;
+  }
+
+  async #apply(sites: readonly Site[]): Promise<void> {
+    if (sites === this.#sites && !this.#hasMorePorts) return;
+    const closed = new Set(sites.flatMap((site) => (isOpen(site) ? [] : site.name)));
+    const lost = this.#sites.filter((site) => isOpen(site) && closed.has(site.name));
+    // A policy adopts the connections itself, and a trace has no rule that depends on their direction.
+    if (this.#findUrgentObstacle() === undefined) await this.#handOver(lost);
+    if (this.#isClosed) return;
+    this.#sites = sites;
+    const open = sites.filter(isOpen);
+    const wanted = new Map(open.flatMap(listSiteLinks));
+    const outdated = [...this.#installed].filter(([index, link]) => !Bun.deepEquals(link, wanted.get(index)));
+    const present = new Set(sites.flatMap((site) => site.ports.map(({ index }) => index)));
+    for (const [index] of outdated) {
+      this.#remove(index);
+      // The port of an excluded network keeps its programs for a while, because many obstacles are brief.
+      if (!present.has(index)) this.#links.detach(index);
+    }
+    if (outdated.length > 0) this.#datapath.revoke();
+    const ports = new Set(open.flatMap((site) => site.ports.map(({ index }) => index)));
+    await this.#slice(this.#add(wanted, ports));
+  }
+
+  *#add(wanted: ReadonlyMap<number, ShortcutLink>, ports: ReadonlySet<number>): Generator<void> {
+    let attachments = 0;
+    this.#hasMorePorts = false;
+    for (const [index, link] of wanted) {
+      if (this.#installed.has(index)) continue;
+      if (ports.has(index)) {
+        this.#hasMorePorts = attachments === MAX_ATTACHMENTS_PER_PASS;
+        if (this.#hasMorePorts) return;
+        // A port with a bandwidth limit, for example, keeps the kernel's path.
+        if (!this.#links.attach(index, "container")) continue;
+        attachments++;
+        this.#links.count(index, 1);
+        this.#ports.add(index);
+      }
+      this.#datapath.shortcut.setLink(index, link);
+      this.#installed.set(index, link);
+      yield;
+    }
+  }
+
+  #remove(index: number): void {
+    this.#datapath.shortcut.deleteLink(index);
+    this.#installed.delete(index);
+    if (this.#ports.delete(index)) this.#links.count(index, -1);
+  }
+
+  /**
+   * A stateful firewall would drop the next packet of an unknown connection if its server sent it. Nothing renews the
+   * terms meanwhile, which limits the time for which the new rule has to wait.
+   */
+  async #handOver(sites: readonly Site[]): Promise<void> {
+    if (sites.length === 0) return;
+    const { adopt, log } = this.#options;
+    this.#grant();
+    await adopt(sites).catch((error: unknown) =>
+      log.warn("cannot track the connections that leave the shortcut", { problem: messageOf(error) }),
+    );
+  }
+
+  /** Without the generation of the examined ruleset, new TCP connections take the kernel's path. */
+  #grant(ruleset?: number): void {
+    const { isTracing, countsTraffic } = this.#options;
+    const isOpenNow = this.#findUrgentObstacle() === undefined && this.#sites.some(isOpen);
+    if (ruleset !== undefined) this.#routesUntil = this.#options.clock.monotonic() + ROUTE_MS;
+    const routeMs = isOpenNow ? Math.max(0, this.#routesUntil - this.#options.clock.monotonic()) : 0;
+    this.#datapath.renew(DEADLINE_MS);
+    this.#datapath.shortcut.setTerms({ routeMs, ruleset, pausesPeers: isTracing(), counts: countsTraffic() });
+  }
+
+  #findUrgentObstacle(): string | undefined {
+    return this.#options.isTracing() ? TRACING : this.#options.findOwnNeed();
+  }
+
+  /** Reads the counts, and makes the next examination start afresh. */
+  #review(): void {
+    this.#reviewedAt = this.#options.clock.monotonic();
+    this.#found = undefined;
+    this.#options.onSweep();
+    this.#count();
+    const broken = this.#links.findBroken();
+    this.#peers.review(broken);
+    for (const link of broken) {
+      this.#remove(link);
+      this.#links.detach(link);
+    }
+    this.#links.detachIdle();
+  }
+
+  #count(): void {
+    for (const edge of this.#datapath.shortcut.takeEdges()) this.#options.countEdge(edge);
+  }
+
+  /** Runs the steps in time slices. Abandons them and returns undefined once the shortcut is closed. */
+  #slice<T>(steps: Generator<void, T>): Promise<T | undefined> {
+    const next = () => (this.#isClosed ? (steps as Generator<void, T | undefined>).return(undefined) : steps.next());
+    return runSliced<T | undefined>({ next }, this.#options.clock);
+  }
+}
+
+function isOpen({ obstacle }: Site): boolean {
+  return obstacle === undefined;
+}

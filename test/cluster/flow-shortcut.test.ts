@@ -1,0 +1,291 @@
+import { expect } from "chai";
+import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
+import { runIn } from "../support/kernel/namespace-shell.ts";
+import { isKernelAtLeast } from "../support/kernel/release.ts";
+import { describeLab } from "../support/lab/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import {
+  addRules,
+  attachBriefly,
+  changeBriefly,
+  drain,
+  expectCut,
+  FAMILIES,
+  findVeth,
+  getClient,
+  getServer,
+  keepBusy,
+  listHooks,
+  NODES,
+  newPath,
+  openFlow,
+  PUBLISHED_PORT,
+  selectAddress,
+  useFlowCacheLab,
+  useRealFrames,
+  verifyChecksums,
+  vipPath,
+} from "../support/overlay/flow-cache/flow-cache-lab.ts";
+import { openShortFlow, waitForShortcut } from "../support/overlay/flow-cache/shortcut-lab.ts";
+import { enforcePolicies } from "../support/policy/lab.ts";
+import { type FlowPath, MIB, RawFlow } from "../support/traffic/raw-flow.ts";
+import { encodeEndpoint, RawSocket } from "../support/traffic/raw-socket.ts";
+import { PROBE_MS, REPLY_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
+
+const PROTOCOLS = ["tcp", "udp"] as const;
+
+describeLab("the flow cache's shortcut", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = useFlowCacheLab();
+
+  before("turn the shortcut on", async () => {
+    await waitForShortcut(lab, { state: "off" });
+    for (const node of NODES) await lab.reload(node, { shortcut: "on" });
+  });
+  beforeEach(() => waitForShortcut(lab, { state: "active", excluded: [] }));
+
+  async function openAll(findPath = (family: 4 | 6) => newPath(lab, family)): Promise<RawFlow[]> {
+    const flows: RawFlow[] = [];
+    for (const family of FAMILIES)
+      for (const protocol of PROTOCOLS) flows.push(await openShortFlow(lab, protocol, findPath(family)));
+    return flows;
+  }
+
+  const countEntries = async (node: number, { family, protocol, clientPort }: RawFlow) =>
+    Number(await runIn(lab.host(node), `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} | wc -l`));
+
+  /** Connects from a port that another connection may have too. */
+  function openFrom(port: number, { client, address, port: serverPort }: FlowPath, listener: RawSocket): RawFlow {
+    const family = address.includes(":") ? 6 : 4;
+    const socket = RawSocket.openAt(client, "tcp", family, port);
+    socket.connect(encodeEndpoint(address, serverPort));
+    return lab.keep(new RawFlow("tcp", family, socket, listener.accept()));
+  }
+
+  it("carries flows between nodes without conntrack entries, and says so", async () => {
+    for (const flow of await openAll()) {
+      if (flow.protocol === "tcp") for (const from of ["client", "server"] as const) flow.transfer(10 * MIB, from);
+      expect([await countEntries(1, flow), await countEntries(2, flow)]).to.deep.equal([0, 0]);
+    }
+    const { stdout } = await lab.tryCommand(1, "status");
+    expect(stdout)
+      .to.match(/^shortcut +active on dcos$/m)
+      .and.match(/^flow cache .*, 1 peer$/m);
+  });
+
+  it("keeps a direct connection and a translated one from the same port apart, in either order", async () => {
+    let port = 50_000;
+    for (const family of FAMILIES) {
+      await openShortFlow(lab, "tcp", newPath(lab, family));
+      const published = {
+        ...newPath(lab, family),
+        address: family === 4 ? "10.77.0.2" : "fd77::2",
+        port: PUBLISHED_PORT,
+      };
+      for (const translated of [vipPath(lab, family), published]) {
+        const direct = { ...newPath(lab, family), port: translated.port };
+        const listener = lab.keep(RawSocket.serve(direct.server, "tcp", family, direct.port));
+        for (const paths of [
+          [direct, translated],
+          [translated, direct],
+        ]) {
+          port++;
+          const flows = paths.map((path) => openFrom(port, path, listener));
+          for (const flow of [...flows, ...flows]) flow.exchange(3);
+        }
+      }
+    }
+  });
+
+  it("gives way to an operator's rule, and returns when the rule is gone", async () => {
+    const flows = await openAll();
+    const path = newPath(lab, 4);
+    await keepBusy(flows, async () => {
+      await addRules(lab, "meta l4proto { tcp, udp } th dport 10000-19999 drop", { hosts: [lab.host(2)] });
+      if (isKernelAtLeast(6, 17)) expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
+      const excluded = [{ network: "dcos", reason: "chain inet operator forward may apply to the traffic" }];
+      await waitForShortcut(lab, { state: "suspended", excluded }, [2]);
+    });
+    expectCut(flows);
+    expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
+    expect((await lab.tryCommand(2, "status")).stdout).to.match(/^shortcut +suspended: chain inet operator forward/m);
+    await lab.undo();
+    await openShortFlow(lab, "tcp", path);
+  });
+
+  it("hands its connections to a new stateful firewall, also if their server speaks first", async () => {
+    const flows = await openAll();
+    const fromServer = FAMILIES.map((family) => {
+      const header = family === 4 ? "ip" : "ip6";
+      return `${header} daddr ${selectAddress(getClient(lab), family)} meta l4proto { tcp, udp } drop`;
+    });
+    await addRules(lab, ["ct state established,related accept", "ct state invalid drop", ...fromServer].join("; "));
+    await waitForShortcut(lab, { state: "suspended" });
+    for (const flow of flows) for (const from of ["server", "client"] as const) flow.exchange(3, from);
+  });
+
+  restAtFullLevel();
+
+  it("carries flows within a bridge, and with real frames and software checksums", async () => {
+    const neighbor = await attachBriefly(lab, 1);
+    await changeBriefly(
+      lab,
+      lab.host(1),
+      "ip link set m-dcos type bridge nf_call_iptables 1",
+      "ip link set m-dcos type bridge nf_call_iptables 0",
+    );
+    await useRealFrames(lab);
+    await verifyChecksums(lab);
+    const local = await openAll((family) => newPath(lab, family, getClient(lab), neighbor));
+    for (const flow of [...local, ...(await openAll())].filter(({ protocol }) => protocol === "tcp"))
+      for (const from of ["client", "server"] as const) flow.transfer(10 * MIB, from);
+    await retry(async () => {
+      const flow = lab.keep(RawFlow.open("tcp", newPath(lab, 4, getClient(lab), neighbor)));
+      expect(await countEntries(1, flow)).to.equal(0);
+    });
+  });
+
+  it("leaves fragments, closed ports, absent containers and other networks as they were", async () => {
+    for (const family of FAMILIES) {
+      const flow = await openShortFlow(lab, "udp", newPath(lab, family));
+      for (const [sender, receiver] of [
+        [flow.client, flow.server],
+        [flow.server, flow.client],
+      ] as const) {
+        // The first large datagram can be lost to path MTU discovery.
+        await retry(() => {
+          sender.send(new Uint8Array(5000));
+          expect(drain(receiver, PROBE_MS)).to.have.length(5000);
+        });
+      }
+      expect(() => RawFlow.open("tcp", { ...newPath(lab, family), serverPort: 9 })).to.throw(/refused/i);
+    }
+    const absent = { ...newPath(lab, 4), address: selectAddress(getServer(lab), 4).replace(/\d+$/, "99") };
+    expect(() => RawFlow.open("tcp", absent, REPLY_MS)).to.throw(/no route|unreachable/i);
+    const tenant = await attachBriefly(lab, 2, [], { overlay: "shut" });
+    const excluded = [{ network: "shut", reason: "the network is isolated" }];
+    await waitForShortcut(lab, { state: "active", networks: ["dcos"], excluded }, [2]);
+    expect(() => RawFlow.open("tcp", newPath(lab, 4, getClient(lab), tenant), PROBE_MS)).to.throw();
+  });
+
+  it("reaches a container that replaces another at the same address, and one with a bandwidth limit", async () => {
+    const first = await attachBriefly(lab, 2);
+    await openShortFlow(lab, "tcp", newPath(lab, 4, getClient(lab), first));
+    await first.detach();
+    const second = await attachBriefly(lab, 2, first.addresses);
+    const path = () => newPath(lab, 4, getClient(lab), second);
+    openFlow(lab, "tcp", path()).exchange(3);
+    await openShortFlow(lab, "tcp", path());
+
+    const limited = await attachBriefly(lab, 2);
+    const veth = findVeth(lab, limited);
+    await runIn(lab.host(2), `tc qdisc add dev ${veth} root tbf rate 1gbit burst 1m limit 1m`);
+    const flow = await openShortFlow(lab, "tcp", newPath(lab, 4, getClient(lab), limited));
+    flow.transfer(MIB);
+    const [qdisc] = JSON.parse(await runIn(lab.host(2), `tc -j -s qdisc show dev ${veth} root`));
+    expect(qdisc.bytes).to.be.above(MIB);
+  });
+
+  it("ends before a policy change reports success", async () => {
+    const flows = await openAll();
+    lab.defer(() => enforcePolicies(lab, []));
+    await keepBusy(flows, () => enforcePolicies(lab, [{ name: "server", tasks: { name: "server" }, ingress: [] }]));
+    expectCut(flows);
+    await waitForShortcut(lab, { excluded: [{ network: "dcos", reason: "the cluster has network policies" }] });
+    expect(() => RawFlow.open("tcp", newPath(lab, 4), PROBE_MS)).to.throw();
+
+    // The peers still spare the allowed connections the VXLAN driver, which counts only its own packets.
+    await enforcePolicies(lab, [
+      { name: "server", tasks: { name: "server" }, ingress: [{ from: [{ name: "client" }] }] },
+    ]);
+    const countByDriver = async () =>
+      JSON.parse(await runIn(lab.host(1), "ip -j -s link show vtep1024"))[0].stats64.tx.packets;
+    await retry(async () => {
+      const [before, path] = [await countByDriver(), newPath(lab, 4)];
+      for (let count = 0; count < 200; count++) RawFlow.open("tcp", path).finish();
+      expect((await countByDriver()) - before).to.be.below(100);
+    });
+  });
+
+  it("counts its connections and bytes for the service map", async () => {
+    await openAll();
+    const paths = FAMILIES.map((family) => newPath(lab, family));
+    for (const path of paths) {
+      for (let count = 0; count < 20; count++) RawFlow.open("tcp", path).finish();
+      expect(() => RawFlow.open("tcp", { ...path, serverPort: 9 })).to.throw(/refused/i);
+      const flow = openFlow(lab, "tcp", path);
+      flow.transfer(400 * MIB, "client", false);
+    }
+    await retry(async () => {
+      const options = ["--json", "--minutes", "60", "--limit", "1000"];
+      const { pairs }: TrafficReport = JSON.parse(await lab.command(1, "traffic", ...options));
+      for (const path of paths) {
+        const pair = pairs.find(({ port }) => port === path.port);
+        expect(pair).to.deep.include({ successes: 21, failures: 1, client: { kind: "service", name: "client.shop" } });
+        expect(pair?.sentBytes).to.be.closeTo(400 * MIB, 100 * MIB);
+      }
+    });
+  });
+
+  it("lets a trace see the rules of the tunnel and of the containers", async () => {
+    const path = newPath(lab, 4);
+    await openShortFlow(lab, "tcp", path);
+    lab.keep(RawSocket.serve(path.server, "tcp", 4, path.port));
+    const trace = () => lab.tryCommand(1, "trace", "--from", getClient(lab).netns, `${path.address}:${path.port}`);
+    expect(await trace()).to.include({ status: 0 });
+    await changeBriefly(
+      lab,
+      path.server,
+      "nft 'table inet app { chain in { type filter hook input priority 0; drop; }; }'",
+      "nft delete table inet app",
+    );
+    expect((await trace()).stdout).to.include("app");
+    await lab.undo();
+
+    await addRules(lab, "udp dport 64000 @th,312,8 6 drop", { hosts: [lab.host(2)], hook: "input" });
+    await retry(async () =>
+      expect((await trace()).stdout)
+        .to.include("operator")
+        .and.include("VXLAN packet"),
+    );
+  });
+
+  it("works with a peer that has it turned off", async () => {
+    const flows = await openAll();
+    lab.defer(() => lab.reload(2, { shortcut: "on" }));
+    await lab.reload(2, { shortcut: "off" });
+    await waitForShortcut(lab, { state: "off" }, [2]);
+    expect(await listHooks(lab, 2)).to.deep.equal(["vtep1024"]);
+    for (const flow of flows) flow.exchange(3, "server");
+    for (const family of FAMILIES) {
+      for (const protocol of PROTOCOLS) {
+        await openShortFlow(lab, protocol, newPath(lab, family), [lab.host(1)]);
+        openFlow(lab, protocol, vipPath(lab, family)).close();
+      }
+    }
+  });
+
+  for (const signal of ["SIGSTOP", "SIGKILL", "SIGTERM"] as const) {
+    it(`leaves its flows to the kernel after the agent gets ${signal}`, async () => {
+      const flows = await openAll();
+      await lab.signal(2, signal);
+      lab.defer(() => (signal === "SIGSTOP" ? lab.signal(2, "SIGCONT") : lab.start(2)));
+      for (const flow of flows) {
+        const isTracked = async () => {
+          flow.exchange(3);
+          return (await countEntries(2, flow)) === 1;
+        };
+        await until(isTracked, "a conntrack entry");
+      }
+      await addRules(lab, "th dport 10000-19999 drop", { hosts: [lab.host(2)] });
+      expectCut(flows);
+    });
+  }
+
+  it("leaves no program behind after a cleanup", async () => {
+    await openAll();
+    await lab.signal(1, "SIGKILL");
+    await lab.command(1, "cleanup", "--force", "--cni-bin-dir", lab.path(1, "none"));
+    expect(await listHooks(lab, 1)).to.deep.equal([]);
+  });
+});

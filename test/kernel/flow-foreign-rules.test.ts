@@ -1,0 +1,120 @@
+import { expect } from "chai";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { ScratchNamespaces } from "../../kernel/netns/scratch.ts";
+import { linuxFiles } from "../../kernel/system/file.ts";
+import { parsePrefix } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { runSliced } from "../../lib/scheduling/time-slice.ts";
+import { createSurveyor } from "../../overlay/flow-cache/shortcut/survey.ts";
+import { describePeer } from "../support/machine/needs.ts";
+import { runIn } from "../support/overlay/flow-cache/flow-rig.ts";
+import { retry } from "../support/wait.ts";
+
+const LINKS = `
+  for name in vtep1024 d-shop docker0 eth0; do ip link add $name up type bridge; done
+  ip link add port up master d-shop type veth peer name inner; ip link set inner up`;
+const RANGES = ["10.240.0.0/23", "fd01:b::/79"].map(parsePrefix);
+const OVERLAY = { claimed: RANGES, networks: [{ name: "shop", ranges: RANGES.map((subnet) => ({ subnet })) }] };
+const ACCEPT_OURS = "iptables -A FORWARD -o d-shop -j ACCEPT; iptables -A FORWARD -i d-shop -j ACCEPT";
+
+const inChain = (hook: string, rules: string, family = "inet", type = "filter") =>
+  `nft 'table ${family} own { chain c { type ${type} hook ${hook} priority 0; ${rules}; }; }'`;
+const forward = (rules: string) => inChain("forward", rules);
+
+/** Rulesets that do nothing to the network's TCP and UDP packets but accept them. */
+const UNCONCERNED: Record<string, string> = {
+  "no rules": "true",
+  "the host's own filter": `${inChain("input", "policy drop")}; iptables -P OUTPUT DROP`,
+  "another link": forward('iifname "eth0" drop; oif "docker0" log; iifname "br-*" reject'),
+  "other addresses": forward("ip saddr 10.240.2.0/24 drop; ip daddr != 10.0.0.0/8 drop; ip6 daddr fd02::/16 drop"),
+  "another protocol": `${forward("meta l4proto icmp drop; ip protocol sctp drop")}; iptables -A FORWARD -p gre -j DROP`,
+  "a mark": `${forward("meta mark & 4 != 0 drop")}; iptables -t nat -A POSTROUTING -m mark --mark 0x2000/0x2000 -j MASQUERADE`,
+  "a set of other links": forward('iifname { "eth0", "docker0" } drop; iifname != { "vtep1024", "d-shop" } drop'),
+  "a verdict map of other links": forward('oifname vmap { "eth0" : drop, "d-shop" : accept }'),
+  "a drop policy after an exception": `iptables -P FORWARD DROP; ${ACCEPT_OURS}`,
+  "conditions that lead only to acceptance":
+    "iptables -A FORWARD -m conntrack --ctstate NEW -p tcp --dport 1 -j ACCEPT",
+  "translated packets": inChain("postrouting", "ct status dnat masquerade", "inet", "nat"),
+  "published ports": `
+    iptables -t nat -N PORTS; iptables -t nat -A PORTS -p tcp --dport 80 -j DNAT --to 172.17.0.2
+    iptables -t nat -A PREROUTING -m addrtype --dst-type LOCAL -m comment --comment ports -j PORTS
+    ${inChain("prerouting", "fib daddr type local redirect", "inet", "nat")}`,
+  "the ingress of another link": inChain('ingress device "eth0"', "drop", "netdev"),
+  "a routing rule for other addresses": "ip rule add to 10.9.0.0/16 ipproto tcp table 7; ip rule add fwmark 1 table 7",
+};
+
+/** Rulesets that may drop, change, log or count some of the packets. */
+const CONCERNED: Record<string, string> = {
+  "a port": forward("tcp dport 5200 drop"),
+  "a UDP port": "iptables -A FORWARD -p udp -m multiport --dports 1,2 -j REJECT",
+  "one address": forward("ip daddr 10.240.1.7 drop"),
+  "one IPv6 address": "ip6tables -A FORWARD -s fd01:b::1:0:0:2 -j DROP",
+  "a range of addresses": forward("ip saddr 10.240.1.7-10.240.1.9 drop"),
+  "a set with one address of the network": forward("ip daddr { 1.1.1.1, 10.240.1.7 } drop"),
+  "a set of all addresses": `nft 'table ip own { set s { type ipv4_addr; flags interval; elements = { 0.0.0.0/0 }; }; }'
+    ${inChain("forward", "ip saddr @s drop", "ip")}`,
+  "an empty set that packets fill": `nft 'table ip own { set s { type ipv4_addr; flags dynamic; }; }'
+    ${inChain("forward", "ip saddr @s drop", "ip")}`,
+  "a wildcard for the bridge": "iptables -A FORWARD -o d-+ -j DROP",
+  "the tunnel": forward('iif "vtep1024" drop'),
+  "a drop policy": forward("policy drop"),
+  "a stateful firewall": forward("policy drop; ct state established,related accept"),
+  "invalid packets": forward("ct state invalid drop"),
+  "an exception for one direction": "iptables -P FORWARD DROP; iptables -A FORWARD -i d-shop -j ACCEPT",
+  "a return before the exception": `
+    iptables -P FORWARD DROP; iptables -N SUB; iptables -A FORWARD -j SUB
+    iptables -A SUB -p tcp --dport 1 -j RETURN; iptables -A SUB -j ACCEPT`,
+  "a goto before the exception": `iptables -P FORWARD DROP; iptables -N SUB; iptables -A FORWARD -p tcp -g SUB; ${ACCEPT_OURS}`,
+  "a rule in a user chain": `iptables -N DOCKER-USER; iptables -A DOCKER-USER -p tcp -j DROP; iptables -A FORWARD -j DOCKER-USER; ${ACCEPT_OURS}`,
+  "a verdict map": forward('oifname vmap { "eth0" : accept, "d-shop" : drop }'),
+  "a catch-all element": forward('oifname vmap { "eth0" : accept, * : drop }'),
+  "a log": forward("log"),
+  "a counter": forward("counter"),
+  "a rate limit": forward("limit rate 1/second accept"),
+  "a new mark": inChain("prerouting", "meta mark set 1"),
+  "a changed header": inChain("postrouting", "ip dscp set 8"),
+  "MSS clamping": "iptables -t mangle -A FORWARD -p tcp --syn -j TCPMSS --clamp-mss-to-pmtu",
+  "a transparent proxy": "iptables -t nat -A PREROUTING -m addrtype ! --dst-type LOCAL -p tcp -j REDIRECT",
+  masquerading: "iptables -t nat -A POSTROUTING -s 10.0.0.0/8 -j MASQUERADE",
+  "a conntrack zone": inChain("prerouting", "ct zone set 1"),
+  "a bridge rule": inChain("forward", "ether saddr 02:00:00:00:00:01 drop", "bridge"),
+  "the ingress of a port": inChain('ingress device "port"', "drop", "netdev"),
+  "a table with a name like ours": forward("drop").replace("own", "dcos_mine"),
+  "a routing rule for a port": "ip rule add ipproto tcp dport 80 blackhole",
+  "a qdisc on the bridge": "tc qdisc add dev d-shop root tbf rate 1gbit burst 1m limit 1m",
+};
+
+describePeer("the obstacles to the flow cache's shortcut", { programs: ["nft", "iptables", "tc"] }, () => {
+  let machine: Kernel;
+  before(() => {
+    machine = openLinux();
+  });
+  after(() => machine?.close());
+
+  async function findObstacle(script: string): Promise<string | undefined> {
+    using scratch = new ScratchNamespaces(machine);
+    const { kernel } = scratch.namespace();
+    runIn(kernel, `${LINKS}\n${script}`);
+    const surveyor = createSurveyor(kernel, linuxFiles);
+    const tunnel = kernel.link("vtep1024")?.index ?? 0;
+    const find = () => runSliced(surveyor.findSites(OVERLAY as never, tunnel), systemClock);
+    // A bridge port starts to forward shortly after its link has come up.
+    const sites = await retry(async () => {
+      const found = await find();
+      expect(found).to.have.length(1);
+      return found;
+    });
+    return (await runSliced(surveyor.examineRules(sites), systemClock))[0]?.obstacle;
+  }
+
+  for (const [title, script] of Object.entries(UNCONCERNED))
+    it(`do not include ${title}`, async () => expect(await findObstacle(script)).to.equal(undefined));
+
+  for (const [title, script] of Object.entries(CONCERNED))
+    it(`include ${title}`, async () => expect(await findObstacle(script)).to.be.a("string"));
+
+  it("name the chain", async () => {
+    expect(await findObstacle(CONCERNED["a rule in a user chain"] ?? "")).to.include("chain ip filter DOCKER-USER");
+  });
+});
