@@ -70,12 +70,14 @@ export class FlowCache {
   }
 
   reportShortcut(): ShortcutReport {
+    const running = this.#running?.controller.shortcut;
+    if (running !== undefined) return running;
     const [isWanted, { state, reason }] = [this.#options.wantsShortcut(), this.report()];
     if (!isWanted || state === "off") return reportStoppedShortcut(isWanted);
     const [support, none] = [this.#shortcutSupport, { networks: [], excluded: [] }];
     if (reason !== undefined) return { state, ...none, reason };
     if (typeof support === "string") return { state: "unsupported", ...none, reason: support };
-    return this.#running?.controller.shortcut ?? { state: "idle", ...none };
+    return { state: "idle", ...none };
   }
 
   revoke(): void {

@@ -67,6 +67,7 @@ describeLab("the flow cache's shortcut", function () {
       if (flow.protocol === "tcp") for (const from of ["client", "server"] as const) flow.transfer(10 * MIB, from);
       expect([await countEntries(1, flow), await countEntries(2, flow)]).to.deep.equal([0, 0]);
     }
+    await runIn(lab.host(1), "nft list table inet dcos_egress | nft --check --file -");
     const { stdout } = await lab.tryCommand(1, "status");
     expect(stdout)
       .to.match(/^shortcut +active on dcos$/m)
@@ -161,7 +162,7 @@ describeLab("the flow cache's shortcut", function () {
       expect(() => RawFlow.open("tcp", { ...newPath(lab, family), serverPort: 9 })).to.throw(/refused/i);
     }
     const absent = { ...newPath(lab, 4), address: selectAddress(getServer(lab), 4).replace(/\d+$/, "99") };
-    expect(() => RawFlow.open("tcp", absent, REPLY_MS)).to.throw(/no route|unreachable/i);
+    expect(() => RawFlow.open("tcp", absent, REPLY_MS)).to.throw("EHOSTUNREACH");
     const tenant = await attachBriefly(lab, 2, [], { overlay: "shut" });
     const excluded = [{ network: "shut", reason: "the network is isolated" }];
     await waitForShortcut(lab, { state: "active", networks: ["dcos"], excluded }, [2]);

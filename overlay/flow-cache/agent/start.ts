@@ -5,6 +5,7 @@ import { findAddressOwner } from "../../../cluster/networks/address-owners.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { vtepName } from "../../../cluster/networks/cluster.ts";
 import { isTracing, onForwardingChange } from "../../../kernel/changes.ts";
+import { adoptConnections, type OpenConnection } from "../../../kernel/packet-path/conntrack/adopt.ts";
 import { hasTcx } from "../../../kernel/links/tcx.ts";
 import { openConntrackEntries } from "../../../kernel/packet-path/conntrack/entries.ts";
 import { hasXfrmPolicies } from "../../../kernel/routing/xfrm-policy.ts";
@@ -71,7 +72,10 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
         clock,
       );
     },
-    countsTraffic: () => config.traffic_counters === "on",
+    adoptUdpFlows(tuples) {
+      const flows = tuples.map(toUdpFlow);
+      if (flows.length > 0) kernel.enter(() => adoptConnections(flows, new Set(flows)));
+    },
     countEdge: (edge) => addCounts(toEdge(edge, edge.destination), edge),
     setInstalled(isInstalled) {
       if (isInstalled) files.write(markerPath(context), "");
@@ -148,6 +152,14 @@ function findOwnNeed(context: FeatureContext, { networks }: AppliedOverlay): str
   // IPVS translates the replies of a backend without a conntrack entry.
   const usesIpvs = IPVS_USERS.list(context.features).some((test) => test(context));
   return usesIpvs ? "virtual IPs use IPVS" : undefined;
+}
+
+function toUdpFlow({ source, sourcePort, destination, destinationPort }: Tuple): OpenConnection {
+  return {
+    protocol: "udp",
+    client: { ip: source, port: sourcePort },
+    server: { ip: destination, port: destinationPort },
+  };
 }
 
 function toEdge({ protocol, source, destination, destinationPort }: Omit<Tuple, "sourcePort">, backend: Ip): Edge {

@@ -82,7 +82,7 @@ export class TunnelNetwork {
     datapath.insertPeer(macOf(ENDPOINTS.peer));
     datapath.shortcut.setLink(container, { bridge: container, mac: macOf(ENDPOINTS.gateway), ranges: RANGES });
     datapath.shortcut.setLink(tunnel, { bridge: tunnel, mac: macOf(ENDPOINTS.tunnel) });
-    datapath.shortcut.setTerms({ routeMs, ruleset: this.host.nftables.generation(), counts: true });
+    datapath.shortcut.setTerms({ routeMs, ruleset: this.host.nftables.generation() });
   }
 
   #addTunnel(own: LinkEnd, other: LinkEnd, remote: LinkEnd): Operation[] {

@@ -4,7 +4,7 @@ import type { Log } from "../../../lib/log.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";
 import { DEADLINE_MS } from "../connections.ts";
-import type { Datapath } from "../kernel/datapath.ts";
+import type { Datapath, Tuple } from "../kernel/datapath.ts";
 import type { ShortcutEdge, ShortcutLink } from "../kernel/shortcut/maps.ts";
 import type { Links } from "../links.ts";
 import { Peers, type PeersOptions } from "../peers.ts";
@@ -20,6 +20,7 @@ export const REVIEW_MS = 10_000;
 const MIN_GAP_MS = 100;
 /** Each attachment blocks until the kernel's readers have left the link's previous programs. */
 const MAX_ATTACHMENTS_PER_PASS = 8;
+const STOPPED = "the shortcut is stopping";
 const TRACING = "a trace is capturing packets";
 
 export interface ShortcutOptions extends PeersOptions {
@@ -31,9 +32,10 @@ export interface ShortcutOptions extends PeersOptions {
   /** Returns true while a trace follows packets through netfilter. */
   readonly isTracing: () => boolean;
   readonly hasIpsec: () => boolean;
-  /** Gives the open connections on these sites conntrack entries with the right direction. */
+  /** Gives conntrack the connections whose direction the sockets on these sites show. */
   readonly adopt: (sites: readonly Site[]) => Promise<unknown>;
-  readonly countsTraffic: () => boolean;
+  /** Gives conntrack these UDP flows, in place of any entry that it has for them. */
+  readonly adoptUdpFlows: (flows: readonly Tuple[]) => void;
   readonly countEdge: (edge: ShortcutEdge) => void;
   /** Makes the flow cache check its own conditions. */
   readonly onSweep: () => void;
@@ -56,6 +58,7 @@ export class Shortcut {
   #examined: { readonly of: Site[]; readonly generation: number; readonly sites: Site[] } | undefined;
   /** The sites as they are in effect. */
   #sites: readonly Site[] = [];
+  #reported: unknown;
   #hasMorePorts = false;
   #reviewedAt: number;
   /** The end of the last grant, in monotonic time. Only an examination extends it. */
@@ -92,7 +95,11 @@ export class Shortcut {
 
   /** Follows a change by the agent. If that change needs all packets, the shortcut ends before this call returns. */
   followChange(): void {
-    if (this.#findUrgentObstacle() !== undefined) this.#grant();
+    const obstacle = this.#findUrgentObstacle();
+    if (obstacle !== undefined) {
+      this.#exclude(this.#sites.map((site) => ({ ...site, obstacle })));
+      this.#grant();
+    }
     this.#controller.request();
   }
 
@@ -102,6 +109,7 @@ export class Shortcut {
     if (!handsOver) this.#datapath.shortcut.stop();
     await this.#controller.stop();
     if (handsOver) await this.#handOver(this.#sites.filter(isOpen));
+    this.#exclude(this.#sites.map((site) => ({ ...site, obstacle: STOPPED })));
     this.#datapath.shortcut.stop();
     this.#count();
     this.#peers.releaseAll();
@@ -112,7 +120,6 @@ export class Shortcut {
     const overlay = readOverlay();
     if (overlay === undefined) return;
     if (hasIpsec()) return onSweep();
-    const before = [this.report(), this.peers];
     if (clock.monotonic() - this.#reviewedAt >= REVIEW_MS) this.#review();
     const examined = await this.#examine(overlay);
     if (this.#isClosed) return;
@@ -121,7 +128,9 @@ export class Shortcut {
     this.#grant(examined?.generation);
     await this.#slice(this.#peers.follow(overlay));
     if (this.#hasMorePorts || examined === undefined) this.#controller.request();
-    if (!Bun.deepEquals(before, [this.report(), this.peers])) onActivityChange();
+    const reported = [this.report(), this.peers];
+    if (!Bun.deepEquals(reported, this.#reported)) onActivityChange();
+    this.#reported = reported;
   }
 
   /** Returns undefined if the ruleset has changed during the examination. */
@@ -147,30 +156,57 @@ export class Shortcut {
 
   async #apply(sites: readonly Site[]): Promise<void> {
     if (sites === this.#sites && !this.#hasMorePorts) return;
-    const closed = new Set(sites.flatMap((site) => (isOpen(site) ? [] : site.name)));
-    const lost = this.#sites.filter((site) => isOpen(site) && closed.has(site.name));
-    // A policy adopts the connections itself, and a trace has no rule that depends on their direction.
-    if (this.#findUrgentObstacle() === undefined) await this.#handOver(lost);
+    await this.#handOver(this.#listLost(sites));
     if (this.#isClosed) return;
-    this.#sites = sites;
-    const open = sites.filter(isOpen);
-    const wanted = new Map(open.flatMap(listSiteLinks));
-    const outdated = [...this.#installed].filter(([index, link]) => !Bun.deepEquals(link, wanted.get(index)));
-    const present = new Set(sites.flatMap((site) => site.ports.map(({ index }) => index)));
-    for (const [index] of outdated) {
-      this.#remove(index);
-      // The port of an excluded network keeps its programs for a while, because many obstacles are brief.
-      if (!present.has(index)) this.#links.detach(index);
-    }
-    if (outdated.length > 0) this.#datapath.revoke();
-    const ports = new Set(open.flatMap((site) => site.ports.map(({ index }) => index)));
-    await this.#slice(this.#add(wanted, ports));
+    // An urgent obstacle can have appeared since the examination.
+    const obstacle = this.#findUrgentObstacle();
+    this.#exclude(obstacle === undefined ? sites : sites.map((site) => ({ ...site, obstacle })));
+    await this.#slice(this.#add());
   }
 
-  *#add(wanted: ReadonlyMap<number, ShortcutLink>, ports: ReadonlySet<number>): Generator<void> {
+  #listLost(next: readonly Site[]): Site[] {
+    const excluded = new Set(next.flatMap((site) => (isOpen(site) ? [] : site.name)));
+    return this.#sites.filter((site) => isOpen(site) && excluded.has(site.name));
+  }
+
+  /** Makes `sites` the current ones, and removes all that they no longer allow. */
+  #exclude(sites: readonly Site[]): void {
+    const lost = this.#listLost(sites);
+    this.#sites = sites;
+    const wanted = new Map(sites.filter(isOpen).flatMap(listSiteLinks));
+    const outdated = [...this.#installed].filter(([index, link]) => !Bun.deepEquals(link, wanted.get(index)));
+    if (outdated.length === 0) return;
+    this.#adoptUdpFlows(lost);
+    for (const [index] of outdated) this.#remove(index);
+    this.#datapath.revoke();
+    // A flow that has started meanwhile may already have a reversed entry.
+    this.#adoptUdpFlows(lost);
+    // The port of an excluded network keeps its programs for a while, because many obstacles are brief.
+    const present = new Set(sites.flatMap((site) => site.ports.map(({ index }) => index)));
+    for (const [index] of outdated) if (!present.has(index)) this.#links.detach(index);
+  }
+
+  /** A server's socket does not show a UDP flow, whose next sender would become its client. */
+  #adoptUdpFlows(sites: readonly Site[]): void {
+    if (sites.length === 0) return;
+    try {
+      this.#options.adoptUdpFlows(this.#datapath.shortcut.takeUdpFlows(sites.flatMap(({ ranges }) => ranges)));
+    } catch (error) {
+      this.#warnOfAdoption(error);
+    }
+  }
+
+  #warnOfAdoption(error: unknown): void {
+    this.#options.log.warn("cannot track the connections that leave the shortcut", { problem: messageOf(error) });
+  }
+
+  *#add(): Generator<void> {
+    const sites = this.#sites;
+    const ports = new Set(sites.flatMap((site) => site.ports.map(({ index }) => index)));
     let attachments = 0;
     this.#hasMorePorts = false;
-    for (const [index, link] of wanted) {
+    for (const [index, link] of sites.filter(isOpen).flatMap(listSiteLinks)) {
+      if (sites !== this.#sites) return;
       if (this.#installed.has(index)) continue;
       if (ports.has(index)) {
         this.#hasMorePorts = attachments === MAX_ATTACHMENTS_PER_PASS;
@@ -195,25 +231,23 @@ export class Shortcut {
 
   /**
    * A stateful firewall would drop the next packet of an unknown connection if its server sent it. Nothing renews the
-   * terms meanwhile, which limits the time for which the new rule has to wait.
+   * terms meanwhile, which limits the time for which the new rule has to wait. An urgent obstacle skips this step,
+   * because a policy adopts the connections itself.
    */
   async #handOver(sites: readonly Site[]): Promise<void> {
     if (sites.length === 0) return;
-    const { adopt, log } = this.#options;
     this.#grant();
-    await adopt(sites).catch((error: unknown) =>
-      log.warn("cannot track the connections that leave the shortcut", { problem: messageOf(error) }),
-    );
+    await this.#options.adopt(sites).catch((error: unknown) => this.#warnOfAdoption(error));
   }
 
   /** Without the generation of the examined ruleset, new TCP connections take the kernel's path. */
   #grant(ruleset?: number): void {
-    const { isTracing, countsTraffic } = this.#options;
-    const isOpenNow = this.#findUrgentObstacle() === undefined && this.#sites.some(isOpen);
+    const { isTracing } = this.#options;
+    const isOpenNow = this.#sites.some(isOpen);
     if (ruleset !== undefined) this.#routesUntil = this.#options.clock.monotonic() + ROUTE_MS;
     const routeMs = isOpenNow ? Math.max(0, this.#routesUntil - this.#options.clock.monotonic()) : 0;
     this.#datapath.renew(DEADLINE_MS);
-    this.#datapath.shortcut.setTerms({ routeMs, ruleset, pausesPeers: isTracing(), counts: countsTraffic() });
+    this.#datapath.shortcut.setTerms({ routeMs, ruleset, pausesPeers: isTracing() });
   }
 
   #findUrgentObstacle(): string | undefined {

@@ -2,7 +2,7 @@ import { type Field, slice } from "../../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../../lib/address.ts";
 import { type Frame, PROTOCOL, TCP_FLAG } from "../headers.ts";
 import { inEntry, inNote, inPacket, LOCAL, localKey, onStack, PASS, type Program, R } from "../program.ts";
-import { defineUdpFlow, EDGE, ROUTE, SHORTCUT_TERMS, WAY } from "./layout.ts";
+import { defineUdpFlow, EDGE, ROUTE, WAY } from "./layout.ts";
 import type { Arrival } from "./route.ts";
 import { copyTuple, jumpIfClientPort, otherKey, splitEnds } from "./tuple.ts";
 
@@ -23,7 +23,6 @@ type Direction = "request" | "reply";
 /** Overwrites the entry's register. Falls through. */
 export function countTraffic(p: Program, frame: Frame, role: Role): void {
   p.attempt(() => {
-    p.loadControl("r1", "terms").require(["r1", SHORTCUT_TERMS.counts], 1);
     p.block((tcp) => {
       p.require(onStack(localKey(frame.family).protocol), PROTOCOL.udp, tcp);
       countDatagram(p, frame.family, role);

@@ -9,8 +9,7 @@ export const SHORTCUT_TERMS = defineStruct({
   until: 8,
   /** The generation of the nftables ruleset that the agent has examined, or 0 if no TCP connection may start. */
   ruleset: 4,
-  pausesPeers: 2,
-  counts: 2,
+  pausesPeers: 4,
 });
 
 /** A bridge, one of its ports, or the VXLAN link, which is its own bridge. */
@@ -53,7 +52,7 @@ export const defineStationKey = (offset = 0) => defineStruct({ bridge: 4, mac: 6
 /** The port that has sent from a MAC address. */
 export const defineStation = (offset = 0) => defineStruct({ until: 8, link: 4, unused: 4 }, offset);
 
-/** The state of a UDP flow, by the tuple of its first packet. Only the counts depend on it. */
+/** The state of a UDP flow, by the tuple of its first packet. It shows the client to the counts and to conntrack. */
 export const defineUdpFlow = (offset = 0) => defineStruct({ until: 8, isAnswered: 8 }, offset);
 
 /** The counts of a client, a server and its port. The key's source port is 0. */

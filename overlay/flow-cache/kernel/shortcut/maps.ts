@@ -1,13 +1,21 @@
 import type { BpfMap } from "../../../../kernel/bpf/map.ts";
 import type { Mac } from "../../../../kernel/kernel.ts";
 import { macBytes } from "../../../../kernel/links/link.ts";
-import { addressBits, FAMILIES, type Family, ipBytes, networkPrefix, type Prefix } from "../../../../lib/address.ts";
+import {
+  addressBits,
+  contains,
+  FAMILIES,
+  type Family,
+  ipBytes,
+  networkPrefix,
+  type Prefix,
+} from "../../../../lib/address.ts";
 import { toHex } from "../../../../lib/formats/bytes.ts";
 import type { EdgeCounts } from "../../../../lib/net/edge.ts";
 import { readKernelClockNs, toNanoseconds } from "../control.ts";
 import type { Tuple } from "../datapath.ts";
 import { decodeKey } from "../entries.ts";
-import { EDGE, LINK, type SHORTCUT_MAPS, SHORTCUT_TERMS } from "./layout.ts";
+import { defineUdpFlow, EDGE, LINK, type SHORTCUT_MAPS, SHORTCUT_TERMS } from "./layout.ts";
 
 /** A link that takes part in the shortcut: a bridge, one of its ports, or the VXLAN link, which is its own bridge. */
 export interface ShortcutLink {
@@ -24,12 +32,12 @@ export interface ShortcutTerms {
   /** The examined generation of the nftables ruleset. Without it, new TCP connections take the kernel's path. */
   readonly ruleset?: number | undefined;
   readonly pausesPeers?: boolean;
-  readonly counts?: boolean;
 }
 
 /** The traffic from one client address to one port of a server. */
 export interface ShortcutEdge extends EdgeCounts, Omit<Tuple, "sourcePort"> {}
 
+const UDP_FLOW = defineUdpFlow();
 const COUNTS = ["attempts", "accepted", "resets", "sentBytes", "receivedBytes"] as const;
 
 /** The agent's side of the shortcut's maps. */
@@ -42,13 +50,12 @@ export class ShortcutMaps {
     this.#map = map;
   }
 
-  setTerms({ routeMs, ruleset = 0, pausesPeers = false, counts = false }: ShortcutTerms): void {
+  setTerms({ routeMs, ruleset = 0, pausesPeers = false }: ShortcutTerms): void {
     const view = new DataView(new ArrayBuffer(SHORTCUT_TERMS.bytes));
     const untilNs = routeMs === 0 ? 0n : readKernelClockNs() + toNanoseconds(routeMs);
     view.setBigUint64(SHORTCUT_TERMS.until.offset, untilNs, true);
     view.setUint32(SHORTCUT_TERMS.ruleset.offset, ruleset, true);
-    view.setUint16(SHORTCUT_TERMS.pausesPeers.offset, Number(pausesPeers), true);
-    view.setUint16(SHORTCUT_TERMS.counts.offset, Number(counts), true);
+    view.setUint32(SHORTCUT_TERMS.pausesPeers.offset, Number(pausesPeers), true);
     this.#map("terms").set(new Uint8Array(4), new Uint8Array(view.buffer));
   }
 
@@ -74,17 +81,28 @@ export class ShortcutMaps {
     this.#map("links").delete(encodeIndex(index));
   }
 
+  /** Removes the UDP flows within `ranges`, and returns the tuple of each active one as its client sends it. */
+  takeUdpFlows(ranges: readonly Prefix[]): Tuple[] {
+    const nowNs = readKernelClockNs();
+    return FAMILIES.flatMap((family) => {
+      const map = this.#map(`udp${family}`);
+      const taken = listElements(map)
+        .map((element) => ({ ...element, tuple: decodeKey(family, element.key) }))
+        .filter(({ tuple }) => ranges.some((range) => contains(range, tuple.source)));
+      map.deleteMany(Buffer.concat(taken.map(({ key }) => key)), taken.length);
+      return taken.flatMap(({ tuple, value }) =>
+        value.getBigUint64(UDP_FLOW.until.offset, true) > nowNs ? tuple : [],
+      );
+    });
+  }
+
   /** Returns the traffic since the previous call. */
   takeEdges(): ShortcutEdge[] {
     const previous = this.#counted;
     this.#counted = new Map();
-    return FAMILIES.flatMap((family) => {
-      const map = this.#map(`edges${family}`);
-      const { keys, values, count } = map.dump();
-      const view = new DataView(values.buffer, values.byteOffset);
-      return Array.from({ length: count }).flatMap((_, index) => {
-        const key = keys.subarray(index * map.spec.keyBytes, (index + 1) * map.spec.keyBytes);
-        const counts = COUNTS.map((name) => Number(view.getBigUint64(index * EDGE.bytes + EDGE[name].offset, true)));
+    return FAMILIES.flatMap((family) =>
+      listElements(this.#map(`edges${family}`)).flatMap(({ key, value }) => {
+        const counts = COUNTS.map((name) => Number(value.getBigUint64(EDGE[name].offset, true)));
         const id = toHex(key);
         this.#counted.set(id, counts);
         const changes = counts.map((value, at) => value - (previous.get(id)?.[at] ?? 0));
@@ -93,9 +111,17 @@ export class ShortcutMaps {
         const added = changes.some((change) => change < 0) ? counts : changes;
         const [attempts = 0, accepted = 0, resets = 0, sentBytes = 0, receivedBytes = 0] = added;
         return { ...decodeKey(family, key), attempts, accepted, resets, sentBytes, receivedBytes };
-      });
-    });
+      }),
+    );
   }
+}
+
+function listElements(map: BpfMap): { readonly key: Uint8Array; readonly value: DataView }[] {
+  const [{ keys, values, count }, { keyBytes, valueBytes }] = [map.dump(), map.spec];
+  return Array.from({ length: count }, (_, index) => ({
+    key: keys.subarray(index * keyBytes, (index + 1) * keyBytes),
+    value: new DataView(values.buffer, values.byteOffset + index * valueBytes, valueBytes),
+  }));
 }
 
 function encodeIndex(index: number): Uint8Array {

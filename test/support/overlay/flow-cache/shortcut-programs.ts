@@ -28,7 +28,7 @@ export function describeShortcutPrograms(): void {
     /** Tells the programs that the current rules have been examined. */
     function grant(terms = {}): void {
       const ruleset = rig.network.host.nftables.generation();
-      rig.datapath.shortcut.setTerms({ routeMs: TEST_LIMIT_MS, ruleset, counts: true, ...terms });
+      rig.datapath.shortcut.setTerms({ routeMs: TEST_LIMIT_MS, ruleset, ...terms });
     }
 
     const describeFlow = (protocol: Protocol, family: Family, nat = false) =>

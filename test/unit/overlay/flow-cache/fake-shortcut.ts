@@ -1,7 +1,7 @@
 import type { AppliedOverlay } from "../../../../cluster/networks/applied.ts";
 import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import type { Datapath } from "../../../../overlay/flow-cache/kernel/datapath.ts";
+import type { Datapath, Tuple } from "../../../../overlay/flow-cache/kernel/datapath.ts";
 import type { ShortcutEdge, ShortcutTerms } from "../../../../overlay/flow-cache/kernel/shortcut/maps.ts";
 import type { Symbols } from "../../../../overlay/flow-cache/kernel/shortcut/symbols.ts";
 import type { Site } from "../../../../overlay/flow-cache/shortcut/survey.ts";
@@ -39,6 +39,8 @@ export class FakeShortcut {
   /** The terms at the start of each adoption. */
   readonly adoptions: { readonly routes: boolean; readonly opens: boolean }[] = [];
   adoption: Promise<void> = Promise.resolve();
+  readonly udpFlows: Tuple[] = [];
+  readonly adoptedUdpFlows: Tuple[] = [];
   readonly links = new Set<number>();
   readonly pendingEdges: ShortcutEdge[] = [];
   readonly countedEdges: ShortcutEdge[] = [];
@@ -74,6 +76,7 @@ export class FakeShortcut {
     stop: () => this.maps.setTerms({ routeMs: 0 }),
     setLink: (index) => void this.links.add(index),
     deleteLink: (index) => void this.links.delete(index),
+    takeUdpFlows: () => this.udpFlows.splice(0),
     takeEdges: () => this.pendingEdges.splice(0),
   };
 
@@ -81,7 +84,7 @@ export class FakeShortcut {
     wantsShortcut: () => this.isWanted,
     readOverlay: () => this.overlay,
     findOwnNeed: () => this.ownNeed,
-    countsTraffic: () => true,
+    adoptUdpFlows: (flows: readonly Tuple[]) => void this.adoptedUdpFlows.push(...flows),
     countEdge: (edge: ShortcutEdge) => void this.countedEdges.push(edge),
     adopt: () => {
       this.adoptions.push({ routes: this.routes, opens: this.terms.ruleset !== undefined });

@@ -80,8 +80,10 @@ describe("the shortcut's controller", () => {
   });
 
   it("ends at once for a policy, and also pauses the peers for a trace", async () => {
+    fake.udpFlows.push({} as never);
     fake.ownNeed = "a policy";
     cache.revoke();
+    expect(fake.adoptedUdpFlows).to.have.length(1);
     expect([fake.routes, fake.terms.pausesPeers]).to.deep.equal([false, false]);
     await advance(POLL);
     expect([status(), fake.routes, fake.adoptions]).to.deep.equal(["suspended: a policy", false, []]);
