@@ -11,14 +11,13 @@ import { accept, goto, hasStatus, is, isAnyOf, isNoneOf, jump, masquerade } from
 import type { Command, Rule, Table } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, hostPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/net/address-runs.ts";
+import { FIRST_CLIENT_PORT } from "../lib/net/client-ports.ts";
 import { placeCanary } from "./canary.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 
 export const EGRESS_TABLE = "dcos_egress";
 
-/** The start of the default net.ipv4.ip_local_port_range, which each container has for itself. */
-export const FIRST_CLIENT_PORT = 32_768;
 const FIRST_UNPRIVILEGED_PORT = 1024;
 const TABLE: Table = { family: "inet", name: EGRESS_TABLE };
 

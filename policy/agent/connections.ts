@@ -1,12 +1,16 @@
 import type { FeatureContext } from "../../agent/feature.ts";
 import { FlushMarker } from "../../kernel/packet-path/conntrack/marker.ts";
+import {
+  adoptOpenConnections,
+  type PublishedPorts,
+  restoreDirections,
+} from "../../kernel/packet-path/conntrack/open-connections.ts";
 import { formatIp, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import type { Policy, Subject } from "../model.ts";
-import { adoptOpenConnections, type PublishedPorts, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
 import { StaleFlows } from "../stale-flows.ts";
 import type { SubjectDelta } from "../subject-index.ts";

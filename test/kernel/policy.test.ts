@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { onForwardingChange } from "../../kernel/changes.ts";
+import { adoptOpenConnections, restoreDirections } from "../../kernel/packet-path/conntrack/open-connections.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { FAMILIES, formatIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
-import { adoptOpenConnections, restoreDirections } from "../../policy/open-connections.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { pinIdentities } from "../../policy/table/pin-identities.ts";

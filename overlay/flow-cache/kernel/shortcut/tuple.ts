@@ -1,6 +1,6 @@
 import { type Field, slice } from "../../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../../lib/address.ts";
-import { FIRST_CLIENT_PORT } from "../../../egress.ts";
+import { FIRST_CLIENT_PORT } from "../../../../lib/net/client-ports.ts";
 import { defineKey } from "../headers.ts";
 import { LOCAL, localKey, onStack, type Program } from "../program.ts";
 

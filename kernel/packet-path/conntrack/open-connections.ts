@@ -1,11 +1,11 @@
-import type { Kernel } from "../kernel/kernel.ts";
-import { adoptConnections, type OpenConnection } from "../kernel/packet-path/conntrack/adopt.ts";
-import { correctDirections } from "../kernel/packet-path/conntrack/directions.ts";
-import type { Destination } from "../kernel/sockets/diag.ts";
-import { contains, type Prefix } from "../lib/address.ts";
-import type { Clock } from "../lib/clock.ts";
-import { runSliced } from "../lib/scheduling/time-slice.ts";
+import { contains, type Prefix } from "../../../lib/address.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { runSliced } from "../../../lib/scheduling/time-slice.ts";
+import type { Kernel } from "../../kernel.ts";
+import type { Destination } from "../../sockets/diag.ts";
+import { adoptConnections, type OpenConnection } from "./adopt.ts";
 import { areTypicalPorts, isContainer, listConnections, type SocketConnection } from "./container-sockets.ts";
+import { correctDirections } from "./directions.ts";
 
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.

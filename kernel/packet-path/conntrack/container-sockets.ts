@@ -1,15 +1,14 @@
-import { tupleKey } from "../kernel/conntrack/linux.ts";
-import type { OpenNetns } from "../kernel/links/link.ts";
-import { openAllNetns } from "../kernel/netns/list.ts";
-import { inNetns } from "../kernel/netns/netns.ts";
-import { type OpenConnection, tuplesOf } from "../kernel/packet-path/conntrack/adopt.ts";
-import { type EstablishedSocket, SocketDiag } from "../kernel/sockets/diag.ts";
-import { contains, type Ip, type Prefix } from "../lib/address.ts";
+import { contains, type Ip, type Prefix } from "../../../lib/address.ts";
+import { FIRST_CLIENT_PORT } from "../../../lib/net/client-ports.ts";
+import { tupleKey } from "../../conntrack/linux.ts";
+import type { OpenNetns } from "../../links/link.ts";
+import { openAllNetns } from "../../netns/list.ts";
+import { inNetns } from "../../netns/netns.ts";
+import { type EstablishedSocket, SocketDiag } from "../../sockets/diag.ts";
+import { type OpenConnection, tuplesOf } from "./adopt.ts";
 
 // Finds the client of each connection from the containers' sockets. The generators yield between small steps.
 
-/** The start of the default net.ipv4.ip_local_port_range, which each container has for itself. */
-const FIRST_EPHEMERAL_PORT = 32_768;
 /** One reading in three reveals the role of a socket that sends at full speed. */
 const ROLE_READINGS = 10;
 
@@ -85,7 +84,7 @@ function socketKey({ protocol, local, peer }: Pick<EstablishedSocket, "protocol"
 }
 
 export function areTypicalPorts(clientPort: number, serverPort: number): boolean {
-  return clientPort >= FIRST_EPHEMERAL_PORT && serverPort < FIRST_EPHEMERAL_PORT;
+  return clientPort >= FIRST_CLIENT_PORT && serverPort < FIRST_CLIENT_PORT;
 }
 
 export function isContainer(gateway: Prefix, ip: Ip): boolean {
