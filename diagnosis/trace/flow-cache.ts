@@ -4,7 +4,7 @@ import { formatFlowCacheReport } from "../../overlay/flow-cache/report.ts";
 import type { TraceContext } from "./context.ts";
 import type { TraceOrigin } from "./origin.ts";
 
-/** A probe is a new connection, so it never takes the path of a cached connection, and a capture pauses the shortcut. */
+/** A probe never takes the path of a cached connection. The shortcut needs no note, because a capture pauses it. */
 export function noteFlowCache({ files }: App, { hasAgent, config }: TraceContext, origin: TraceOrigin): string[] {
   const cache = hasAgent && origin.isContainer ? readStatus(files, config.run_dir)?.flowCache : undefined;
   if (cache === undefined || cache.connections === 0) return [];

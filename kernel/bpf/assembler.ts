@@ -200,8 +200,8 @@ export class BpfAssembler {
   }
 
   /**
-   * Calls a helper or a kernel function with the arguments in r1 to r5. The call overwrites those registers. The result is
-   * in r0.
+   * Calls a helper or a kernel function with the arguments in r1 to r5. The call overwrites those registers. The
+   * result is in r0.
    */
   call(helper: Helper | KernelFunction): this {
     if (typeof helper === "object")

@@ -4,8 +4,7 @@ import { announceTrace } from "../changes.ts";
 import type { Kernel } from "../kernel.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink/netlink.ts";
 import { encodeBatchFrame, encodeTableRemoval, TABLE_IS_OWNED } from "../nft/batch.ts";
-import { linuxFiles } from "../system/file.ts";
-import { threadPath } from "../system/thread.ts";
+import { listLegacyTables } from "../nft/legacy-tables.ts";
 import { summarizeRuleset } from "./base-chains.ts";
 import { TraceDecoder } from "./decoder.ts";
 import type { NeighborDrop, Packet, PacketFilter, RuleEvent, SeenEvent } from "./events.ts";
@@ -174,13 +173,4 @@ export class RuleTrace {
       return false;
     }
   }
-}
-
-/** Lists the iptables-legacy tables that are in use in the calling thread's namespace. */
-function listLegacyTables(): string[] {
-  return ["ip", "ip6"].flatMap((family) => readLegacyTables(`net/${family}_tables_names`));
-}
-
-function readLegacyTables(entry: string): string[] {
-  return new TextDecoder().decode(linuxFiles.read(threadPath(entry))).split("\n");
 }

@@ -70,7 +70,7 @@ export class BpfDatapath implements Datapath {
   readonly #options: DatapathOptions;
   readonly #tunnels = new Map<number, Link>();
   readonly shortcut = new ShortcutMaps((name) => this.#map(name));
-  /** Without the shortcut, a tunnel gets its take program only with the first uplink, because it needs the flow maps. */
+  /** Without the shortcut, the tunnel's take program waits for the first uplink, because it needs the flow maps. */
   #takesFromTunnel: boolean;
   #terms: Terms;
   #isClosed = false;

@@ -1,7 +1,7 @@
 import type { Mac } from "../../../kernel/kernel.ts";
-import type { Ip } from "../../../lib/address.ts";
+import type { Ip, Prefix } from "../../../lib/address.ts";
+import type { EdgeCounts } from "../../../lib/net/edge.ts";
 import type { FlowCacheTraffic } from "../report.ts";
-import type { ShortcutMaps } from "./shortcut/maps.ts";
 import type { Symbols } from "./shortcut/symbols.ts";
 
 /** Maximum number of cached connections of each address family. */
@@ -57,6 +57,38 @@ export interface FlowEntry {
 /** `tunnel` is a VXLAN link of ours, `container` the host's end of a veth pair, and `uplink` an Ethernet link. */
 export type LinkRole = "tunnel" | "container" | "uplink";
 
+/** A link that takes part in the shortcut: a bridge, one of its ports, or the VXLAN link, which is its own bridge. */
+export interface ShortcutLink {
+  /** The index and the address of the bridge. */
+  readonly bridge: number;
+  readonly mac: Mac;
+  /** The addresses of the bridge's network on all nodes, at most one prefix for each family. The tunnel has none. */
+  readonly ranges?: readonly Prefix[];
+}
+
+export interface ShortcutTerms {
+  /** The time from now for which packets may take the shortcut. */
+  readonly routeMs: number;
+  /** The examined generation of the nftables ruleset. Without it, new TCP connections take the kernel's path. */
+  readonly ruleset?: number | undefined;
+  readonly pausesPeers?: boolean;
+}
+
+/** The traffic from one client address to one port of a server. */
+export interface ShortcutEdge extends EdgeCounts, Omit<Tuple, "sourcePort"> {}
+
+export interface ShortcutControl {
+  setTerms(terms: ShortcutTerms): void;
+  stop(): void;
+  /** Routes that the programs have already found follow a change only after `Datapath.revoke`. */
+  setLink(index: number, link: ShortcutLink): void;
+  deleteLink(index: number): void;
+  /** Removes the UDP flows within `ranges`, and returns the tuple of each active one as its client sends it. */
+  takeUdpFlows(ranges: readonly Prefix[]): Tuple[];
+  /** Returns the traffic since the previous call. */
+  takeEdges(): ShortcutEdge[];
+}
+
 /** The programs and maps of the flow cache in one network namespace. Methods throw NetErrors. */
 export interface Datapath {
   /**
@@ -83,7 +115,7 @@ export interface Datapath {
   entries(): FlowEntry[];
 
   /** Has an effect only if the data path was opened with symbols, like the methods for peers. */
-  readonly shortcut: Pick<ShortcutMaps, keyof ShortcutMaps>;
+  readonly shortcut: ShortcutControl;
   /** Adds both directions of the tunnel to a peer, or neither. They are cached only on an attached uplink. */
   insertPeer(mac: Mac): void;
   deletePeer(mac: Mac): void;

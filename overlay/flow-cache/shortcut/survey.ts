@@ -6,8 +6,8 @@ import { listTransportRules } from "../../../kernel/routing/transport-rules.ts";
 import { overlaps } from "../../../lib/address.ts";
 import { covers } from "../../../lib/net/address-runs.ts";
 import type { Files } from "../../../lib/storage/files.ts";
+import type { ShortcutLink } from "../kernel/datapath.ts";
 import { hasForeignTrafficControl } from "../kernel/filters.ts";
-import type { ShortcutLink } from "../kernel/shortcut/maps.ts";
 import { findConcernedChain, type NetworkPath } from "./foreign-rules.ts";
 import { ForeignRuleset } from "./ruleset.ts";
 
@@ -15,8 +15,11 @@ import { ForeignRuleset } from "./ruleset.ts";
  * The tables of dcos-net that let all untranslated traffic within a network pass, unless the network has a guard that
  * {@link findOwnObstacle} knows. Any other table is examined like that of another program.
  */
-const NEUTRAL_TABLES =
-  /^dcos_(?:bind|dns|docker_hold|docker_ports|egress|host_ports|l4lb|masquerade|multicast|nat|overlay|traffic|tunnel)(?:_next| )?$/;
+const NEUTRAL_TABLES: ReadonlySet<string> = new Set(
+  "bind dns docker_hold docker_ports egress host_ports l4lb masquerade multicast nat overlay traffic tunnel"
+    .split(" ")
+    .flatMap((name) => [`dcos_${name}`, `dcos_${name}_next`]),
+);
 const EBTABLES_MODULES = ["ebtable_filter", "ebtable_nat", "ebtable_broute"];
 
 /** A network that has containers on this node. */
@@ -111,7 +114,7 @@ function findBridgeObstacle(kernel: Kernel, bridges: readonly Link[]): string | 
 
 function* examineRules(kernel: Kernel, sites: readonly Site[]): Generator<void, Site[]> {
   if (sites.every(({ obstacle }) => obstacle !== undefined)) return [...sites];
-  using ruleset = kernel.enter(() => new ForeignRuleset((table) => NEUTRAL_TABLES.test(table)));
+  using ruleset = kernel.enter(() => new ForeignRuleset((table) => NEUTRAL_TABLES.has(table)));
   const examined: Site[] = [];
   for (const site of sites) {
     const chain = site.obstacle === undefined ? yield* findConcernedChain(ruleset, site) : undefined;

@@ -115,7 +115,7 @@ export function waitForFeatures(lab: ClusterLab, state: State): Promise<void> {
       if (encryption === "off" && !routesDirectly(state) && nodes[node].switches.flow_cache === "auto")
         expect(status.flowCache?.state, JSON.stringify(status.flowCache)).to.be.oneOf(["active", "suspended"]);
       const expected = listShortcutNetworks(state, node);
-      // A qdisc on the tunnel suspends the whole flow cache, and a node that has ever used IPVS may still have services.
+      // A qdisc on the tunnel suspends the whole flow cache, and a node that has used IPVS may still have services.
       const mayBeExcluded = status.flowCache?.state === "suspended" || existsSync("/proc/net/ip_vs");
       const { networks = [] } = status.shortcut ?? {};
       if (mayBeExcluded) expect(expected, JSON.stringify(status.shortcut)).to.include.members([...networks]);

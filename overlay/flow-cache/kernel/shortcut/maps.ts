@@ -1,5 +1,4 @@
 import type { BpfMap } from "../../../../kernel/bpf/map.ts";
-import type { Mac } from "../../../../kernel/kernel.ts";
 import { macBytes } from "../../../../kernel/links/link.ts";
 import {
   addressBits,
@@ -11,37 +10,16 @@ import {
   type Prefix,
 } from "../../../../lib/address.ts";
 import { toHex } from "../../../../lib/formats/bytes.ts";
-import type { EdgeCounts } from "../../../../lib/net/edge.ts";
 import { readKernelClockNs, toNanoseconds } from "../control.ts";
-import type { Tuple } from "../datapath.ts";
+import type { ShortcutControl, ShortcutEdge, ShortcutLink, ShortcutTerms, Tuple } from "../datapath.ts";
 import { decodeKey } from "../entries.ts";
 import { defineUdpFlow, EDGE, LINK, type SHORTCUT_MAPS, SHORTCUT_TERMS } from "./layout.ts";
-
-/** A link that takes part in the shortcut: a bridge, one of its ports, or the VXLAN link, which is its own bridge. */
-export interface ShortcutLink {
-  /** The index and the address of the bridge. */
-  readonly bridge: number;
-  readonly mac: Mac;
-  /** The addresses of the bridge's network on all nodes, at most one prefix for each family. The tunnel has none. */
-  readonly ranges?: readonly Prefix[];
-}
-
-export interface ShortcutTerms {
-  /** The time from now for which packets may take the shortcut. */
-  readonly routeMs: number;
-  /** The examined generation of the nftables ruleset. Without it, new TCP connections take the kernel's path. */
-  readonly ruleset?: number | undefined;
-  readonly pausesPeers?: boolean;
-}
-
-/** The traffic from one client address to one port of a server. */
-export interface ShortcutEdge extends EdgeCounts, Omit<Tuple, "sourcePort"> {}
 
 const UDP_FLOW = defineUdpFlow();
 const COUNTS = ["attempts", "accepted", "resets", "sentBytes", "receivedBytes"] as const;
 
 /** The agent's side of the shortcut's maps. */
-export class ShortcutMaps {
+export class ShortcutMaps implements ShortcutControl {
   readonly #map: (name: keyof typeof SHORTCUT_MAPS) => BpfMap;
   /** The counts at the last reading, by key. */
   #counted = new Map<string, readonly number[]>();
@@ -63,7 +41,6 @@ export class ShortcutMaps {
     this.setTerms({ routeMs: 0 });
   }
 
-  /** Routes that the programs have already found follow a change only after `Datapath.revoke`. */
   setLink(index: number, { bridge, mac, ranges }: ShortcutLink): void {
     const entry = new Uint8Array(LINK.bytes);
     const view = new DataView(entry.buffer);
@@ -81,7 +58,6 @@ export class ShortcutMaps {
     this.#map("links").delete(encodeIndex(index));
   }
 
-  /** Removes the UDP flows within `ranges`, and returns the tuple of each active one as its client sends it. */
   takeUdpFlows(ranges: readonly Prefix[]): Tuple[] {
     const nowNs = readKernelClockNs();
     return FAMILIES.flatMap((family) => {
@@ -96,7 +72,6 @@ export class ShortcutMaps {
     });
   }
 
-  /** Returns the traffic since the previous call. */
   takeEdges(): ShortcutEdge[] {
     const previous = this.#counted;
     this.#counted = new Map();

@@ -1,8 +1,7 @@
 import type { AppliedOverlay } from "../../../../cluster/networks/applied.ts";
 import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import type { Datapath, Tuple } from "../../../../overlay/flow-cache/kernel/datapath.ts";
-import type { ShortcutEdge, ShortcutTerms } from "../../../../overlay/flow-cache/kernel/shortcut/maps.ts";
+import type { Datapath, ShortcutEdge, ShortcutTerms, Tuple } from "../../../../overlay/flow-cache/kernel/datapath.ts";
 import type { Symbols } from "../../../../overlay/flow-cache/kernel/shortcut/symbols.ts";
 import type { Site } from "../../../../overlay/flow-cache/shortcut/survey.ts";
 
