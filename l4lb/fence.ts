@@ -1,4 +1,5 @@
 import type { Kernel, Operation, Route, Rule } from "../kernel/kernel.ts";
+import { FENCE_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
 import {
   compareIp,
   contains,
@@ -12,7 +13,7 @@ import {
   prefixesBetween,
 } from "../lib/address.ts";
 import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../lib/dcos/names.ts";
-import { FENCE_TABLE, prepareVipDevice } from "./dataplanes/vip-device.ts";
+import { prepareVipDevice } from "./dataplanes/vip-device.ts";
 import type { VipRow } from "./row.ts";
 
 // A packet that no data plane has translated would follow the default route in plaintext. The fence routes it to the
@@ -20,8 +21,7 @@ import type { VipRow } from "./row.ts";
 // route would also refuse the host's own clients, because the kernel routes their packets before it translates them.
 // The fence covers whole pools, because a client keeps sending to a name's address for as long as the service is down.
 
-/** Follows the rules of the `ipvs` data plane. */
-const PRIORITY = 173;
+const PRIORITY = RULE_PRIORITIES.fence;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
 const RULE_PROTOCOL = 2;
 /** After a rollback, release 0.4.0 removes the routes with this metric. It would keep others as the routes of names. */

@@ -2,12 +2,21 @@ import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import { type Cluster, vtepName } from "../cluster/networks/cluster.ts";
 import { findProjectBroadcast, listRanges } from "../cluster/networks/ranges.ts";
 import { bridgeName } from "../cluster/networks/subnet.ts";
-import { SOURCE_PORT } from "../kernel/packet-path/rules/agent-fields.ts";
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
+import { SOURCE_PORT } from "../kernel/packet-path/rules/agent-fields.ts";
 import { isAtLeast, isLinkPair, translate, translateSourcePort } from "../kernel/packet-path/rules/agent-statements.ts";
 import { buildChain } from "../kernel/packet-path/rules/commands.ts";
 import { DESTINATION, OUTPUT_LINK, PROTOCOL, SOURCE } from "../kernel/packet-path/rules/fields.ts";
-import { accept, goto, hasStatus, is, isAnyOf, isNoneOf, jump, masquerade } from "../kernel/packet-path/rules/statements.ts";
+import {
+  accept,
+  goto,
+  hasStatus,
+  is,
+  isAnyOf,
+  isNoneOf,
+  jump,
+  masquerade,
+} from "../kernel/packet-path/rules/statements.ts";
 import type { Command, Rule, Table } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, hostPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/net/address-runs.ts";
@@ -38,7 +47,10 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  * With `keepsSource`, containers also keep their address when they connect to another node through the tunnel. That
  * node would otherwise take them for this node, which its policies may admit.
  */
-export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, { keepsSource, hasShortcut }: EgressOptions): Command[] {
+export function buildEgressCommands(
+  { cluster, node, claimed, routes }: EgressInput,
+  { keepsSource, hasShortcut }: EgressOptions,
+): Command[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
   const self = cluster.nodes.find(({ name }) => name === node);
   const subnets = [...(self?.subnets.values() ?? [])];

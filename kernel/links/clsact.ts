@@ -15,8 +15,6 @@ const CLSACT_HANDLE = 0xffff0000;
 /** ETH_P_ALL in network byte order. */
 const ALL_PROTOCOLS = 0x0300;
 
-export const FIRST_HANDLE = TC_HANDLES;
-
 export type Direction = "ingress" | "egress";
 export const DIRECTIONS: readonly Direction[] = ["ingress", "egress"];
 

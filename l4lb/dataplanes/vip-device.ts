@@ -5,8 +5,6 @@ import { VIP_DEVICE, VIP_DEVICE_ALIAS, VIP_ROUTE_PROTOCOL } from "../../lib/dcos
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 import { runSteps, type Steps } from "../../lib/scheduling/steps.ts";
 
-export { FENCE_TABLE };
-
 /**
  * How long an address stays on the device after its last service. Clients keep sending while a deployment replaces the
  * last task, and their packets must not follow the default route.

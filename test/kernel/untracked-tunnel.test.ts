@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { findTrackingNeed } from "../../overlay/guard/untracked-tunnel.ts";
+import { findTrackingNeed } from "../../overlay/guard/agent/untracked-tunnel.ts";
 import { NamespaceLab } from "../support/kernel/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 

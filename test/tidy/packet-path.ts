@@ -2,11 +2,11 @@ import { isShipped } from "./layers.ts";
 import { importsOf, type SourceFile, withoutComments } from "./source.ts";
 
 const OWNER = "kernel/packet-path/";
+/** These files of the flow cache decode nftables rules or lay out map entries, with field names that mislead too. */
+const DECODERS = /^overlay\/flow-cache\/(?:shortcut\/(?:expressions|ruleset)|kernel\/layout)\.ts$/;
 /** These directories number netlink attributes, whose names resemble those of the identifiers. */
 const WIRE_LEVEL =
   /^kernel\/(?:nft|netlink|routing|system|conntrack|ipvs|sockets)\/|^kernel\/trace\/(?:message|base-chains)\.ts$/;
-/** These files still define their own copy of a registered number. */
-const UNCONVERTED: readonly string[] = ["overlay/flow-cache/", "l4lb/fence.ts"];
 
 /** Zero stands for no mark and for the default metric. */
 const NUMBER = String.raw`-?(?!0\b)\d\w*`;
@@ -39,12 +39,12 @@ const RESTRICTED: Readonly<Record<string, RegExp>> = {
 /** Finds the numbers that belong in the packet path's registry, and the rules that bypass its builder. */
 export function checkPacketPath(files: readonly SourceFile[]): string[] {
   return files
-    .filter((file) => isShipped(file) && ![OWNER, ...UNCONVERTED].some((prefix) => file.path.startsWith(prefix)))
+    .filter((file) => isShipped(file) && !file.path.startsWith(OWNER))
     .flatMap((file) => [...findDefinitions(file), ...findRestrictedImports(file)]);
 }
 
 function findDefinitions({ path, text }: SourceFile): string[] {
-  if (WIRE_LEVEL.test(path)) return [];
+  if (WIRE_LEVEL.test(path) || DECODERS.test(path)) return [];
   const code = withoutComments(text);
   return FORBIDDEN.flatMap(([what, pattern]) => {
     const found = pattern.exec(code)?.[0];

@@ -32,10 +32,10 @@ import {
   DESTINATION,
   INPUT_LINK,
   IP_KEYWORD,
-  OUTPUT_LINK,
   integerField,
   loadPayload,
   ORIGINAL_DESTINATION,
+  OUTPUT_LINK,
   PROTOCOL,
   protocolNumber,
 } from "./fields.ts";

@@ -6,7 +6,6 @@ import {
   encodeClsactDelete,
   encodeFilter,
   encodeFilterDelete,
-  FIRST_HANDLE,
   type Filter,
   type LinkId,
   listFilters,
@@ -17,13 +16,13 @@ import {
 } from "../../../kernel/links/clsact.ts";
 import { readU32 } from "../../../kernel/netlink/attribute.ts";
 import type { Netlink } from "../../../kernel/netlink/netlink.ts";
+import { TC_HANDLES, TC_PRIORITIES } from "../../../kernel/packet-path/identifiers.ts";
 import { hasErrno } from "../../../lib/error.ts";
 import { attachTcxPrograms, detachTcxPrograms, findTcxPrograms, hasForeignTcxProgram, hasTcxPrograms } from "./tcx.ts";
 
-/** The last priority, so that the filters of other programs see every packet first. */
-const PRIORITY = 0xffff;
+const PRIORITY = TC_PRIORITIES.flowCache;
 /** The handle records whether we added the qdisc, so that a later run knows it too. */
-const HANDLE = { ownQdisc: FIRST_HANDLE.flowCache + 1, foreignQdisc: FIRST_HANDLE.flowCache + 2 } as const;
+const HANDLE = { ownQdisc: TC_HANDLES.flowCache + 1, foreignQdisc: TC_HANDLES.flowCache + 2 } as const;
 
 export interface LoadedProgram {
   readonly name: string;

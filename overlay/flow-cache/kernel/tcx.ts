@@ -1,6 +1,7 @@
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { DIRECTIONS, type Direction, type LinkId } from "../../../kernel/links/clsact.ts";
 import { attachTcx, detachTcx, hasTcx, listTcxPrograms, replaceTcx } from "../../../kernel/links/tcx.ts";
+import { TCX_POSITIONS } from "../../../kernel/packet-path/identifiers.ts";
 import { ignoreErrno } from "../../../lib/error.ts";
 
 // The kernel drops a link's output for about 2 ms while it adds or deletes a clsact qdisc. A link without that qdisc
@@ -20,7 +21,7 @@ export function attachTcxPrograms(kernel: Kernel, link: LinkId, programs: Progra
     const replaced = program && present.slice(-1).find(isOurs);
     for (const { id } of present.filter((each) => each !== replaced && isOurs(each))) detachTcx(hook, id);
     if (program === undefined || replaced?.id === program.id) continue;
-    if (replaced === undefined) attachTcx(hook, program.descriptor, "last");
+    if (replaced === undefined) attachTcx(hook, program.descriptor, TCX_POSITIONS.flowCache);
     else replaceTcx(hook, replaced.id, program.descriptor);
   }
   return true;

@@ -16,7 +16,7 @@ import { ForeignRuleset } from "./ruleset.ts";
  * {@link findOwnObstacle} knows. Any other table is examined like that of another program.
  */
 const NEUTRAL_TABLES: ReadonlySet<string> = new Set(
-  "bind dns docker_hold docker_ports egress host_ports l4lb masquerade multicast nat overlay traffic tunnel"
+  "bind dns docker_hold docker_ports egress host_ports l4lb masquerade multicast nat nat_anchor overlay traffic tunnel"
     .split(" ")
     .flatMap((name) => [`dcos_${name}`, `dcos_${name}_next`]),
 );

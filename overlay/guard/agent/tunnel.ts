@@ -24,7 +24,7 @@ import {
   TUNNEL_TABLE,
   type TunnelFilter,
 } from "../tunnel-filter.ts";
-import { findTrackingNeed } from "../untracked-tunnel.ts";
+import { findTrackingNeed } from "./untracked-tunnel.ts";
 
 const OPERATION = "accept VXLAN from members only";
 /** Shares the wake-up of the agent's other polls. */
