@@ -21,6 +21,8 @@ interface Usage {
   readonly cpuPercent: number;
   readonly wakeUps: number;
   readonly anonymousMb: number;
+  /** Also counts the executable's pages, once, because the node's processes share them. */
+  readonly totalMb: number;
 }
 
 /** Measures all processes of idle nodes in three labs at once: this build, the same as a control, and a release. */
@@ -53,6 +55,7 @@ export const IDLE: Benchmark = {
         { ...compare("CPU, share of one core", "%", "cpuPercent"), budget: { ratio: 0.4 } },
         compare("Wake-ups", "/s", "wakeUps"),
         { ...compare("Anonymous RSS", "MB", "anonymousMb"), budget: { ratio: 1 } },
+        compare("Total memory", "MB", "totalMb"),
         compare("Control: CPU vs. the same build", "%", "cpuPercent", control),
         compare("Control: anonymous RSS vs. the same build", "MB", "anonymousMb", control),
       ] satisfies Measurement[];
@@ -81,10 +84,13 @@ async function measureAgent(runDir: string): Promise<Usage> {
   const wakeUps = [...readWakeUps(pids)].reduce((sum, [thread, count]) => sum + count - (before.get(thread) ?? 0), 0);
   const { healthy, news } = assessHealth(readStatus(linuxFiles, runDir), runDir);
   if (!healthy) throw new Error(`the agent in ${runDir} is unhealthy: ${news.join("; ")}`);
+  const anonymousMb = pids.reduce((sum, pid) => sum + memoryOf(pid, "RssAnon"), 0) / 1e6;
+  const sharedMb = Math.max(...pids.map((pid) => memoryOf(pid, "VmRSS") - memoryOf(pid, "RssAnon"))) / 1e6;
   return {
     cpuPercent: ((readCpuMs() - usedMs) / RUN_MS) * 100,
     wakeUps: (wakeUps * 1000) / RUN_MS,
-    anonymousMb: pids.reduce((sum, pid) => sum + memoryOf(pid, "RssAnon"), 0) / 1e6,
+    anonymousMb,
+    totalMb: anonymousMb + sharedMb,
   };
 }
 
