@@ -66,6 +66,14 @@ export async function configureHosts(lab: ClusterLab, combination: Combination):
   await lab.agree();
 }
 
+/** A node that has the user's rule rightly reports that the rule drops container traffic. */
+export function waitUntilHealthy(lab: ClusterLab, { nodes }: State): Promise<void> {
+  const isUserRule = (problem: string) =>
+    problem.includes("(table inet user) drops container traffic") &&
+    NODES.some((node) => nodes[node].hasUserRule && problem.startsWith(`n${node}: `));
+  return lab.agree(NODES, NODES.length, 0, isUserRule);
+}
+
 export function buildSettings(lab: ClusterLab, node: NodeNumber, state: NodeState): Record<string, string> {
   const { cgroup, pins } = getSandbox(lab, node);
   return {

@@ -2,7 +2,15 @@ import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import type { ClusterLab } from "../lab/cluster.ts";
 import { LEASE_END_MS } from "../overlay/flow-cache/flow-cache-lab.ts";
 import { until } from "../wait.ts";
-import { buildSettings, setEncryption, setIsolation, setPolicy, waitForFeatures, waitForRules } from "./cluster.ts";
+import {
+  buildSettings,
+  setEncryption,
+  setIsolation,
+  setPolicy,
+  waitForFeatures,
+  waitForRules,
+  waitUntilHealthy,
+} from "./cluster.ts";
 import type { Combination, Step } from "./draw.ts";
 import type { Flows } from "./flows.ts";
 import {
@@ -47,19 +55,19 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
       return lab.reload(event.node, state.nodes[event.node].switches);
     case "switch data plane":
       await lab.restart(event.node, buildSettings(lab, event.node, state.nodes[event.node]));
-      return lab.agree();
+      return waitUntilHealthy(lab, state);
     case "restart agent":
       await lab.restart(event.node);
-      return lab.agree();
+      return waitUntilHealthy(lab, state);
     case "kill agent":
       await lab.signal(event.node, "SIGKILL");
       await checkWithoutAgent(scene, event.node);
       await lab.start(event.node);
-      return lab.agree();
+      return waitUntilHealthy(lab, state);
     case "freeze agent":
       await lab.signal(event.node, "SIGSTOP");
       await checkWithoutAgent(scene, event.node).finally(() => lab.signal(event.node, "SIGCONT"));
-      return lab.agree();
+      return waitUntilHealthy(lab, state);
     case "flush conntrack":
       return lab.onHost(event.node, "conntrack", "-F");
     case "restart uplink":

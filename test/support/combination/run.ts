@@ -7,6 +7,7 @@ import {
   setPolicy,
   waitForDirectRouting,
   waitForFeatures,
+  waitUntilHealthy,
 } from "./cluster.ts";
 import type { Combination, State, Step } from "./draw.ts";
 import { applyEvent, type Scene } from "./events.ts";
@@ -41,7 +42,7 @@ export async function runCombination(
       state = step.state;
     }
     note("wait until the nodes are healthy");
-    await lab.agree();
+    await waitUntilHealthy(lab, state);
     await scene.flows.check();
   } finally {
     await places.stopPeers();

@@ -333,14 +333,19 @@ export class ClusterLab {
     expect(await child.exited).to.equal(0);
   }
 
-  /** Waits until the agents are healthy and have converged on the given member counts. */
-  async agree(numbers: readonly number[] = this.hosts, alive = numbers.length, unreachable = 0): Promise<void> {
+  /** Waits until the agents have converged on the given member counts, and have only expected problems. */
+  async agree(
+    numbers: readonly number[] = this.hosts,
+    alive = numbers.length,
+    unreachable = 0,
+    isExpected = (_problem: string) => false,
+  ): Promise<void> {
     const names = numbers.map((number) => `n${number}`);
     const request = async (): Promise<Agreement> =>
       agreementOf((await this.status()).nodes.filter(({ name }) => names.includes(name)));
     await eventually(HANG_MS, request, (seen) => {
       return (
-        seen.problems.length === 0 &&
+        seen.problems.every(isExpected) &&
         seen.contents.length === 1 &&
         seen.alive.join() === String(alive) &&
         seen.unreachable.join() === String(unreachable)
