@@ -68,12 +68,14 @@ export const CONNTRACK_LABELS = {
 export const TC_PRIORITIES = {
   /** Runs early, so that no filter with a default priority redirects plaintext first. */
   rangeFilter: 42,
+  /** Is the only filter on a multicast port. */
+  multicast: 43,
   /** Runs last, so that the filters of other programs see every packet first. */
   flowCache: 0xffff,
 } as const;
 
 /** The first tc filter handle of each owner. The upper half of a handle identifies the owner. */
-export const TC_HANDLES = { rangeFilter: 0xdc05_0000, flowCache: 0xdc06_0000 } as const;
+export const TC_HANDLES = { rangeFilter: 0xdc05_0000, flowCache: 0xdc06_0000, multicast: 0xdc07_0000 } as const;
 
 /** tcx has no priorities. These positions give the same order as {@link TC_PRIORITIES}. */
 export const TCX_POSITIONS = { rangeFilter: "first", flowCache: "last" } as const;

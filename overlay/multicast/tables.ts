@@ -1,7 +1,7 @@
 import { MULTICAST_PORT_PREFIX } from "../../firewall/agent-ports.ts";
 import { HOOKS } from "../../kernel/packet-path/hooks.ts";
-import { IPV4_FRAGMENT, IPV4_PROTOCOL, IPV4_TTL, PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
-import { exceedsRate, gotoByValue, setField, updateSet } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { IPV4_PROTOCOL, IPV4_TTL, PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
+import { exceedsRate, gotoByValue, updateSet } from "../../kernel/packet-path/rules/agent-statements.ts";
 import { buildChain } from "../../kernel/packet-path/rules/commands.ts";
 import { DESTINATION, ICMPV6_TYPE, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../../kernel/packet-path/rules/fields.ts";
 import { addSet } from "../../kernel/packet-path/rules/sets.ts";
@@ -18,7 +18,6 @@ export const LIMITED_SET = "limited";
 /** Bounds the bytes too, because br_netfilter reassembles a fragmented datagram, which then counts as one packet. */
 const BYTES_PER_PACKET = 1500;
 const MAX_DATAGRAM_BYTES = 65_536;
-const DONT_FRAGMENT = 0x4000;
 
 /**
  * Returns the table that decides which frames leave through a port. It follows br_netfilter's forward hook, so the
@@ -56,8 +55,6 @@ export function buildSenderTable(
       [is(DESTINATION[6], parsePrefix("ff02::1:ff00:0/104")), drop],
       [is(ICMPV6_TYPE, "nd-neighbor-advert"), drop],
       ...gateways.map(({ ip }) => [hasAddress(SOURCE, ip), drop]),
-      // The port would discard a full-sized subnet broadcast with the DF flag, instead of fragmenting the outer packet.
-      [is(IPV4_FRAGMENT, DONT_FRAGMENT), setField(IPV4_FRAGMENT, 0)],
       [
         gotoByValue(
           OUTPUT_LINK,

@@ -103,8 +103,6 @@ export const INPUT_TYPE = textField<"loopback">("meta iiftype");
 export const LENGTH = textField<number>("meta length");
 export const IPV4_PROTOCOL = textField<"igmp">("ip protocol");
 export const IPV4_TTL = textField<number>("ip ttl");
-/** The flags and the fragment offset. */
-export const IPV4_FRAGMENT = textField<number>("ip frag-off");
 export const ICMP_TYPE = textField<"echo-request">("icmp type");
 export const TCP_SEQUENCE = textField<number>("tcp sequence");
 

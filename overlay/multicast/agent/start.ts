@@ -9,6 +9,7 @@ import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts
 import { contains } from "../../../lib/address.ts";
 import { hasNoChanges } from "../../../lib/collections/delta.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
+import { messageOf } from "../../../lib/error.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
@@ -16,6 +17,7 @@ import { MULTICAST_TABLE } from "../model.ts";
 import { type CarriedNetwork, selectNetworks } from "../networks.ts";
 import { createPort, listStalePorts, listWantedPorts, planPeers, type WantedPort } from "../ports.ts";
 import { buildReceiverTable, buildSenderTable, LIMITED_SET } from "../tables.ts";
+import { allowFragmentation } from "./fragmentation.ts";
 import { createListenerFinder } from "./listeners.ts";
 import { NetworkMembers } from "./members.ts";
 import { MULTICAST_STATE, type MulticastReport } from "./rules.ts";
@@ -127,8 +129,23 @@ export class RunningMulticast implements RunningFeature {
     this.#tables.sender.put(buildSenderTable(networks, gateways, config.multicast_limit));
     const existing = new Set(links.flatMap((link) => (stale.includes(link) ? [] : link.name)));
     for (const port of ports) {
-      if (!existing.has(port.network.port)) createPort(kernel, port);
+      if (!existing.has(port.network.port)) this.#createPort(port);
       kernel.apply(planPeers(kernel, port.network));
+    }
+  }
+
+  #createPort(port: WantedPort): void {
+    const { kernel, log } = this.#dependencies;
+    createPort(kernel, port);
+    try {
+      const link = kernel.link(port.network.port);
+      if (link !== undefined) allowFragmentation(kernel, link);
+    } catch (error) {
+      // The port still carries all other packets on a host that forbids eBPF.
+      log.warn("full-sized subnet broadcasts stay on this node", {
+        network: port.network.name,
+        error: messageOf(error),
+      });
     }
   }
 
