@@ -2,7 +2,7 @@ import { type Field, slice } from "../../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../../lib/address.ts";
 import { type Frame, PROTOCOL, TCP_FLAG } from "../headers.ts";
 import { inEntry, inNote, inPacket, LOCAL, localKey, onStack, PASS, type Program, R } from "../program.ts";
-import { defineUdpFlow, EDGE, ROUTE, WAY } from "./layout.ts";
+import { defineUdpFlow, EDGE, ROUTE, SYN, SYNS, WAY } from "./layout.ts";
 import type { Arrival } from "./route.ts";
 import { copyTuple, jumpIfClientPort, otherKey, splitEnds } from "./tuple.ts";
 
@@ -50,6 +50,7 @@ function countHandshake(p: Program, { family, tcp }: Frame, role: Role): void {
     if (role === "container") {
       p.block((notSyn) => {
         p.require(flags, TCP_FLAG.syn, notSyn);
+        passRetransmission(p, tcp);
         countEvent(p, family, "request", EDGE.attempts).jump(PASS);
       });
     }
@@ -64,6 +65,20 @@ function countHandshake(p: Program, { family, tcp }: Frame, role: Role): void {
       .require(inPacket(tcp.sequence), 0);
     countEvent(p, family, "reply", EDGE.resets);
   });
+}
+
+/** Remembers a SYN. If another one takes its slot, its next retransmission counts as a new attempt. */
+function passRetransmission(p: Program, tcp: Frame["tcp"]): void {
+  const [ports, sequence] = [inPacket(tcp.ports), inPacket(tcp.sequence)];
+  p.requireData(tcp).get("r0", sequence).get("r1", ports).compute("xor", "r0", "r1");
+  p.move("r1", "r0").compute("rsh", "r1", 16).compute("xor", "r0", "r1");
+  p.compute("and", "r0", SYNS - 1).put(onStack(LOCAL.index), "r0");
+  p.lookUp(R.entry, "syns", onStack(LOCAL.index)).get("r2", ports).get("r3", sequence);
+  p.block((isNew) => {
+    p.get("r0", inEntry(SYN.ports)).jumpIf("r0", "!=", "r2", isNew);
+    p.get("r0", inEntry(SYN.sequence)).jumpIf("r0", "==", "r3", PASS);
+  });
+  p.put(inEntry(SYN.ports), "r2").put(inEntry(SYN.sequence), "r3");
 }
 
 /** As in conntrack, the sender of a flow's first packet is its client. Does not fall through. */

@@ -58,6 +58,10 @@ export const defineUdpFlow = (offset = 0) => defineStruct({ until: 8, isAnswered
 /** The counts of a client, a server and its port. The key's source port is 0. */
 export const EDGE = defineStruct({ attempts: 8, accepted: 8, resets: 8, sentBytes: 8, receivedBytes: 8 });
 
+/** The ports and the sequence number of a recent SYN, which identify its retransmissions. */
+export const SYN = defineStruct({ ports: 4, sequence: 4 });
+export const SYNS = 32_768;
+
 function defineByTuple(name: string, family: Family, valueBytes: number, capacity: number): MapSpec {
   return { name: `${name}${family}`, type: "lru-hash", keyBytes: defineKey(family).bytes, valueBytes, capacity };
 }
@@ -73,6 +77,7 @@ export const SHORTCUT_MAPS = {
     valueBytes: defineStation().bytes,
     capacity: 8192,
   },
+  syns: { name: "dcos_fc_syns", type: "array", keyBytes: 4, valueBytes: SYN.bytes, capacity: SYNS },
   udp4: defineByTuple("dcos_fc_udp", 4, defineUdpFlow().bytes, 32_768),
   udp6: defineByTuple("dcos_fc_udp", 6, defineUdpFlow().bytes, 16_384),
   edges4: defineByTuple("dcos_fc_edges", 4, EDGE.bytes, 8192),

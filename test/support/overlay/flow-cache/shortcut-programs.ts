@@ -174,6 +174,13 @@ export function describeShortcutPrograms(): void {
       });
     }
 
+    it("counts an unanswered connection once, however often its SYN is repeated", () => {
+      rig.silenceEnds();
+      const syns = [0, 1].map(() => rig.build("container", rig.describe("tcp", 4, false, nextPort++), SYN));
+      for (const syn of [...syns, ...syns, ...syns]) expect(isShort("container", syn)).to.equal(true);
+      expect(rig.datapath.shortcut.takeEdges().map(({ attempts }) => attempts)).to.deep.equal([2]);
+    });
+
     it("estimates the bytes of both directions", () => {
       const [tcp, udp] = [open("tcp", 4), open("udp", 4)];
       for (const flow of [tcp, udp]) flow.exchange(20_000);
