@@ -10,7 +10,7 @@ export interface ManagedResource {
   readonly since: Release;
   /** The reason the resource is still needed. If set, only a forced cleanup removes the resource. */
   readonly inUse?: string;
-  /** Set if the resource restricts the traffic of overlay containers, so that it must outlive all of them. */
+  /** Set if the resource filters the traffic of overlay containers, so that it must outlive all of them. */
   readonly isProtection?: boolean;
   /** The step that the operator must take after the removal. */
   readonly followUp?: string;

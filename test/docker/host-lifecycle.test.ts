@@ -117,6 +117,10 @@ describeDocker("a host that was set up with init and runs Docker containers", []
     const { machine } = engine;
     await eventually(HANG_MS, networks, (names) => names.split("\n").includes("dcos"));
     await engine.run("web", "--network", "dcos");
+    await engine.run("client", "--network", "dcos");
+    await machine.script("iptables -P FORWARD DROP");
+    const listRules = () => machine.script("iptables -S FORWARD");
+    await eventually(HANG_MS, listRules, (rules) => rules.includes("DCOS-NET"));
     // prerm stops the agent and keeps a copy of the executable. It cannot run here, because /usr is the host's.
     await machine.script(`
       agent=$(cat /run/dcos-net/agent.pid); kill $agent
@@ -125,6 +129,10 @@ describeDocker("a host that was set up with init and runs Docker containers", []
 
     const output = await machine.must(["sh", "-c", DEB_SCRIPTS["postrm"] ?? "", "postrm", "purge"]);
     expect(await machine.script("test ! -e /etc/dcos-net; ls /var/lib/dcos-net")).to.equal("cleanup\ndocker\n");
+    const web = (
+      await engine.docker("inspect", "--format", "{{.NetworkSettings.Networks.dcos.IPAddress}}", "web")
+    ).trim();
+    expect(await engine.docker("exec", "client", "busybox", "ping", "-c", "1", web)).to.include("1 packets received");
     await engine.clear();
     await machine.script(/to finish the purge.* run: (.*)/.exec(output)?.[1] ?? "false");
     expect(await networks()).not.to.contain("dcos");

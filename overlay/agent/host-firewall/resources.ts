@@ -11,8 +11,8 @@ import { applyCommands } from "../../../kernel/packet-path/rules/commands.ts";
 import { openDBus } from "../../../lib/clients/dbus.ts";
 
 /**
- * Lists the host firewall rules that dcos-net added. Running containers need these rules, so remove the containers'
- * links before the rules. A rollback always keeps them, because the firewall would otherwise cut off the host.
+ * Lists the host firewall rules that dcos-net added. Running containers need these rules, even within one bridge.
+ * A rollback always keeps them, because the firewall would otherwise cut off the host.
  */
 export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
   const markerDirs = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
@@ -24,6 +24,7 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
       return {
         since: "eb7dac5" as const,
         what: `dcos-net chains in table ${family} filter`,
+        isProtection: true,
         remove: () => applyCommands(kernel.nftables, commands),
       };
     }),
@@ -33,6 +34,7 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
           {
             since: "eb7dac5" as const,
             what: `in firewalld: ${entries.join(", ")}`,
+            isProtection: true,
             async remove() {
               const bus = await openDBus();
               try {
