@@ -83,8 +83,8 @@ export interface ShortcutControl {
   /** Routes that the programs have already found follow a change only after `Datapath.revoke`. */
   setLink(index: number, link: ShortcutLink): void;
   deleteLink(index: number): void;
-  /** Removes the UDP flows within `ranges`, and returns the tuple of each active one as its client sends it. */
-  takeUdpFlows(ranges: readonly Prefix[]): Tuple[];
+  /** Returns the tuple of each active UDP flow within `ranges`, as its client sends it. */
+  readUdpFlows(ranges: readonly Prefix[], records: "keep" | "remove"): Tuple[];
   /** Returns the traffic since the previous call. */
   takeEdges(): ShortcutEdge[];
 }

@@ -1,4 +1,5 @@
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { tupleKey } from "../../../kernel/conntrack/linux.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
@@ -175,23 +176,28 @@ export class Shortcut {
     const wanted = new Map(sites.filter(isOpen).flatMap(listSiteLinks));
     const outdated = [...this.#installed].filter(([index, link]) => !Bun.deepEquals(link, wanted.get(index)));
     if (outdated.length === 0) return;
-    this.#adoptUdpFlows(lost);
+    // The records stay until no packet takes the shortcut, because a server's packet would recreate one in reverse.
+    const adopted = this.#adoptUdpFlows(lost, "keep", []);
     for (const [index] of outdated) this.#remove(index);
     this.#datapath.revoke();
     // A flow that has started meanwhile may already have a reversed entry.
-    this.#adoptUdpFlows(lost);
+    this.#adoptUdpFlows(lost, "remove", adopted);
     // The port of an excluded network keeps its programs for a while, because many obstacles are brief.
     const present = new Set(sites.flatMap((site) => site.ports.map(({ index }) => index)));
     for (const [index] of outdated) if (!present.has(index)) this.#links.detach(index);
   }
 
   /** A server's socket does not show a UDP flow, whose next sender would become its client. */
-  #adoptUdpFlows(sites: readonly Site[]): void {
-    if (sites.length === 0) return;
+  #adoptUdpFlows(sites: readonly Site[], records: "keep" | "remove", except: readonly Tuple[]): Tuple[] {
+    if (sites.length === 0) return [];
     try {
-      this.#options.adoptUdpFlows(this.#datapath.shortcut.takeUdpFlows(sites.flatMap(({ ranges }) => ranges)));
+      const [ranges, known] = [sites.flatMap((site) => site.ranges), new Set(except.map(tupleKey))];
+      const flows = this.#datapath.shortcut.readUdpFlows(ranges, records).filter((flow) => !known.has(tupleKey(flow)));
+      this.#options.adoptUdpFlows(flows);
+      return flows;
     } catch (error) {
       this.#warnOfAdoption(error);
+      return [];
     }
   }
 

@@ -58,15 +58,15 @@ export class ShortcutMaps implements ShortcutControl {
     this.#map("links").delete(encodeIndex(index));
   }
 
-  takeUdpFlows(ranges: readonly Prefix[]): Tuple[] {
+  readUdpFlows(ranges: readonly Prefix[], records: "keep" | "remove"): Tuple[] {
     const nowNs = readKernelClockNs();
     return FAMILIES.flatMap((family) => {
       const map = this.#map(`udp${family}`);
-      const taken = listElements(map)
+      const found = listElements(map)
         .map((element) => ({ ...element, tuple: decodeKey(family, element.key) }))
         .filter(({ tuple }) => ranges.some((range) => contains(range, tuple.source)));
-      map.deleteMany(Buffer.concat(taken.map(({ key }) => key)), taken.length);
-      return taken.flatMap(({ tuple, value }) =>
+      if (records === "remove") map.deleteMany(Buffer.concat(found.map(({ key }) => key)), found.length);
+      return found.flatMap(({ tuple, value }) =>
         value.getBigUint64(UDP_FLOW.until.offset, true) > nowNs ? tuple : [],
       );
     });

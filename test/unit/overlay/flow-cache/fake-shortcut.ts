@@ -75,7 +75,14 @@ export class FakeShortcut {
     stop: () => this.maps.setTerms({ routeMs: 0 }),
     setLink: (index) => void this.links.add(index),
     deleteLink: (index) => void this.links.delete(index),
-    takeUdpFlows: () => this.udpFlows.splice(0),
+    readUdpFlows: (_ranges, records) => {
+      const flows = [...this.udpFlows];
+      if (records === "remove") this.udpFlows.length = 0;
+      // A server's packet that still takes the shortcut replaces a missing record with a reversed one.
+      if (records === "remove" && this.links.size > 0)
+        this.udpFlows.push(...flows.map((flow) => ({ ...flow, source: flow.destination, destination: flow.source })));
+      return flows;
+    },
     takeEdges: () => this.pendingEdges.splice(0),
   };
 

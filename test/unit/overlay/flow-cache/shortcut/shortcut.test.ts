@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { parseIp } from "../../../../../lib/address.ts";
 import type { FlowCache } from "../../../../../overlay/flow-cache/cache.ts";
 import { IDLE_LINK_MS } from "../../../../../overlay/flow-cache/links.ts";
 import { formatFlowCacheReport, formatShortcutReport } from "../../../../../overlay/flow-cache/report.ts";
@@ -80,10 +81,12 @@ describe("the shortcut's controller", () => {
   });
 
   it("ends at once for a policy, and also pauses the peers for a trace", async () => {
-    fake.udpFlows.push({} as never);
+    const [source, destination] = [parseIp("9.0.1.2"), parseIp("9.0.0.2")];
+    const flow = { protocol: 17, source, destination, sourcePort: 40_000, destinationPort: 5060 };
+    fake.udpFlows.push(flow);
     fake.ownNeed = "a policy";
     cache.revoke();
-    expect(fake.adoptedUdpFlows).to.have.length(1);
+    expect([fake.adoptedUdpFlows, fake.udpFlows]).to.deep.equal([[flow], []]);
     expect([fake.routes, fake.terms.pausesPeers]).to.deep.equal([false, false]);
     await advance(POLL);
     expect([status(), fake.routes, fake.adoptions]).to.deep.equal(["suspended: a policy", false, []]);
