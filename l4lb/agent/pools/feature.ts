@@ -18,7 +18,7 @@ export const vipPoolsFeature: Feature = {
   },
   findings: {
     rules: VIP_POOL_RULES,
-    observe: (state) => ({ poolMismatches: MISMATCHES.read(state)?.find(state.facts(), state.config) }),
+    observe: (state) => ({ poolMismatches: MISMATCHES.read(state)?.find(state.facts(), state.config, state.self.id) }),
   },
   extensions: [SETTING_CHECKS.add(() => import("./checks.ts"))],
 };

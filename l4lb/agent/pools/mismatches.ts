@@ -33,14 +33,15 @@ export class PoolMismatches {
     this.#clock = clock;
   }
 
-  find({ vips, nodes }: Snapshot, config: Config): Mismatch[] {
+  find({ vips, nodes }: Snapshot, config: Config, self: string): Mismatch[] {
     if (config.l4lb === "off") return [];
     const now = this.#clock.monotonic();
     const firstSeen = new Map<string, number>();
     const mismatches: Mismatch[] = [];
     for (const [id, claim] of this.#findClaims(vips, config.l4lb_pool, config.l4lb_pool6)) {
       const node = nodes.get(claim.node);
-      if (node?.liveness !== "alive") continue;
+      // This node already uses the pool, and withdraws its earlier claims.
+      if (node?.liveness !== "alive" || claim.node === self) continue;
       const since = this.#firstSeen.get(id) ?? now;
       firstSeen.set(id, since);
       const { body } = node.fact;
