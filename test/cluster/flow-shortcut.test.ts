@@ -32,6 +32,7 @@ import { type FlowPath, MIB, RawFlow } from "../support/traffic/raw-flow.ts";
 import { encodeEndpoint, RawSocket } from "../support/traffic/raw-socket.ts";
 import { PROBE_MS, REPLY_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
+const DELAYED_ACK_MS = 250;
 const PROTOCOLS = ["tcp", "udp"] as const;
 
 describeLab("the flow cache's shortcut", function () {
@@ -206,6 +207,17 @@ describeLab("the flow cache's shortcut", function () {
       for (let count = 0; count < 200; count++) RawFlow.open("tcp", path).finish();
       expect((await countByDriver()) - before).to.be.below(100);
     });
+  });
+
+  it("lets a policy revoke an idle connection to a published port, whose server sends next", async () => {
+    const flows: RawFlow[] = [];
+    for (const family of FAMILIES)
+      flows.push(await openShortFlow(lab, "tcp", { ...newPath(lab, family), port: PUBLISHED_PORT }));
+    // A delayed acknowledgment would show conntrack the client.
+    await Bun.sleep(DELAYED_ACK_MS);
+    lab.defer(() => enforcePolicies(lab, []));
+    await enforcePolicies(lab, [{ name: "server", tasks: { name: "server" }, ingress: [] }]);
+    expectCut(flows, "server");
   });
 
   it("counts its connections and bytes for the service map", async () => {

@@ -10,8 +10,8 @@ import { correctDirections } from "./directions.ts";
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
 
-/** Returns true if a host port leads to a container's TCP port. */
-export type PublishedPorts = (server: Destination) => boolean;
+/** Returns true if a TCP client may have reached a container's port through a host port. */
+export type PublishedPorts = (server: Destination, client: Destination) => boolean;
 
 interface Candidate extends OpenConnection {
   /** An entry without NAT would collide with the entry of the client's next packet, and reset the connection. */
@@ -70,7 +70,7 @@ function* listCandidates(
 ): Generator<void, Candidate[]> {
   const local = kernel.addresses().flatMap(({ address }) => (isOnOverlay(address, overlays) ? address : []));
   const mayNeedNat = ({ client, server, isClientSeen, isServerSending }: SocketConnection): boolean =>
-    !isClientSeen && !isServerSending && (isOnOverlay(client, local) || isPublished(server));
+    !isClientSeen && !isServerSending && (isOnOverlay(client, local) || isPublished(server, client));
   return (yield* listConnections(subnets)).map((each) => ({ ...each, mayNeedNat: mayNeedNat(each) }));
 }
 

@@ -19,7 +19,7 @@ import {
   buildUplinkRestartScript,
   buildUserRuleScript,
 } from "./host-scripts.ts";
-import { isRefusedByIsolation, suspendsMasquerading, suspendsRules } from "./model.ts";
+import { hasNatAnchor, isRefusedByIsolation, suspendsMasquerading, suspendsRules } from "./model.ts";
 import type { Places } from "./places.ts";
 import type { NodeNumber } from "./topology.ts";
 
@@ -82,7 +82,8 @@ async function reloadFirewall({ lab, combination }: Scene, node: NodeNumber, ste
   const masqueraded = countMasqueraded(lab, node);
   await lab.shell(node, buildFirewallScript(step.state.nodes[node].firewall));
   if (suspendsRules(step.event)) await waitForRules(lab, node, step.state);
-  if (combination.paths.some((path) => suspendsMasquerading(path, step)))
+  // Without the anchor, a connection that starts before masquerading returns is tracked too late, and may be reset.
+  if (!hasNatAnchor(step.state) || combination.paths.some((path) => suspendsMasquerading(path, step)))
     await until(() => countMasqueraded(lab, node) >= masqueraded, `the masquerading of n${node}`);
 }
 

@@ -52,15 +52,16 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
       return isMasqueraded(path, state) && findNode(from) === event.node;
     case "reload firewall":
       // See "Reboots and firewall reloads" in docs/reference/networks.md.
-      return (
-        isTranslated(path, event.node, state) &&
-        !(hasProtectedTables() && (state.isIsolated || state.policy !== "none"))
-      );
+      return isTranslated(path, event.node, state) && !hasNatAnchor(state);
     case "flush conntrack":
       return needsTracking(path, event.node, state);
     default:
       return false;
   }
+}
+
+export function hasNatAnchor({ isIsolated, policy }: State): boolean {
+  return hasProtectedTables() && (isIsolated || policy !== "none");
 }
 
 /** See "Enable encryption" in the encryption guide: only the encrypted tunnel leads to a node's second address. */

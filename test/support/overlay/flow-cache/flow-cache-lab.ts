@@ -63,8 +63,9 @@ export async function startFlowCacheCluster(lab: ClusterLab): Promise<void> {
   endpoints.set(lab, { client, server });
   const vips = [`${VIPS[4]}:${VIP_PORT}`, `[${VIPS[6]}]:${VIP_PORT}`];
   const ports = ["tcp", "udp"].map((protocol) => ({ container: VIP_PORT, protocol, vips }));
+  const published = { container: PUBLISHED_PORT, host: PUBLISHED_PORT };
   lab.setTasks(1, "shop", [{ name: "client", addresses: client.addresses }]);
-  lab.setTasks(2, "shop", [{ name: "server", addresses: server.addresses, ports }]);
+  lab.setTasks(2, "shop", [{ name: "server", addresses: server.addresses, ports: [...ports, published] }]);
   for (const family of FAMILIES) await waitForPath(vipPath(lab, family));
 }
 
@@ -276,9 +277,9 @@ export function settle({ client, server }: RawFlow): void {
 }
 
 /** Asserts that not even the next packet of a flow reaches its server. */
-export function expectCut(flows: readonly RawFlow[]): void {
-  for (const { client } of flows) for (const _ of [1, 2]) trySend(client, MARKER);
+export function expectCut(flows: readonly RawFlow[], from: "client" | "server" = "client"): void {
+  for (const flow of flows) for (const _ of [1, 2]) trySend(flow[from], MARKER);
   Bun.sleepSync(100);
-  for (const { server, protocol, family } of flows)
-    expect(drain(server) + drain(server), `${protocol} over IPv${family}`).not.to.include(MARKER.toString());
+  for (const { [from === "client" ? "server" : "client"]: receiver, protocol, family } of flows)
+    expect(drain(receiver) + drain(receiver), `${protocol} over IPv${family}`).not.to.include(MARKER.toString());
 }
