@@ -14,5 +14,5 @@ describePeer("the flow cache on Debian's stock kernel", QEMU_NEEDS, function () 
   after(() => vm?.stop());
 
   it("passes the checks of packets, firewalls and the lifecycle", () =>
-    expectGuestSuites(vm, "flow-cache-guest.ts", "modprobe br_netfilter"));
+    expectGuestSuites(vm, "flow-cache-guest.ts", "modprobe -a br_netfilter nf_conntrack"));
 });
