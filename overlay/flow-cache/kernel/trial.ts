@@ -33,6 +33,8 @@ export function runTrial(machine: Kernel): Promise<string | undefined> {
 
 /** Implements `FlowKernel.prepareShortcut`. */
 export async function prepareShortcut(machine: Kernel): Promise<Symbols> {
+  // After a boot, the first request loads the conntrack module, without which its functions would seem to be missing.
+  await machine.conntrack.listAsync(4, PROTOCOL.udp, () => false);
   const symbols = await runSliced(findSymbols(linuxFiles), systemClock);
   const problem = await withTrialNetwork(machine, symbols, (network, datapath) => {
     network.openShortcut(datapath, TRIAL_LEASE_MS);
