@@ -54,6 +54,13 @@ export function describeShortcutPrograms(): void {
     for (const family of FAMILIES) {
       it(`sends and delivers the same IPv${family} bytes as the kernel`, () => {
         rig.silenceEnds();
+        // Every second hash shows how the kernel chooses source ports, but all IPv6 frames have the same hash.
+        for (let count = 0; count < 60; count++) {
+          rig.forward("container", rig.build("container", describeFlow("udp", 4)));
+          rig.datapath.revoke();
+        }
+        const countSent = () => rig.datapath.readPeer("02:00:00:00:02:02").sentPackets;
+        const sentBefore = countSent();
         for (let round = 0; round < 40; round++) {
           const connection = describeFlow(round % 2 === 0 ? "tcp" : "udp", family);
           const options = { payload: new Uint8Array(31 * round).fill(round), trafficClass: 4 * round, ttl: 2 + round };
@@ -71,7 +78,7 @@ export function describeShortcutPrograms(): void {
           expect(countAll()).to.equal(before + 2);
           expect(short).to.deep.equal([byKernel, byKernel]);
         }
-        expect(rig.datapath.readPeer("02:00:00:00:02:02").sentPackets).to.be.above(10);
+        expect(countSent() - sentBefore).to.be.above(10);
       });
 
       for (const [title, setting, options] of [
