@@ -84,6 +84,11 @@ export function describeCachedPeers(): void {
           const connection = rig.describe("tcp", family, round % 2 === 0);
           const options = { payload: new Uint8Array(60 * round), trafficClass: 13 * round, tcpFlags: TCP_FLAG.ack };
           const frame = rig.build("container", connection, options);
+          // The flow label replaces the ports in the hash.
+          if (family === 6) frame[AT.ip + 3] = 1 + round;
+          // While any namespace traces nftables, the kernel hashes a connection's first packet before NAT.
+          rig.datapath.revoke();
+          rig.forward("container", frame);
           rig.datapath.revoke();
           const byKernel = rig.forward("container", frame);
           expect(countHits("container")).to.equal(round);
@@ -96,8 +101,7 @@ export function describeCachedPeers(): void {
           expect(rig.forward("uplink", reply).toString("hex")).to.equal(received.toString("hex"));
           expect(countHits("uplink")).to.equal(DECAPSULATED_FAMILIES.includes(family) ? round + 1 : 0);
         }
-        // The IPv6 frames share a flow label, which replaces the ports in the hash.
-        expect(ports.size).to.be.above(family === 4 ? 10 : 1);
+        expect(ports.size).to.be.above(10);
       });
 
       for (const [title, setting, options] of [
