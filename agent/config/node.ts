@@ -77,4 +77,10 @@ export const NODE_SETTINGS = {
       inherited: { value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },
     }),
   }),
+  ...since("0.5.0", {
+    protect_nat: choice(["on", "off"], "off", {
+      doc: "Keep open NAT connections through firewall reloads on a node without protected tables too (Linux 5.12).",
+      reload: "live",
+    }),
+  }),
 };

@@ -13,7 +13,7 @@ const TABLE: Table = { family: "inet", name: "dcos_nat_anchor" };
 /**
  * The kernel tracks and translates open connections only while some table has rules that need it. Adds a table that
  * keeps both enabled through `flush ruleset`, until it is canceled or the process ends. `nft -f` rejects a whole file
- * that names this table, so add it only while a protected table has the same effect.
+ * that names this table, so add it only on request, or while a protected table has the same effect.
  */
 export function openNatAnchor(kernel: Pick<Kernel, "enter">): Cancel {
   const contents = [

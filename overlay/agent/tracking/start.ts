@@ -13,7 +13,7 @@ const OPERATION = "keep connections open through firewall reloads";
 /** A client that has closed its sending side loses the reply after this many seconds of silence. */
 const HALF_CLOSED = { path: "net/netfilter/nf_conntrack_tcp_timeout_close_wait", kernelDefault: "60", value: "3600" };
 
-type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "log" | "retries" | "state">;
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "clock" | "log" | "retries" | "state">;
 
 /** Does nothing until dcos-net uses NAT, so that it is never the first to enable connection tracking. */
 export class TrackingKeeper implements RunningFeature {
@@ -37,6 +37,10 @@ export class TrackingKeeper implements RunningFeature {
     });
   }
 
+  reload(): void {
+    this.#syncAnchor();
+  }
+
   stop(): void {
     this.#unsubscribe();
     this.#dependencies.retries.cancel(OPERATION);
@@ -44,9 +48,10 @@ export class TrackingKeeper implements RunningFeature {
   }
 
   #syncAnchor(): void {
-    const { kernel, retries } = this.#dependencies;
+    const { config, kernel, retries } = this.#dependencies;
     void retries.attempt(OPERATION, () => {
-      if (this.#usesNat && ownershipOf(kernel.nftables).hasTables()) this.#releaseAnchor ??= openNatAnchor(kernel);
+      const isWanted = config.protect_nat === "on" || ownershipOf(kernel.nftables).hasTables();
+      if (this.#usesNat && isWanted) this.#releaseAnchor ??= openNatAnchor(kernel);
       else this.#removeAnchor();
     });
   }

@@ -83,7 +83,7 @@ async function reloadFirewall({ lab, combination }: Scene, node: NodeNumber, ste
   await lab.shell(node, buildFirewallScript(step.state.nodes[node].firewall));
   if (suspendsRules(step.event)) await waitForRules(lab, node, step.state);
   // Without the anchor, a connection that starts before masquerading returns is tracked too late, and may be reset.
-  if (!hasNatAnchor(step.state) || combination.paths.some((path) => suspendsMasquerading(path, step)))
+  if (!hasNatAnchor(step.state, node) || combination.paths.some((path) => suspendsMasquerading(path, step)))
     await until(() => countMasqueraded(lab, node) >= masqueraded, `the masquerading of n${node}`);
 }
 

@@ -1,6 +1,6 @@
 import { hasProtectedTables } from "../kernel/release.ts";
 import type { Event, Grant, Path, State, Step } from "./draw.ts";
-import { findNode, type Place, type Route } from "./topology.ts";
+import { findNode, type NodeNumber, type Place, type Route } from "./topology.ts";
 
 // The expectations of the combination test. They come from the manual, and never from observing the product.
 
@@ -52,7 +52,7 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
       return isMasqueraded(path, state) && findNode(from) === event.node;
     case "reload firewall":
       // See "Reboots and firewall reloads" in docs/reference/networks.md.
-      return isTranslated(path, event.node, state) && !hasNatAnchor(state);
+      return isTranslated(path, event.node, state) && !hasNatAnchor(state, event.node);
     case "flush conntrack":
       return needsTracking(path, event.node, state);
     default:
@@ -60,8 +60,8 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
   }
 }
 
-export function hasNatAnchor({ isIsolated, policy }: State): boolean {
-  return hasProtectedTables() && (isIsolated || policy !== "none");
+export function hasNatAnchor({ isIsolated, policy, nodes }: State, node: NodeNumber): boolean {
+  return nodes[node].switches.protect_nat === "on" || (hasProtectedTables() && (isIsolated || policy !== "none"));
 }
 
 /** See "Enable encryption" in the encryption guide: only the encrypted tunnel leads to a node's second address. */
