@@ -1,3 +1,4 @@
+import { hasErrno } from "../../lib/error.ts";
 import { fromCString } from "../../lib/formats/bytes.ts";
 import type { Kernel, Link } from "../kernel.ts";
 import { type Attributes, MessageWriter, readAttributes, readU32 } from "../netlink/attribute.ts";
@@ -11,9 +12,11 @@ export const TCA_BPF = { length: 4, program: 5, descriptor: 6, name: 7, flags: 8
 const TCA_BPF_FLAG_ACT_DIRECT = 1;
 const TCMSG_LENGTH = 20;
 const PARENT = { root: 0xffffffff, clsact: 0xfffffff1, ingress: 0xfffffff2, egress: 0xfffffff3 } as const;
+const CLASSIC_INSTRUCTION_BYTES = 8;
 const CLSACT_HANDLE = 0xffff0000;
 /** ETH_P_ALL in network byte order. */
 const ALL_PROTOCOLS = 0x0300;
+const ALREADY_GONE = ["ENODEV", "ENOENT"];
 
 export type Direction = "ingress" | "egress";
 export const DIRECTIONS: readonly Direction[] = ["ingress", "egress"];
@@ -32,6 +35,12 @@ export interface Filter extends FilterId {
   readonly owner: keyof typeof TC_HANDLES | undefined;
   /** The {@link TCA_BPF} attributes of a managed filter. */
   readonly options: Attributes;
+}
+
+/** A BPF filter whose program returns the verdict. */
+export interface WantedFilter extends FilterId {
+  /** A loaded eBPF program, or the instructions of a classic one. */
+  readonly program: { readonly descriptor: number; readonly name: string } | Uint8Array;
 }
 
 export interface Qdisc {
@@ -65,7 +74,7 @@ export function listQdiscs(socket: Netlink): Qdisc[] {
 }
 
 /** Returns an empty list if the link or its qdisc does not exist. */
-export function listFilters(socket: Netlink, { index, name }: LinkId, direction: Direction): Filter[] {
+function listFilters(socket: Netlink, { index, name }: LinkId, direction: Direction): Filter[] {
   const message = startMessage(RTM.getFilter, 0, index, 0, PARENT[direction]).finish();
   return socket.dump({ message, tried: () => `list the traffic filters of ${name}` }, ({ payload }) => {
     const handle = readU32(payload, 8);
@@ -84,35 +93,54 @@ export function listForeignPriorities(kernel: Kernel, link: LinkId, direction: D
   return [...new Set(filters.filter(({ owner }) => owner === undefined).map(({ priority }) => priority))];
 }
 
+/** Lists the filters of both directions. */
+export function listAllFilters(socket: Netlink, link: LinkId): Filter[] {
+  return DIRECTIONS.flatMap((direction) => listFilters(socket, link, direction));
+}
+
 /**
- * Adds a clsact qdisc (Linux 4.5), or fails with EEXIST. The kernel drops the link's outgoing packets for about a
- * millisecond while it adds or deletes one.
+ * Creates the filters in order, or replaces them atomically. Adds a clsact qdisc (Linux 4.5) if the link has none. The
+ * kernel drops the link's outgoing packets for about a millisecond while it adds or deletes that qdisc.
  */
-export function encodeClsactAdd(link: LinkId): Uint8Array {
-  return encodeClsact(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link);
+export function putFilters(socket: Netlink, link: LinkId, filters: readonly WantedFilter[]): void {
+  if (filters.length === 0) return;
+  const writes = filters.map((filter) => encodeFilter(link, filter));
+  send(socket, link, [encodeClsact(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link)], ["EEXIST"]);
+  send(socket, link, writes, []);
+}
+
+export function deleteFilters(socket: Netlink, link: LinkId, filters: readonly FilterId[]): void {
+  const removals = filters.map((filter) => startFilterMessage(RTM.deleteFilter, 0, link, filter).finish());
+  send(socket, link, removals, ALREADY_GONE);
 }
 
 /** Deletes the qdisc with all its filters. The kernel refuses to delete an `ingress` qdisc in its place. */
-export function encodeClsactDelete(link: LinkId): Uint8Array {
-  return encodeClsact(RTM.deleteQdisc, 0, link);
+export function deleteClsact(socket: Netlink, link: LinkId): void {
+  send(socket, link, [encodeClsact(RTM.deleteQdisc, 0, link)], ALREADY_GONE);
 }
 
-/** Creates a BPF filter whose program returns the verdict, or replaces it atomically. */
-export function encodeFilter(link: LinkId, filter: FilterId, addProgram: (options: MessageWriter) => void): Uint8Array {
+function send(socket: Netlink, link: LinkId, messages: readonly Uint8Array[], ignored: readonly string[]): void {
+  const tried = () => `change the traffic filters of ${link.name}`;
+  for (const error of socket.transact(messages.map((message) => ({ message, tried })))) {
+    if (error !== undefined && !ignored.some((errno) => hasErrno(error, errno))) throw error;
+  }
+}
+
+function encodeFilter(link: LinkId, { program, ...filter }: WantedFilter): Uint8Array {
   return startFilterMessage(RTM.newFilter, NLM_F_CREATE, link, filter)
     .nest(TCA.options, (options) => {
-      addProgram(options);
+      if (program instanceof Uint8Array) {
+        options.attributeU16(TCA_BPF.length, program.length / CLASSIC_INSTRUCTION_BYTES);
+        options.attribute(TCA_BPF.program, program);
+      } else options.attributeU32(TCA_BPF.descriptor, program.descriptor).attributeText(TCA_BPF.name, program.name);
       options.attributeU32(TCA_BPF.flags, TCA_BPF_FLAG_ACT_DIRECT);
     })
     .finish();
 }
 
-export function encodeFilterDelete(link: LinkId, filter: FilterId): Uint8Array {
-  return startFilterMessage(RTM.deleteFilter, 0, link, filter).finish();
-}
-
 function findOwner(handle: number): Filter["owner"] {
-  return (["rangeFilter", "flowCache"] as const).find((owner) => TC_HANDLES[owner] >>> 16 === handle >>> 16);
+  const owners = Object.keys(TC_HANDLES) as (keyof typeof TC_HANDLES)[];
+  return owners.find((owner) => TC_HANDLES[owner] >>> 16 === handle >>> 16);
 }
 
 function readKind(attributes: Attributes): string {

@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
 import { isMulticastPort } from "../../firewall/agent-ports.ts";
+import { TC_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
 import { formatIp } from "../../lib/address.ts";
 import { deriveVni } from "../../overlay/multicast/networks.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -159,6 +160,19 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     await lab.shell(2, `ip link delete ${SHOP_PORT}; nft delete table bridge dcos_multicast`);
     await expectHeard(b, a);
     await retry(() => lab.shell(2, "nft list table inet dcos_multicast; nft list table bridge dcos_multicast"));
+  });
+
+  it("reports a port that cannot get its filter, until a retry succeeds", async () => {
+    const position = `dev ${SHOP_PORT} egress pref ${TC_PRIORITIES.multicast}`;
+    await lab.signal(2, "SIGTERM");
+    // All filters of one priority must have the same protocol.
+    await lab.shell(2, `tc filter del ${position}; tc filter add ${position} protocol arp bpf bytecode '1,6 0 0 0'`);
+    await lab.start(2);
+    expect((await expectFinding(2, "unfinished")).cause).to.include("full-sized subnet broadcasts");
+    await expectHeard(b, a);
+    await lab.shell(2, `tc filter del ${position}`);
+    await retry(() => expect(listKinds(2)).not.to.include("unfinished"));
+    await expectHeard(b, a, BROADCAST, 20_000);
   });
 
   it("applies the sender's and the receiver's policies", async () => {

@@ -2,14 +2,13 @@ import type { Kernel } from "../../../kernel/kernel.ts";
 import {
   DIRECTIONS,
   type Direction,
-  encodeClsactAdd,
-  encodeClsactDelete,
-  encodeFilter,
-  encodeFilterDelete,
+  deleteClsact,
+  deleteFilters,
   type Filter,
   type LinkId,
-  listFilters,
+  listAllFilters,
   listQdiscs,
+  putFilters,
   type Qdisc,
   TCA_BPF,
   withRouteSocket,
@@ -17,7 +16,7 @@ import {
 import { readU32 } from "../../../kernel/netlink/attribute.ts";
 import type { Netlink } from "../../../kernel/netlink/netlink.ts";
 import { TC_HANDLES, TC_PRIORITIES } from "../../../kernel/packet-path/identifiers.ts";
-import { hasErrno } from "../../../lib/error.ts";
+import { tryOr } from "../../../lib/error.ts";
 import { attachTcxPrograms, detachTcxPrograms, findTcxPrograms, hasForeignTcxProgram, hasTcxPrograms } from "./tcx.ts";
 
 const PRIORITY = TC_PRIORITIES.flowCache;
@@ -50,16 +49,12 @@ export function attachFilters(kernel: Kernel, link: LinkId, programs: LinkProgra
     // The learn program goes first, so that every noted packet loses its token again.
     const writes = DIRECTIONS.toReversed().flatMap((direction) => {
       const program = programs[direction];
-      if (program === undefined) return [];
-      return encodeFilter(link, { direction, priority: PRIORITY, handle }, (options) =>
-        options.attributeU32(TCA_BPF.descriptor, program.descriptor).attributeText(TCA_BPF.name, program.name),
-      );
+      return program === undefined ? [] : { direction, priority: PRIORITY, handle, program };
     });
-    if (qdisc === undefined) send(socket, link, [encodeClsactAdd(link)]);
     try {
-      send(socket, link, writes);
+      putFilters(socket, link, writes);
     } catch (error) {
-      if (qdisc === undefined) send(socket, link, [encodeClsactDelete(link)], ["ENODEV"]);
+      if (qdisc === undefined) tryOr(() => deleteClsact(socket, link), undefined);
       throw error;
     }
     return true;
@@ -95,8 +90,8 @@ export function detachFilters(kernel: Kernel, index: number): void {
     const filters = listAllFilters(socket, link);
     const ours = filters.filter(isOurs);
     const isQdiscUnused = ours.length === filters.length && ours[0]?.handle === HANDLE.ownQdisc;
-    const removals = isQdiscUnused ? [encodeClsactDelete(link)] : ours.map((each) => encodeFilterDelete(link, each));
-    send(socket, link, removals, ["ENODEV", "ENOENT"]);
+    if (isQdiscUnused) deleteClsact(socket, link);
+    else deleteFilters(socket, link, ours);
   });
 }
 
@@ -116,15 +111,4 @@ export function findFilters(kernel: Kernel): { readonly link: number; readonly p
 
 function findQdisc(socket: Netlink, { index }: LinkId, place: Qdisc["place"]): Qdisc | undefined {
   return listQdiscs(socket).find((qdisc) => qdisc.link === index && qdisc.place === place);
-}
-
-function listAllFilters(socket: Netlink, link: LinkId): Filter[] {
-  return DIRECTIONS.flatMap((direction) => listFilters(socket, link, direction));
-}
-
-function send(socket: Netlink, link: LinkId, messages: readonly Uint8Array[], ignored: readonly string[] = []): void {
-  const tried = () => `change the flow cache filters of ${link.name}`;
-  for (const error of socket.transact(messages.map((message) => ({ message, tried })))) {
-    if (error !== undefined && !ignored.some((errno) => hasErrno(error, errno))) throw error;
-  }
 }

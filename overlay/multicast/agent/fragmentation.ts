@@ -1,10 +1,11 @@
 import { BpfAssembler } from "../../../kernel/bpf/assembler.ts";
 import { closeProgram, loadProgram } from "../../../kernel/bpf/program.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
-import { encodeClsactAdd, encodeFilter, type LinkId, TCA_BPF, withRouteSocket } from "../../../kernel/links/clsact.ts";
+import { type LinkId, putFilters, withRouteSocket } from "../../../kernel/links/clsact.ts";
 import { TC_HANDLES, TC_PRIORITIES } from "../../../kernel/packet-path/identifiers.ts";
 
 const NAME = "dcos_clear_df";
+const FILTER = { direction: "egress", priority: TC_PRIORITIES.multicast, handle: TC_HANDLES.multicast } as const;
 /** The offset of `protocol` in struct __sk_buff. */
 const SKB_PROTOCOL = 16;
 /** The offsets of two IPv4 header fields in an Ethernet frame. */
@@ -16,21 +17,13 @@ const FIELD_ON_STACK = -8;
 const TC_CONTINUE = -1;
 
 /**
- * Clears the DF flag of the IPv4 packets that leave through a new port. The port would otherwise discard a full-sized
+ * Clears the DF flag of the IPv4 packets that leave through a port. The port would otherwise discard a full-sized
  * subnet broadcast, instead of fragmenting the outer packet. nftables cannot change this flag on Linux 7.3.
  */
 export function allowFragmentation(kernel: Kernel, port: LinkId): void {
   using open = new DisposableStack();
-  const program = open.adopt(loadProgram({ name: NAME, hook: "traffic", instructions: compile() }), closeProgram);
-  const filter = encodeFilter(
-    port,
-    { direction: "egress", priority: TC_PRIORITIES.multicast, handle: TC_HANDLES.multicast },
-    (options) => options.attributeU32(TCA_BPF.descriptor, program).attributeText(TCA_BPF.name, NAME),
-  );
-  const tried = () => `add a traffic filter to ${port.name}`;
-  const requests = [encodeClsactAdd(port), filter].map((message) => ({ message, tried }));
-  for (const error of withRouteSocket(kernel, (socket) => socket.transact(requests)))
-    if (error !== undefined) throw error;
+  const descriptor = open.adopt(loadProgram({ name: NAME, hook: "traffic", instructions: compile() }), closeProgram);
+  withRouteSocket(kernel, (socket) => putFilters(socket, port, [{ ...FILTER, program: { descriptor, name: NAME } }]));
 }
 
 function compile(): Uint8Array {

@@ -9,7 +9,6 @@ import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts
 import { contains } from "../../../lib/address.ts";
 import { hasNoChanges } from "../../../lib/collections/delta.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
-import { messageOf } from "../../../lib/error.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
@@ -23,6 +22,7 @@ import { NetworkMembers } from "./members.ts";
 import { MULTICAST_STATE, type MulticastReport } from "./rules.ts";
 
 const OPERATION = "carry multicast between nodes";
+const FRAGMENTATION = "carry full-sized subnet broadcasts between nodes";
 const MIN_GAP_MS = 100;
 const PACE_MS = 5000;
 
@@ -42,6 +42,8 @@ export class RunningMulticast implements RunningFeature {
   #overlay: AppliedOverlay | undefined;
   #controller: Controller | undefined;
   #report: MulticastReport | undefined;
+  /** The ports that this run has given their filter. The previous run may have failed to do so. */
+  #filtered = new Set<string>();
 
   constructor(dependencies: Dependencies) {
     const { kernel, config, log, source } = dependencies;
@@ -116,7 +118,7 @@ export class RunningMulticast implements RunningFeature {
 
   /** No port exists without its rules. */
   #apply(ports: readonly WantedPort[], udpPort: number, tunnels: readonly string[]): void {
-    const { kernel, config } = this.#dependencies;
+    const { kernel, config, retries } = this.#dependencies;
     const { links, addresses } = this.#readHost();
     const stale = listStalePorts(ports, links);
     for (const { name } of stale) removeLink(kernel, name);
@@ -128,24 +130,22 @@ export class RunningMulticast implements RunningFeature {
     this.#tables.receiver.put(buildReceiverTable(networks, udpPort, tunnels));
     this.#tables.sender.put(buildSenderTable(networks, gateways, config.multicast_limit));
     const existing = new Set(links.flatMap((link) => (stale.includes(link) ? [] : link.name)));
+    this.#filtered = this.#filtered.intersection(existing);
     for (const port of ports) {
-      if (!existing.has(port.network.port)) this.#createPort(port);
+      if (!existing.has(port.network.port)) createPort(kernel, port);
       kernel.apply(planPeers(kernel, port.network));
     }
+    // This failure does not fail the pass, because the ports carry all other packets on a host that forbids eBPF.
+    retries.track(FRAGMENTATION, () => this.#addFilters(networks));
   }
 
-  #createPort(port: WantedPort): void {
-    const { kernel, log } = this.#dependencies;
-    createPort(kernel, port);
-    try {
-      const link = kernel.link(port.network.port);
-      if (link !== undefined) allowFragmentation(kernel, link);
-    } catch (error) {
-      // The port still carries all other packets on a host that forbids eBPF.
-      log.warn("full-sized subnet broadcasts stay on this node", {
-        network: port.network.name,
-        error: messageOf(error),
-      });
+  #addFilters(networks: readonly CarriedNetwork[]): void {
+    const { kernel } = this.#dependencies;
+    for (const { port } of networks) {
+      const link = this.#filtered.has(port) ? undefined : kernel.link(port);
+      if (link === undefined) continue;
+      allowFragmentation(kernel, link);
+      this.#filtered.add(port);
     }
   }
 
