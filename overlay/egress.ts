@@ -18,16 +18,15 @@ import {
   masquerade,
 } from "../kernel/packet-path/rules/statements.ts";
 import type { Command, Rule, Table } from "../kernel/packet-path/rules/syntax.ts";
+import { TRANSLATED_PORTS } from "../kernel/packet-path/rules/translated-ports.ts";
 import { FAMILIES, type Family, hostPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/net/address-runs.ts";
-import { FIRST_CLIENT_PORT } from "../lib/net/client-ports.ts";
 import { placeCanary } from "./canary.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 
 export const EGRESS_TABLE = "dcos_egress";
 
-const FIRST_UNPRIVILEGED_PORT = 1024;
 const TABLE: Table = { family: "inet", name: EGRESS_TABLE };
 
 export interface EgressOptions {
@@ -84,13 +83,10 @@ export function buildEgressCommands(
   ];
 }
 
-/**
- * NAT avoids only the tuples that conntrack knows, and the shortcut's connections are not among them. A connection that
- * reaches its own network through a virtual IP or a host port therefore gets a source port below those of clients.
- * Within one bridge, such a connection is masqueraded anyway.
- */
+/** Applies {@link TRANSLATED_PORTS}. Within one bridge, a translated connection is masqueraded anyway. */
 function buildPortRules({ overlays, vni }: Cluster): { chain: Command[]; entry: Rule[] } | undefined {
   if (overlays.length === 0) return undefined;
+  const { first, last } = TRANSLATED_PORTS;
   const pairs = overlays.flatMap(({ name }) => {
     const links = [bridgeName("m", name), bridgeName("d", name), vtepName(vni)];
     return links.flatMap((from) => links.filter((to) => to !== from).map((to) => [from, to] as const));
@@ -99,12 +95,12 @@ function buildPortRules({ overlays, vni }: Cluster): { chain: Command[]; entry: 
   const rules = listRanges(overlays).flatMap((range): Rule[] => {
     const { family } = range.ip;
     const isWithin = [is(SOURCE[family], range), is(DESTINATION[family], range)];
-    const lowerPort = translateSourcePort(family, FIRST_UNPRIVILEGED_PORT, FIRST_CLIENT_PORT - 1);
+    const lowerPort = translateSourcePort(family, first, last);
     return (["tcp", "udp"] as const).map((protocol) => [...isWithin, is(PROTOCOL, protocol), lowerPort]);
   });
   return {
     chain: buildChain(TABLE, "ports", rules),
-    entry: [[hasStatus("dnat"), isAtLeast(SOURCE_PORT, FIRST_CLIENT_PORT), isLinkPair(pairs), jump("ports")]],
+    entry: [[hasStatus("dnat"), isAtLeast(SOURCE_PORT, last + 1), isLinkPair(pairs), jump("ports")]],
   };
 }
 

@@ -5,10 +5,10 @@ import {
   type PublishedPorts,
   restoreDirections,
 } from "../../kernel/packet-path/conntrack/open-connections.ts";
+import { mayBeTranslated } from "../../kernel/packet-path/rules/translated-ports.ts";
 import { formatIp, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
-import { FIRST_CLIENT_PORT } from "../../lib/net/client-ports.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import type { Policy, Subject } from "../model.ts";
@@ -179,9 +179,8 @@ export class ConnectionTracker {
       for (const { container } of ports.filter(({ protocol, host }) => protocol === "tcp" && host !== undefined))
         for (const address of addresses) published.add(`${address} ${container}`);
     }
-    // With the shortcut, direct connections lack an entry too, but translated ones get a lower source port.
-    const isDirect = (port: number) => this.#context.config.shortcut === "on" && port >= FIRST_CLIENT_PORT;
-    return ({ ip, port }, client) => published.has(`${formatIp(ip)} ${port}`) && !isDirect(client.port);
+    const { config } = this.#context;
+    return ({ ip, port }, client) => published.has(`${formatIp(ip)} ${port}`) && mayBeTranslated(config, client.port);
   }
 }
 

@@ -4,6 +4,7 @@ import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
 import type { Command } from "../../../kernel/packet-path/rules/syntax.ts";
+import { lowersTranslatedPorts } from "../../../kernel/packet-path/rules/translated-ports.ts";
 import type { Prefix } from "../../../lib/address.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
@@ -40,8 +41,9 @@ export class EgressReconciler implements RunningFeature {
   }
 
   overlayApplied({ cluster, node, claimed, routes }: AppliedOverlay): void {
-    const { tunnel_masquerade: masquerade, shortcut } = this.#dependencies.config;
-    this.#commands = this.#buildCommands(cluster, node, claimed, routes, masquerade === "off", shortcut === "on");
+    const { config } = this.#dependencies;
+    const keepsSource = config.tunnel_masquerade === "off";
+    this.#commands = this.#buildCommands(cluster, node, claimed, routes, keepsSource, lowersTranslatedPorts(config));
     this.#reconcile();
   }
 
