@@ -84,8 +84,10 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
 export interface StatusSection {
   /** Returns the feature's fields in the status file, even while it is disabled. All `warnings` are concatenated. */
   read(context: Pick<FeatureContext, "config" | "state">): Partial<AgentStatus>;
-  /** Returns the lines for `dcos-net status`. `isInactive` means that the agent has ended or hangs. */
-  format?(status: AgentStatus, view: { readonly now: number; readonly isInactive: boolean }): readonly string[];
+  /** Returns replacements for the saved fields that are false once the agent has ended or hangs. */
+  withoutAgent?(saved: AgentStatus): Partial<AgentStatus>;
+  /** Returns the lines for `dcos-net status`. */
+  format?(status: AgentStatus, view: { readonly now: number }): readonly string[];
 }
 
 /** The `--help` examples by command path. A group without an entry shows the first example of each subcommand. */

@@ -11,6 +11,9 @@ const VERSION = 2;
 const REPAIRS_SHOWN = 5;
 const MAX_FILE_BYTES = 1 << 20;
 
+/** The reason that `status` gives for everything that has stopped with the agent. */
+export const AGENT_INACTIVE = "the agent is not working";
+
 /**
  * The content of `<run_dir>/status.json`, which the agent replaces after each pass. Times are RFC 3339 in UTC. Features
  * add the types of their fields by declaration merging.

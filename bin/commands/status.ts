@@ -73,7 +73,19 @@ export async function inspectNode(
   const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
   // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
   const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
-  return { ...health, healthy, networkHealthy: health.healthy, agent, beside, dns };
+  const current = agent && isAgentInactive(health.findings) ? withoutAgent(agent, app.features) : agent;
+  return { ...health, healthy, networkHealthy: health.healthy, agent: current, beside, dns };
+}
+
+function isAgentInactive(findings: readonly Finding[]): boolean {
+  return findings.some(({ kind }) => kind === "agent-ended" || kind === "agent-hung");
+}
+
+/** Corrects the saved status of an agent that has ended or hangs. Its totals and last observations remain. */
+export function withoutAgent(saved: AgentStatus, features: readonly Feature[]): AgentStatus {
+  const { cluster } = saved;
+  const role = cluster?.leader && { cluster: { ...cluster, leader: { ...cluster.leader, leads: false } } };
+  return Object.assign({ ...saved, ...role }, ...features.map(({ status }) => status?.withoutAgent?.(saved)));
 }
 
 /** Formats the client impact, findings, current state and recent repairs. `now` is Unix time in milliseconds. */
@@ -94,12 +106,11 @@ export function formatStatus(
   ];
   const dnsLines = dns === undefined ? [] : [`DNS             ${formatDnsProcess(dns)}`];
   if (agent === undefined) return [...lines, ...dnsLines];
-  const isInactive = findings.some(({ kind }) => kind === "agent-ended" || kind === "agent-hung");
   const ago = (at: string) => `${formatAge(now - Date.parse(at))} ago`;
   const { node, process: agentProcess, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
   return [
     ...lines,
-    ...(isInactive ? [] : warnIfOutdated(statusAgeMs(agent, now))),
+    ...(isAgentInactive(findings) ? [] : warnIfOutdated(statusAgeMs(agent, now))),
     `node            ${node}, agent process ${agentProcess.pid}, started ${ago(startedAt)}`,
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
@@ -108,7 +119,7 @@ export function formatStatus(
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,
-    ...features.flatMap(({ status }) => status?.format?.(agent, { now, isInactive }) ?? []),
+    ...features.flatMap(({ status }) => status?.format?.(agent, { now }) ?? []),
     ...formatRepairs(repaired, now),
   ];
 }

@@ -17,7 +17,7 @@ declare module "../../agent/status/status-file.ts" {
     /** The addresses of the DNS upstreams. Older releases omit this field. */
     readonly upstreams?: readonly string[];
     /** The seconds for which a backlog of changes has not reached the DNS process. Absent without a backlog. */
-    readonly dnsLagSeconds?: number;
+    readonly dnsLagSeconds?: number | undefined;
   }
 }
 
@@ -48,6 +48,7 @@ export const dnsFeature: Feature<RunningDns> = {
       const dnsLagSeconds = dns?.lagSeconds?.() ?? 0;
       return { upstreams: dns?.upstreams() ?? [], ...(dnsLagSeconds > 0 && { dnsLagSeconds }) };
     },
+    withoutAgent: () => ({ dnsLagSeconds: undefined }),
   },
   findings: DNS_FINDINGS,
   extensions: [

@@ -10,6 +10,8 @@ export type PeerState = "direct" | "partial" | "tunnel";
 export interface DirectReport {
   /** The reason why all traffic stays in the tunnel. */
   readonly problem?: string;
+  /** The reason why no peer has a known state. A killed agent's routes may still be in use. */
+  readonly unprobed?: string;
   /** The number of peers by state. A peer is `partial` if only some ranges are direct, whichever node is the cause. */
   readonly peers: Readonly<Record<PeerState, number>>;
   /** The peers, grouped by their state. */
@@ -64,11 +66,17 @@ export function summarizePeers(
   };
 }
 
+/** A report with a problem stays true without probes, because it has no direct routes. */
+export function reportUnprobed(last: DirectReport, reason: string): DirectReport {
+  if (last.problem !== undefined) return last;
+  return { ...last, unprobed: reason, peers: { direct: 0, partial: 0, tunnel: 0 }, groups: [] };
+}
+
 /** Returns the lines for `status`. */
-export function formatDirectReport(report: DirectReport | undefined, isAgentInactive: boolean): string[] {
+export function formatDirectReport(report: DirectReport | undefined): string[] {
   if (report === undefined) return [];
-  if (isAgentInactive) return ["direct routing  not probed: the agent is not working"];
-  const { problem, peers, groups, networks } = report;
+  const { problem, unprobed, peers, groups, networks } = report;
+  if (unprobed !== undefined) return [`direct routing  not probed: ${unprobed}`];
   if (problem !== undefined) return [`direct routing  not in use: ${problem}`];
   const total = formatCount(peers.direct + peers.partial + peers.tunnel, "peer");
   const line = (names: readonly string[], count: number, suffix: string, reason: string | undefined) => {

@@ -292,6 +292,9 @@ describeLab("the flow cache's shortcut", function () {
       }
       await addRules(lab, "th dport 10000-19999 drop", { hosts: [lab.host(2)] });
       expectCut(flows);
+      if (signal === "SIGSTOP") return;
+      const { agent } = JSON.parse((await lab.tryCommand(2, "status", "--json")).stdout);
+      expect([agent.flowCache.state, agent.shortcut.state]).to.deep.equal(["suspended", "suspended"]);
     });
   }
 

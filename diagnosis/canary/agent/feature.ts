@@ -2,6 +2,7 @@ import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
+import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../rules/canary.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
@@ -61,9 +62,7 @@ export const canaryFeature: Feature = {
       if (isDcosMode(config)) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
       return { canary: reportNothingChecked(config.canary === "off" ? "canary is off" : "the canary has not started") };
     },
-    format({ canary }, { now, isInactive }) {
-      if (canary === undefined) return [];
-      return formatCanaryReport(isInactive ? reportNothingChecked("the agent is not working") : canary, now);
-    },
+    withoutAgent: ({ canary }) => (canary === undefined ? {} : { canary: reportNothingChecked(AGENT_INACTIVE) }),
+    format: ({ canary }, { now }) => (canary === undefined ? [] : formatCanaryReport(canary, now)),
   },
 };

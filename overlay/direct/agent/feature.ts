@@ -2,8 +2,9 @@ import { removeUnused } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
+import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
 import { encryptionFeature } from "../../encryption/agent/feature.ts";
-import { type DirectReport, formatDirectReport } from "../report.ts";
+import { type DirectReport, formatDirectReport, reportUnprobed } from "../report.ts";
 import { DIRECT_METRICS } from "./metrics.ts";
 import { listDirectResources } from "./resources.ts";
 import { DIRECT_ROUTING } from "./state.ts";
@@ -39,7 +40,10 @@ export const directFeature: Feature = {
   metrics: DIRECT_METRICS,
   status: {
     read: ({ state }) => ({ directRouting: DIRECT_ROUTING.read(state)?.report() }),
-    format: ({ directRouting }, { isInactive }) => formatDirectReport(directRouting, isInactive),
+    withoutAgent: ({ directRouting }) => ({
+      directRouting: directRouting && reportUnprobed(directRouting, AGENT_INACTIVE),
+    }),
+    format: ({ directRouting }) => formatDirectReport(directRouting),
   },
 };
 

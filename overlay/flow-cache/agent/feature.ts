@@ -1,5 +1,6 @@
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
+import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
 import {
   createTotals,
   type FlowCacheReport,
@@ -72,12 +73,21 @@ export const flowCacheFeature: Feature = {
         flowCacheTraffic: (cache?.totals ?? createTotals()).traffic,
       };
     },
-    format: ({ flowCache, shortcut }, { isInactive }) =>
-      isInactive
-        ? []
-        : [
-            ...(flowCache === undefined ? [] : [`flow cache      ${formatFlowCacheReport(flowCache)}`]),
-            ...(shortcut === undefined ? [] : [`shortcut        ${formatShortcutReport(shortcut)}`]),
-          ],
+    withoutAgent({ flowCache, shortcut }) {
+      // The programs stop within seconds unless an agent renews their deadline.
+      const stopped = { state: "suspended", reason: AGENT_INACTIVE } as const;
+      return {
+        ...(isRunning(flowCache) && { flowCache: { ...stopped, connections: 0 } }),
+        ...(isRunning(shortcut) && { shortcut: { ...stopped, networks: [], excluded: [] } }),
+      };
+    },
+    format: ({ flowCache, shortcut }) => [
+      ...(flowCache === undefined ? [] : [`flow cache      ${formatFlowCacheReport(flowCache)}`]),
+      ...(shortcut === undefined ? [] : [`shortcut        ${formatShortcutReport(shortcut)}`]),
+    ],
   },
 };
+
+function isRunning(report: FlowCacheReport | ShortcutReport | undefined): boolean {
+  return report?.state === "active" || report?.state === "idle";
+}

@@ -3,11 +3,12 @@ import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { diagnose } from "../../../../agent/health/diagnose.ts";
-import type { Finding } from "../../../../agent/health/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../../agent/host/process.ts";
 import { type AgentStatus, readStatus, statusPath, writeStatus } from "../../../../agent/status/status-file.ts";
-import { formatStatus } from "../../../../bin/commands/status.ts";
+import { formatStatus, withoutAgent } from "../../../../bin/commands/status.ts";
+import { FEATURES } from "../../../../bin/features.ts";
 import { assessHealth } from "../../../../diagnosis/assess.ts";
+import { CHECK_KINDS } from "../../../../diagnosis/canary/report.ts";
 import { NODE_RULES } from "../../../../diagnosis/rules/node.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { VERSION } from "../../../../lib/version.ts";
@@ -174,24 +175,55 @@ describe("the agent status", () => {
     expect(firstLine("notice")).to.equal("healthy");
   });
 
-  it("claims no verified path once the agent has exited", () => {
-    const now = Date.parse("2026-01-01T00:01:00.000Z");
-    const since = new Date(now).toISOString();
-    const agent = status({ canary: { checks: [{ kind: "dns", state: "verified", verifiedAt: since }] } });
-    const ended: Finding = {
-      kind: "agent-ended",
-      severity: "failing",
-      area: "network",
-      subjects: [],
-      object: "agent",
-      cause: "exited",
-      remedy: "",
-      since,
-    };
-    const canaryLines = (findings: readonly Finding[]) =>
-      formatStatus({ healthy: false, findings, agent }, now).filter((line) => /^(?:verified|not checked)/.test(line));
-    expect(canaryLines([])).to.deep.equal(["verified        DNS, by traffic in the last 1 s"]);
-    expect(canaryLines([ended])).to.deep.equal(["not checked     all paths: the agent is not working"]);
+  it("claims no activity of an agent that has ended, and keeps its totals", () => {
+    const verifiedAt = "2026-01-01T00:01:00.000Z";
+    const members = { alive: 3, unreachable: 0, isSettled: true, content: "00", epoch: 1 };
+    const saved = status({
+      cluster: { ...members, leader: { leads: true, problem: undefined } },
+      canary: { checks: [{ kind: "dns", state: "verified", verifiedAt }] },
+      flowCache: { state: "active", connections: 4, peers: 2 },
+      shortcut: { state: "active", networks: ["dcos"], excluded: [] },
+      directRouting: {
+        peers: { direct: 1, partial: 0, tunnel: 0 },
+        groups: [{ nodes: ["b"], count: 1 }],
+        networks: [],
+        fallbacks: 5,
+      },
+      dnsLagSeconds: 7,
+    });
+    const reason = "the agent is not working";
+    const agent = withoutAgent(saved, FEATURES);
+    expect(agent).to.deep.equal({
+      ...saved,
+      cluster: { ...members, leader: { leads: false, problem: undefined } },
+      canary: { checks: CHECK_KINDS.map((kind) => ({ kind, state: "not-checked", detail: reason })) },
+      flowCache: { state: "suspended", connections: 0, reason },
+      shortcut: { state: "suspended", networks: [], excluded: [], reason },
+      directRouting: {
+        unprobed: reason,
+        peers: { direct: 0, partial: 0, tunnel: 0 },
+        groups: [],
+        networks: [],
+        fallbacks: 5,
+      },
+      dnsLagSeconds: undefined,
+    });
+    const format = (each: AgentStatus) =>
+      formatStatus({ healthy: false, findings: [], agent: each }, Date.parse(verifiedAt));
+    expect(format(saved)).to.include("verified        DNS, by traffic in the last 1 s");
+    expect(format(agent)).to.include.members([
+      `not checked     all paths: ${reason}`,
+      `direct routing  not probed: ${reason}`,
+      `shortcut        suspended: ${reason}`,
+    ]);
+  });
+
+  it("keeps the states that need no agent", () => {
+    const saved = status({
+      flowCache: { state: "unsupported", connections: 0, reason: "no eBPF" },
+      shortcut: { state: "off", networks: [], excluded: [] },
+    });
+    expect(JSON.stringify(withoutAgent(saved, FEATURES))).to.equal(JSON.stringify(saved));
   });
 
   it("is printed with findings first and recent repairs last", () => {

@@ -142,7 +142,7 @@ describe("the report of direct routing", () => {
     ];
     const summary = summarizePeers(entries, (node) => node.toUpperCase());
     const report = { ...summary, networks: [{ names: ["shop"], reason: "closed" }], fallbacks: 0 };
-    expect(formatDirectReport(report, false)).to.deep.equal([
+    expect(formatDirectReport(report)).to.deep.equal([
       "direct routing  1 of 302 peers, and 1 in part",
       "  direct        A",
       "  direct        B for dcos (IPv4)",
