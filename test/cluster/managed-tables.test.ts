@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { FEATURES } from "../../bin/features.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
-import { MULTICAST_TABLE } from "../../overlay/multicast/model.ts";
+import { multicastFeature } from "../../overlay/multicast/agent/feature.ts";
 import { hasProtectedTables } from "../support/kernel/release.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/kernel/ruleset.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -208,14 +208,16 @@ describeLab("the nftables tables of an agent", function () {
       await expectRepair(saved);
     });
 
-    // test/kernel/managed-table.test.ts applies the same damage to the table of IPVS, which this kernel may lack.
-    // test/docker/multicast.test.ts damages the tables that need Docker containers on two nodes.
     it("have all been covered", () => {
+      const coveredElsewhere = {
+        // This kernel may lack IPVS.
+        "test/kernel/managed-table.test.ts": [IPVS_TABLE],
+        // These tables need Docker containers on two nodes.
+        "test/docker/multicast.test.ts": multicastFeature.tables ?? [],
+      };
       const declared = FEATURES.flatMap(({ tables = [] }) => tables);
-      expect([...damaged, IPVS_TABLE, MULTICAST_TABLE, `bridge ${MULTICAST_TABLE}`]).to.have.members([
-        ...declared,
-        ...CONTAINER_TABLES,
-      ]);
+      const covered = [...damaged, ...Object.values(coveredElsewhere).flat()];
+      expect(covered).to.have.members([...declared, ...CONTAINER_TABLES]);
     });
   });
 });

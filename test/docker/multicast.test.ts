@@ -4,7 +4,11 @@ import { expect } from "chai";
 import { isMulticastPort } from "../../firewall/agent-ports.ts";
 import { TC_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
 import { formatIp } from "../../lib/address.ts";
+import { multicastFeature } from "../../overlay/multicast/agent/feature.ts";
+import { MULTICAST_TABLE } from "../../overlay/multicast/model.ts";
 import { deriveVni } from "../../overlay/multicast/networks.ts";
+import { hasProtectedTables } from "../support/kernel/release.ts";
+import { RULESET_DAMAGE, Ruleset } from "../support/kernel/ruleset.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describeDocker } from "../support/machine/docker-engines.ts";
@@ -162,6 +166,38 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     await retry(() => lab.shell(2, "nft list table inet dcos_multicast; nft list table bridge dcos_multicast"));
   });
 
+  /** Returns node 2's multicast tables, and checks that they are all that the feature declares. */
+  function openTables(): Ruleset {
+    const ruleset = new Ruleset(lab.host(2), MULTICAST_TABLE);
+    const names = Object.keys(ruleset.describe()).map((table) => table.replace("inet ", ""));
+    expect(names).to.have.members([...(multicastFeature.tables ?? [])]);
+    return ruleset;
+  }
+
+  async function setProtection(mode: "on" | "off"): Promise<void> {
+    await lab.reload(2, { protect_tables: mode });
+    const isOwned = () => openTables().describe()[`inet ${MULTICAST_TABLE}`]?.join().includes("flags owner");
+    await retry(() => expect(isOwned()).to.equal(mode === "on" && hasProtectedTables()));
+  }
+
+  it("protects the receiver's table as the setting demands", async () => {
+    for (const mode of ["on", "off"] as const) await setProtection(mode);
+  });
+
+  // These are the checks of test/cluster/managed-tables.test.ts.
+  for (const signal of [undefined, "SIGTERM", "SIGKILL"] as const)
+    for (const [name, buildCommands] of Object.entries(RULESET_DAMAGE))
+      it(`repairs its tables after ${name}${signal ? `, while the agent is down after ${signal}` : ""}`, async () => {
+        const ruleset = openTables();
+        const before = ruleset.describe();
+        if (signal !== undefined) await lab.signal(2, signal);
+        ruleset.load(buildCommands(ruleset));
+        if (signal !== undefined) await lab.start(2);
+        await retry(() => expect(ruleset.describe()).to.deep.equal(before));
+        await expectHeard(a, b);
+        await expectHeard(b, a);
+      });
+
   it("reports a port that cannot get its filter, until a retry succeeds", async () => {
     const position = `dev ${SHOP_PORT} egress pref ${TC_PRIORITIES.multicast}`;
     await lab.signal(2, "SIGTERM");
@@ -213,16 +249,26 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
   });
 
   it("reports the containers that have joined a group if it is turned off", async () => {
+    const ruleset = openTables();
+    const saved = await lab.shell(
+      2,
+      `nft list table inet ${MULTICAST_TABLE}; nft list table bridge ${MULTICAST_TABLE}`,
+    );
     await lab.run(1, "config set multicast_limit 0");
     expect((await expectFinding(2, "multicast-not-carried")).cause).to.equal(
       `beta joined multicast group ${GROUP}, ${GROUP6}, but multicast does not cross hosts`,
     );
     for (const kernel of lab.kernels) await retry(() => expect(kernel.links().filter(isMulticastPort)).to.be.empty);
     await retry(async () => expect(await lab.shell(2, "nft list tables")).not.to.include("dcos_multicast"));
+    // A reload of an outdated ruleset must not bring the tables back.
+    ruleset.load(saved);
+    await retry(() => expect(ruleset.describe()).to.deep.equal({}));
     await lab.run(1, "config unset multicast_limit");
     await expectHeard(a, b);
     await lab.agree();
   });
+
+  it("protects the receiver's table again", () => setProtection("on"));
 
   it("reports a node with an earlier release, which removes the port", async function () {
     requireRelease(this, "a8c58f30");

@@ -3,7 +3,11 @@ import type { Kernel } from "../../../kernel/kernel.ts";
 
 /** Reads and changes the ruleset of a namespace with nft(8), as a firewall or an operator would. */
 export class Ruleset {
-  constructor(private readonly kernel: Kernel) {}
+  /** With `only`, the methods `describe` and `forEachTable` skip the tables of other names. */
+  constructor(
+    private readonly kernel: Kernel,
+    private readonly only?: string,
+  ) {}
 
   /** Returns the commands that restore the current ruleset. */
   save(): string {
@@ -33,10 +37,9 @@ export class Ruleset {
 
   #listTables(...options: string[]) {
     const listing = this.#run([...options, "--stateless", "list", "ruleset"]);
-    return [...listing.matchAll(/^table (\S+ \S+) \{(.*?)^\}/gms)].map(([, table = "", body = ""]) => ({
-      table,
-      body,
-    }));
+    return [...listing.matchAll(/^table (\S+ (\S+)) \{(.*?)^\}/gms)].flatMap(([, table = "", name, body = ""]) =>
+      name === (this.only ?? name) ? { table, body } : [],
+    );
   }
 
   #run(args: string[], input = ""): string {
