@@ -42,6 +42,11 @@ export class AddressHistory {
     return [...this.#load(overlay)].flatMap(([address, holder]) => (holder === key ? address : [])).reverse();
   }
 
+  /** Returns the keys that are the last holder of an address. */
+  listKeys(overlay: string): ReadonlySet<string> {
+    return new Set(this.#load(overlay).values());
+  }
+
   keyOf(overlay: string, ip: Ip): string | undefined {
     return this.#load(overlay).get(formatIp(ip));
   }

@@ -26,10 +26,10 @@ export class ContainerKeys {
   choose(network: NetworkRecord, identity: string): string {
     if (identity !== NO_IDENTITY || network.internal) return buildHistoryKey(identity);
     const attached = new Set(this.#store.endpoints(network.id).map(({ sandbox }) => sandbox));
+    const known = this.#history.listKeys(network.overlay);
     for (const endpoint of this.#store.endpoints()) {
       const key = attached.has(endpoint.sandbox) ? undefined : this.#findReportingKey(endpoint);
-      if (key === undefined || this.#history.addressesOf(network.overlay, key).length === 0) continue;
-      if (!this.#sandboxes.isDead(endpoint)) return key;
+      if (key !== undefined && known.has(key) && !this.#sandboxes.isDead(endpoint)) return key;
     }
     return ANONYMOUS;
   }

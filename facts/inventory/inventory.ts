@@ -8,7 +8,14 @@ import type { Difference, TrieMap } from "../../lib/collections/trie.ts";
 import { TrieIndex } from "../../lib/collections/trie-index.ts";
 import { type Fact, type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
 import { findContainerId, nameTask } from "./names.ts";
-import { findOverlay, listHostKeys, listOverlayPrefixes, type NodeTable, type Site } from "./site.ts";
+import {
+  createHostIndexer,
+  findOverlay,
+  listHostKeys,
+  listOverlayPrefixes,
+  type NodeTable,
+  type Site,
+} from "./site.ts";
 import {
   addHostPorts,
   type FindHostPorts,
@@ -71,7 +78,8 @@ export class FactInventory implements Inventory {
 
   /** `tables` must be empty. */
   static create(tables: InventoryTables, self: string | undefined): FactInventory {
-    return new FactInventory(tables, { self, overlays: [], nodes: tables.nodes }, TrieIndex.EMPTY);
+    const site = { self, overlays: [], nodes: tables.nodes, indexHosts: createHostIndexer() };
+    return new FactInventory(tables, site, TrieIndex.EMPTY);
   }
 
   /** Returns the inventory of the next snapshot. */
@@ -95,7 +103,7 @@ export class FactInventory implements Inventory {
         reindex(after, "with");
       }
     }
-    const site = { self: this.#site.self, overlays: this.#readOverlays(tables), nodes: tables.nodes };
+    const site = { ...this.#site, overlays: this.#readOverlays(tables), nodes: tables.nodes };
     const next = new FactInventory(tables, site, taskKeys);
     next.#addressIndex = addresses;
     const moved = facts.length <= MAX_STEP_FACTS ? listOnRenamedNodes(delta.nodes, listNodeFacts) : undefined;

@@ -1,6 +1,8 @@
 import { contains, type Prefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { memoWeak } from "../../lib/collections/memo.ts";
-import type { TrieMap } from "../../lib/collections/trie.ts";
+import { TrieMap } from "../../lib/collections/trie.ts";
+import { TrieIndex } from "../../lib/collections/trie-index.ts";
+import { compareText } from "../../lib/text/compare.ts";
 import type { AssignmentBody } from "../kinds/assignment.ts";
 import type { NodeFact } from "../kinds/node.ts";
 
@@ -18,6 +20,8 @@ export interface Site {
   readonly self: string | undefined;
   readonly overlays: readonly OverlayPrefix[];
   readonly nodes: NodeTable;
+  /** Maps addresses and Mesos agent IDs to node IDs. All sites of a view share this function. */
+  readonly indexHosts: (nodes: NodeTable) => TrieIndex;
 }
 
 /** Every assignment lists all overlays of the cluster. */
@@ -36,19 +40,30 @@ export function findOverlay({ overlays }: Site, address: string): string | undef
   return overlays.find(({ prefix }) => contains(prefix, ip))?.name;
 }
 
-/** Maps addresses and Mesos agent IDs to node IDs. If two nodes have an address, the later report wins. */
-const indexNodes = memoWeak((nodes: NodeTable): ReadonlyMap<string, string> => {
-  const facts = [...nodes.values()].map(({ fact }) => fact).sort((a, b) => a.observedAt - b.observedAt);
-  return new Map(facts.flatMap((fact) => listHostKeys(fact).map((hostKey) => [hostKey, fact.key])));
-});
+/** Derives each index from the previous one, on demand, because only the reports of Mesos masters need it. */
+export function createHostIndexer(): Site["indexHosts"] {
+  let indexed: NodeTable = TrieMap.empty();
+  let index = TrieIndex.EMPTY;
+  return memoWeak((nodes: NodeTable): TrieIndex => {
+    for (const { key, before, after } of nodes.since(indexed)) {
+      for (const hostKey of before ? listHostKeys(before.fact) : []) index = index.without(hostKey, key);
+      for (const hostKey of after ? listHostKeys(after.fact) : []) index = index.with(hostKey, key);
+    }
+    indexed = nodes;
+    return index;
+  });
+}
 
 /** Returns the IDs and addresses by which a Mesos master's report can name a node. */
 export function listHostKeys({ body }: NodeFact): string[] {
   return [...body.speaks.agents, ...body.addresses];
 }
 
-/** Returns the first node that has one of the addresses or Mesos agent IDs. */
-export function findNodeAt({ nodes }: Site, hostKeys: readonly string[]): string | undefined {
-  const index = indexNodes(nodes);
-  return hostKeys.map((hostKey) => index.get(hostKey)).find((node) => node !== undefined);
+/** Returns the node with the first known address or Mesos agent ID. If two nodes have it, the later report wins. */
+export function findNodeAt({ nodes, indexHosts }: Site, hostKeys: readonly string[]): string | undefined {
+  const index = indexHosts(nodes);
+  const holders = hostKeys.map((hostKey) => index.get(hostKey)).find(({ length }) => length > 0) ?? [];
+  if (holders.length < 2) return holders[0];
+  const observedAt = (node: string): number => nodes.get(node)?.fact.observedAt ?? 0;
+  return holders.toSorted((a, b) => observedAt(b) - observedAt(a) || compareText(a, b))[0];
 }

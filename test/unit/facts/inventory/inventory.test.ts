@@ -211,6 +211,28 @@ describe("the inventory", () => {
     expect([[...view.snapshot().inventory.since(before)], reads]).to.deep.equal([[reported.key], 0]);
   });
 
+  it("places a master's task on the latest node with its address, without reading the other nodes", () => {
+    const agent = { id: "S3", addresses: ["10.0.0.3"] };
+    const reported = taskFact("n1", sampleTask({ observer: "master", agent }));
+    const claim = (id: string, observedAt: number): Fact => {
+      const node = nodeFact(id);
+      return { ...node, observedAt, body: { ...node.body, addresses: agent.addresses } };
+    };
+    const other = nodeFact("n9");
+    let reads = 0;
+    const view = viewWith(reported, Object.defineProperty({ ...other }, "body", { get: () => ++reads && other.body }));
+    const first = view.snapshot().inventory;
+    const place = (change: FactChange) => {
+      view.apply([change]);
+      return view.snapshot().inventory.get(reported.key)?.node;
+    };
+    const [earlier, later] = [claim("n3", 1), claim("n4", 2)];
+    expect(place({ type: "put", fact: later })).to.equal("n4");
+    reads = 0;
+    expect([place({ type: "put", fact: earlier }), place(removal(later))]).to.deep.equal(["n4", "n3"]);
+    expect([first.get(reported.key)?.node, reads]).to.deep.equal(["S3", 0]);
+  });
+
   it("equals a new inventory after any changes, and reports every workload that differs", () => {
     const moved = nodeFact("n2");
     const facts = [
