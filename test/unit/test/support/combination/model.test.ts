@@ -3,7 +3,13 @@ import type { Event, Grant, NodeState, Path, State } from "../../../../support/c
 import { isAllowed, mayEnd, suspendsMasquerading } from "../../../../support/combination/model.ts";
 import { hasProtectedTables } from "../../../../support/kernel/release.ts";
 
-const SWITCHES = { flow_cache: "off", shortcut: "off", direct_routing: "off", traffic_counters: "off" };
+const SWITCHES = {
+  flow_cache: "off",
+  shortcut: "off",
+  direct_routing: "off",
+  traffic_counters: "off",
+  protect_nat: "off",
+};
 const NODE: NodeState = { dataPlane: "nftables", hasUserRule: false, firewall: "none", switches: SWITCHES };
 const OFF: State = { encryption: "off", policy: "none", isIsolated: false, nodes: { 1: NODE, 2: NODE } };
 const PREFERRED: State = { ...OFF, encryption: "preferred" };
