@@ -195,7 +195,20 @@ export function libNftables(): LibNftables {
 const NFT_CTX_OUTPUT_HANDLE = 8;
 const NFT_CTX_OUTPUT_JSON = 16;
 
+/** The option of mallopt(3), and its initial value. */
+const [M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES] = [-3, 128 << 10];
+
+/**
+ * libnftables allocates 2 MB for each transaction. Unless the threshold is fixed, glibc raises it after the first one,
+ * and then keeps such buffers on its heap, where about 5 MB stay resident.
+ */
+function fixMmapThreshold(): void {
+  const { mallopt } = dlopen("libc.so.6", { mallopt: { args: ["i32", "i32"], returns: "i32" } }).symbols;
+  mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES);
+}
+
 function loadNftables(): LibNftables {
+  fixMmapThreshold();
   let symbols: ReturnType<typeof openNftables>;
   try {
     symbols = inRootDirectory(openNftables);

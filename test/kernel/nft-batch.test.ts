@@ -237,6 +237,18 @@ describe("nft commands encoded directly as netlink", () => {
     net.host.nftables.run([addTable(table), addChain(table, "c"), counted]);
     expect(ruleset(net.host)).to.include('iifname "lo" counter');
   });
+
+  it("leave none of the library's transaction buffers on the C heap", async () => {
+    const module = Bun.resolveSync("../../kernel/nft/libnftables.ts", import.meta.dir);
+    // Only a new process has a heap without the effects of the other tests.
+    const script = `
+      const nftables = require(${JSON.stringify(module)}).openNftables((action) => action());
+      for (let count = 0; count < 4; count++) nftables.run(["add table ip t" + count]);
+      console.log(require("node:fs").readFileSync("/proc/self/smaps", "utf8"));`;
+    const mappings = await Bun.$`unshare --net ${process.execPath} --eval ${script}`.text();
+    const heapKb = Number(/\[heap\]\s+Size:\s+(\d+)/.exec(mappings)?.[1]);
+    expect(heapKb).to.be.below(1024);
+  });
 });
 
 /**
