@@ -86,6 +86,13 @@ export function linkOfNeighbor({ type, payload }: Message): number | undefined {
   return type >= RTM_NEWNEIGH && type <= RTM_GETNEIGH ? readU32(payload, 4) : undefined;
 }
 
+/** Returns true if a neighbor notification concerns an IP multicast group, and not a host or an FDB entry. */
+export function isGroupNeighbor({ payload }: Message): boolean {
+  const family = readU8(payload, 0);
+  const [first = 0] = readAttributes(payload, NDMSG_LENGTH).get(NDA_DST) ?? [];
+  return family === AF[6] ? first === 0xff : family === AF[4] && first >> 4 === 0xe;
+}
+
 /** Decodes a resolved neighbor on link `index`. Skips other links and incomplete or NOARP entries. */
 export function decodeNeighbor({ payload }: Message, index: number): Omit<Neighbor, "dev"> | undefined {
   const family = readU8(payload, 0);

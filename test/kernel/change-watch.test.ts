@@ -92,6 +92,28 @@ describe("checks that wait for a change", () => {
     expect(observe(churn(30_000))).to.deep.equal([true, true]);
   });
 
+  it("see the neighbors of a tunnel, except those of multicast groups", () => {
+    kernel.apply([{ do: "link.add", link: { kind: "veth", name: "a", peer: { name: "b" } } }]);
+    kernel.setSysctl("net/ipv6/conf/a/disable_ipv6", "0");
+    watch.close();
+    watch = kernel.enter(() => new ChangeWatch(() => true, clock));
+    watch.changed();
+    for (const [address, isChange] of [
+      ["10.0.0.9", true],
+      ["fd00::9", true],
+      ["224.0.0.22", false],
+      ["ff02::16", false],
+    ] as const) {
+      const neighbor = { dev: "a", ip: parseIp(address), mac: "52:54:00:00:00:01", permanent: true };
+      const addAndDelete = () =>
+        kernel.apply([
+          { do: "neighbor.replace", neighbor },
+          { do: "neighbor.delete", neighbor },
+        ]);
+      expect(observe(addAndDelete), address).to.deep.equal([isChange, isChange]);
+    }
+  });
+
   it("inspect a container of a large host again only after activity, a change or a request", async () => {
     const container = fixture.another();
     container.kernel.setSysctl("net/ipv6/conf/default/disable_ipv6", "1");
