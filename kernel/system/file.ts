@@ -185,6 +185,7 @@ function removeWith(flags: number): (path: string) => boolean {
 
 /** Holds about 1,000 directory entries. */
 const LIST_BUFFER = 32 << 10;
+let listBuffer: Uint8Array | undefined;
 
 /** Uses getdents64(2). In struct linux_dirent64, the record length is at offset 16 and the name at offset 19. */
 function list(path: string): string[] {
@@ -193,7 +194,8 @@ function list(path: string): string[] {
   if (descriptor < 0) throw fileError(-descriptor, `list ${path}`);
   return withDescriptor(descriptor, () => {
     const names: string[] = [];
-    const buffer = new Uint8Array(LIST_BUFFER);
+    listBuffer ??= new Uint8Array(LIST_BUFFER);
+    const buffer = listBuffer;
     const view = new DataView(buffer.buffer);
     for (;;) {
       const length = systemCall(`list ${path}`, "getdents64", descriptor, buffer, buffer.length);

@@ -58,12 +58,15 @@ export function readLastLines(path: string, lines: number): string[] | undefined
   }
 }
 
+/** Periodic checks read many files of one line, for which clearing a new buffer would cost more than the read. */
+let readBuffer: Uint8Array | undefined;
+
 function readAll(descriptor: number, path: string, limit: number): Uint8Array {
   const parts: Uint8Array[] = [];
   let length = 0;
+  readBuffer ??= new Uint8Array(CHUNK);
   for (let waited = 0; ; ) {
-    const part = new Uint8Array(CHUNK);
-    const count = tryRead(descriptor, part);
+    const count = tryRead(descriptor, readBuffer);
     if (count === 0) return Buffer.concat(parts, length);
     if (count === undefined) {
       if (waited >= WAIT_MS)
@@ -76,7 +79,7 @@ function readAll(descriptor: number, path: string, limit: number): Uint8Array {
       waited += POLL_MS;
       continue;
     }
-    parts.push(part.subarray(0, count));
+    parts.push(readBuffer.slice(0, count));
     length += count;
     if (length > limit)
       throw invalidFileError(path, `the file is larger than ${limit} bytes`, "check that you specified the right file");
