@@ -256,6 +256,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
 
   /** Enables short names, or disables them if `settings` is undefined. */
   setShortNames(settings: ShortNameSettings | undefined): void {
+    if (Bun.deepEquals(settings, this.#shortNames)) return;
     this.#shortNames = settings;
     this.#syncSettings();
   }

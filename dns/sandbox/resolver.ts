@@ -67,14 +67,12 @@ export class SandboxResolver {
   /** The sandboxes that have not been closed, by ID. */
   readonly #sandboxes = new Map<number, Sandbox>();
   readonly #closing = new Set<Promise<void>>();
-  readonly #cancelChecks: Cancel;
+  /** Set from the first container on. */
+  #cancelChecks: Cancel | undefined;
   #isStopped = false;
 
   constructor(options: SandboxResolverOptions) {
     this.#options = options;
-    this.#cancelChecks = startTimer(options.clock, "namespaces", CHECK_INTERVAL_MS, () =>
-      this.#releaseDeadNamespaces(),
-    );
   }
 
   /**
@@ -130,7 +128,7 @@ export class SandboxResolver {
     const containers = [...this.#containers.values()];
     this.#isStopped = true;
     this.#containers.clear();
-    this.#cancelChecks();
+    this.#cancelChecks?.();
     for (const { cancelRetry } of containers) cancelRetry?.();
     await Promise.all(containers.map(({ opening }) => opening));
     await Promise.allSettled(containers.map(({ sandbox }) => sandbox?.drain()));
@@ -148,6 +146,9 @@ export class SandboxResolver {
       client: { networks: [], addresses: [] },
       failures: 0,
     }));
+    this.#cancelChecks ??= startTimer(this.#options.clock, "namespaces", CHECK_INTERVAL_MS, () =>
+      this.#releaseDeadNamespaces(),
+    );
     container.endpoints.set(endpointId, endpoint);
     updateClient(container);
     return container;

@@ -11,7 +11,7 @@ import type { Kernel } from "../../../kernel/kernel.ts";
 import { formatIp } from "../../../lib/address.ts";
 import { openDBus } from "../../../lib/clients/dbus.ts";
 import { type Clock, systemClock } from "../../../lib/clock.ts";
-import { memoUntilChange } from "../../../lib/collections/memo.ts";
+import { memoUntilChange, sameItems } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import { startController } from "../../../lib/scheduling/controller.ts";
@@ -97,6 +97,8 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   });
   return {
     update(...next) {
+      // Each pass of the overlay repeats its update, and a new object would make the plan read the links again.
+      if (sameItems(next, lastUpdate ?? [])) return controller.request();
       const hasChanged = listNames(next[1]) !== listNames(lastUpdate?.[1] ?? []) || next[3] !== lastUpdate?.[3];
       lastUpdate = next;
       if (!hasChanged) return controller.request();
