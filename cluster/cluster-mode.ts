@@ -16,7 +16,7 @@ import { explainAssignment } from "./allocation/assignment-problem.ts";
 import { ContainerCounter } from "./allocation/containers.ts";
 import { isSynced } from "./change-support.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
-import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
+import type { DcosCluster, DcosClusterOptions } from "./dcos/dcos-cluster.ts";
 import type { DcosMasterList, MasterListOptions } from "./dcos/master-list.ts";
 import { listDeparted } from "./definition/contacts.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
@@ -168,7 +168,10 @@ export class ClusterMode implements ClusterSource {
     this.tunnelKeys = { identity: prepared.identityKey, identities: this.trust.identities };
     const times = { clock: this.#clock, random: Math.random };
     const { definition, rpc, masterList } = options;
-    this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList, ownFacts: this.#ownFacts });
+    if (masterList !== undefined) {
+      const { DcosCluster } = require("./dcos/dcos-cluster.ts") as typeof import("./dcos/dcos-cluster.ts");
+      this.dcos = new DcosCluster({ ...options, ...times, masters: masterList, ownFacts: this.#ownFacts });
+    }
     const context = {
       config,
       member,

@@ -1,11 +1,8 @@
 import { lookup, lookupService } from "node:dns/promises";
-import { MesosAgentSource } from "../../inventory/adapters/mesos/agent.ts";
 import type { Resolve } from "../../inventory/adapters/mesos/hostname.ts";
 import { type Caller, createMesosClient } from "../../inventory/adapters/mesos/http.ts";
 import { createRedirectLeaderFinder, type LeaderFinder } from "../../inventory/adapters/mesos/leader.ts";
 import { toAuthorizationHeader } from "../../inventory/adapters/mesos/login.ts";
-import { MesosMasterSource } from "../../inventory/adapters/mesos/master.ts";
-import { createZooKeeperLeaderFinder } from "../../inventory/adapters/mesos/zookeeper.ts";
 import { parseZooKeeperUrl } from "../../inventory/adapters/mesos/zookeeper-url.ts";
 import type { Source } from "../../inventory/adapters/source.ts";
 import { StandbySource } from "../../inventory/adapters/standby.ts";
@@ -19,6 +16,13 @@ import { VERSION } from "../../lib/version.ts";
 import type { TaskSettings } from "../settings.ts";
 import type { SourceOptions } from "./sources.ts";
 
+const loadAgent = () =>
+  require("../../inventory/adapters/mesos/agent.ts") as typeof import("../../inventory/adapters/mesos/agent.ts");
+const loadMaster = () =>
+  require("../../inventory/adapters/mesos/master.ts") as typeof import("../../inventory/adapters/mesos/master.ts");
+const loadZooKeeper = () =>
+  require("../../inventory/adapters/mesos/zookeeper.ts") as typeof import("../../inventory/adapters/mesos/zookeeper.ts");
+
 /** Maximum token file size in bytes. A DC/OS service token takes about 1,000 bytes. */
 const TOKEN_LIMIT = 16 << 10;
 
@@ -27,6 +31,7 @@ export function createMesosAgentSource(options: SourceOptions): Source | undefin
   const { config, agent, files, clock, random, hasMasterStream } = options;
   if (config.mesos_agent === "") return undefined;
   const [nodeAddress] = agent.addresses;
+  const { MesosAgentSource } = loadAgent();
   return new MesosAgentSource({
     caller: createMesosCaller(config, files, clock),
     base: parseOrigin("mesos_agent", config.mesos_agent),
@@ -45,6 +50,7 @@ export function createMesosMasterSource(options: SourceOptions): Source | undefi
   const { config, files, clock, random, dcosMasters, needsStandby: isNeeded } = options;
   const create = (): Source => {
     const caller = createMesosCaller(config, files, clock);
+    const { MesosMasterSource } = loadMaster();
     return new MesosMasterSource({ caller, leader: createLeaderFinder(config, caller, dcosMasters), resolve, random });
   };
   if (config.mesos_master !== "") return create();
@@ -81,8 +87,10 @@ function createLeaderFinder(
   dcosMasters: SourceOptions["dcosMasters"],
 ): LeaderFinder {
   const { mesos_master: masterUrls, mesos_scheme: scheme } = config;
-  if (masterUrls.startsWith("zk://"))
-    return createZooKeeperLeaderFinder({ url: parseZooKeeperUrl(masterUrls), scheme, clock: caller.clock });
+  if (masterUrls.startsWith("zk://")) {
+    const url = parseZooKeeperUrl(masterUrls);
+    return loadZooKeeper().createZooKeeperLeaderFinder({ url, scheme, clock: caller.clock });
+  }
   checkMesosUrls(config);
   return createRedirectLeaderFinder(() => listMesosMasterUrls(config, dcosMasters?.() ?? []), caller);
 }

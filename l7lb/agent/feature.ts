@@ -2,10 +2,8 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
-import { serveCertificateRequests } from "./certificate-rpc.ts";
 import { L7_FINDINGS } from "./findings.ts";
 import { L7_METRICS } from "./metrics.ts";
-import { servePoolResults } from "./pool-rpc.ts";
 import { balancerResources, removeObsoleteBalancers } from "./resources.ts";
 import { l7Routes } from "./routes.ts";
 import { L7_SETTINGS } from "./schema/l7.ts";
@@ -24,7 +22,11 @@ export const l7lbFeature: Feature = {
     const { config, retries, log } = context;
     const { source } = context.get(clusterFeature);
     if (config.l7_acme === "") source.facts.withdrawStale(["certificate"]);
-    const { RunningL7 } = await import("./start.ts");
+    const [{ RunningL7 }, { servePoolResults }, { serveCertificateRequests }] = await Promise.all([
+      import("./start.ts"),
+      import("./pool-rpc.ts"),
+      import("./certificate-rpc.ts"),
+    ]);
     const l7 = new RunningL7({
       ...context,
       source,

@@ -123,6 +123,11 @@ const CASES: readonly Case[] = [
     good: { "bin/dcos-net.ts": `await import("./cli.ts");\n`, "bin/cli.ts": use("commander") },
   },
   {
+    rule: "a default agent loads no code of unused features",
+    bad: { "bin/agent-main.ts": use("./features.ts"), "bin/features.ts": use("../l7lb/edge-lb/compile.ts") },
+    good: { "bin/agent-main.ts": `await import("../l7lb/edge-lb/compile.ts");\n` },
+  },
+  {
     rule: "only kernel/system/ffi.ts imports bun:ffi",
     bad: { "kernel/link.ts": use("bun:ffi") },
     good: { "kernel/system/ffi.ts": use("bun:ffi") },

@@ -102,6 +102,19 @@ const ENTRIES: Readonly<Record<string, string>> = {
 const START_UP_ENTRY = "bin/dcos-net.ts";
 const STARTUP_DIRECTORIES = new Set(["cni", "firewall", "ipam", "kernel"]);
 
+/** Every agent loads these files: the feature definitions, and the cluster with its task sources. */
+const DEFAULT_AGENT_ENTRIES = ["bin/agent-main.ts", "cluster/start.ts", "cluster/tasks/create-sources.ts"];
+/** The largest modules that only a setting or a request needs. Each would stay in the memory of every node. */
+const UNUSED_BY_DEFAULT = [
+  "cluster/dcos/dcos-cluster.ts",
+  "inventory/adapters/mesos/agent.ts",
+  "inventory/adapters/mesos/master.ts",
+  "inventory/adapters/nomad/watcher.ts",
+  "l7lb/config-backend.ts",
+  "l7lb/edge-lb/compile.ts",
+  "overlay/multicast/agent/start.ts",
+];
+
 const SCHEDULER_FILES: readonly string[] = ["lib/clock.ts", "lib/scheduling/controller.ts", "lib/scheduling/rest.ts"];
 /** These files declare and read the status file's field `isResting`. */
 const STATUS_FILE_READERS: readonly string[] = ["agent/status/status-file.ts", "agent/status/wake.ts"];
@@ -140,6 +153,7 @@ export const RULES: readonly Rule[] = [
     check: foreignImports,
   },
   { name: "plugin startup loads no Node.js or npm module", check: startUpImports },
+  { name: "a default agent loads no code of unused features", check: unusedFeatureImports },
   { name: "only kernel/system/ffi.ts imports bun:ffi", check: ffiImports },
   { name: "only kernel/packet-path/conntrack/ changes conntrack", check: checkConntrackWrites },
   { name: "no circular imports", check: circularImports },
@@ -202,24 +216,33 @@ function foreignImports(files: readonly SourceFile[]): string[] {
   });
 }
 
-/** Follows only static imports, because `import()` loads a module on demand. */
-function startUpImports(files: readonly SourceFile[]): string[] {
+/** Returns the imports that load with the entry points. `import()` and `require()` load a module only on demand. */
+function listLoadedImports(files: readonly SourceFile[], isEntry: (path: string) => boolean): [string, Import][] {
   const shipped = new Map(files.filter(isShipped).map((file) => [file.path, file]));
-  const roots = [...shipped.keys()].filter(
-    (path) => path === START_UP_ENTRY || STARTUP_DIRECTORIES.has(topDirectory(path)),
-  );
-  const broken: string[] = [];
-  const seen = new Set<string>(roots);
+  const loaded: [string, Import][] = [];
+  const seen = new Set(shipped.keys().filter(isEntry));
   for (const path of seen) {
     const file = shipped.get(path);
-    if (file === undefined) continue;
-    for (const { target, specifier, typeOnly, dynamic } of importsOf(file)) {
-      if (typeOnly || dynamic) continue;
-      if (target !== undefined) seen.add(target);
-      else if (specifier !== "bun:ffi") broken.push(`${path} imports ${specifier}`);
+    for (const each of file === undefined ? [] : importsOf(file)) {
+      if (each.typeOnly || each.dynamic) continue;
+      if (each.target !== undefined) seen.add(each.target);
+      loaded.push([path, each]);
     }
   }
-  return broken;
+  return loaded;
+}
+
+function startUpImports(files: readonly SourceFile[]): string[] {
+  const isEntry = (path: string): boolean => path === START_UP_ENTRY || STARTUP_DIRECTORIES.has(topDirectory(path));
+  return listLoadedImports(files, isEntry).flatMap(([path, { target, specifier }]) =>
+    target === undefined && specifier !== "bun:ffi" ? `${path} imports ${specifier}` : [],
+  );
+}
+
+function unusedFeatureImports(files: readonly SourceFile[]): string[] {
+  return listLoadedImports(files, (path) => DEFAULT_AGENT_ENTRIES.includes(path)).flatMap(([path, { target }]) =>
+    target !== undefined && UNUSED_BY_DEFAULT.includes(target) ? `${path} imports ${target}` : [],
+  );
 }
 
 function ffiImports(files: readonly SourceFile[]): string[] {

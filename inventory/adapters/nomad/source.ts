@@ -8,12 +8,12 @@ import type { LocalAgent } from "../agent.ts";
 import type { LocalOverlays } from "../overlays.ts";
 import { Problems } from "../problems.ts";
 import { diffTasks, isEmptyDelta, type Source, type SourceSink, type TaskMap } from "../source.ts";
-import { NomadApi, type NomadApiOptions } from "./api.ts";
+import type { NomadApiOptions } from "./api.ts";
 import type { LocalAllocations } from "./docker-task.ts";
 import { shortenAllocationId } from "./ids.ts";
 import type { Allocation } from "./responses.ts";
 import { buildTasks, lacksRecord, readRecordNames } from "./tasks.ts";
-import { AllocationWatcher } from "./watcher.ts";
+import type { AllocationWatcher } from "./watcher.ts";
 
 export interface NomadSourceOptions extends NomadApiOptions, Pick<Services, "random"> {
   readonly agent: LocalAgent;
@@ -68,6 +68,8 @@ export class NomadSource implements Source, LocalAllocations {
     const { config, clock, random, overlays, listPrevious } = this.#options;
     this.#sink = sink;
     if (config.nomad_address !== "") {
+      const { NomadApi } = require("./api.ts") as typeof import("./api.ts");
+      const { AllocationWatcher } = require("./watcher.ts") as typeof import("./watcher.ts");
       this.#unsubscribe = overlays.subscribe(() => this.#report());
       this.#cancelRecovery = clock.schedule(RECOVERY_MS, () => {
         this.#cancelRecovery = undefined;
