@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
+import type { ControllerList } from "../../agent/debug/controllers.ts";
 import { isMulticastPort } from "../../firewall/agent-ports.ts";
 import { TC_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -317,5 +318,15 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
       await retry(() => expect(lab.host(node).links().filter(isMulticastPort)).to.be.empty);
       await retry(async () => expect(await lab.shell(node, "nft list tables")).not.to.include("dcos_multicast"));
     }
+  });
+
+  it("stops its controller with the last project network", async () => {
+    const listFeatures = async (): Promise<unknown[]> => {
+      const { controllers } = JSON.parse(await lab.run(1, "debug controllers --json")) as ControllerList;
+      return controllers.map(({ feature }) => feature);
+    };
+    expect(await listFeatures()).to.include("multicast");
+    for (const name of ["shop", "blog"]) await retry(() => lab.run(1, `network rm ${name} --force`));
+    await retry(async () => expect(await listFeatures()).not.to.include("multicast"));
   });
 });

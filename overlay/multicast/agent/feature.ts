@@ -6,7 +6,7 @@ import { integer, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { removeLink } from "../../../agent/host/remove-link.ts";
 import { isMulticastPort } from "../../../firewall/agent-ports.ts";
-import { MULTICAST_TABLE } from "../model.ts";
+import { hasProjects, MULTICAST_TABLE } from "../model.ts";
 import { MULTICAST_RULES, MULTICAST_STATE } from "./rules.ts";
 
 const SETTINGS = since("0.5.0", {
@@ -26,6 +26,8 @@ export const multicastFeature: Feature = {
   since: "0.5.0",
   needs: [clusterFeature, "nftables"],
   settings: SETTINGS,
+  isInUse: ({ get }) => hasProjects(get(clusterFeature).source.current()?.cluster),
+  hasLeftovers: (context) => listResources(context).length > 0,
   start: async (context) =>
     new (await import("./start.ts")).RunningMulticast({ ...context, source: context.get(clusterFeature).source }),
   tables: [MULTICAST_TABLE, `bridge ${MULTICAST_TABLE}`],

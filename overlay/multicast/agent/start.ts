@@ -12,7 +12,7 @@ import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
-import { MULTICAST_TABLE } from "../model.ts";
+import { hasProjects, MULTICAST_TABLE } from "../model.ts";
 import { type CarriedNetwork, selectNetworks } from "../networks.ts";
 import { createPort, listStalePorts, listWantedPorts, planPeers, type WantedPort } from "../ports.ts";
 import { buildReceiverTable, buildSenderTable, LIMITED_SET } from "../tables.ts";
@@ -77,6 +77,11 @@ export class RunningMulticast implements RunningFeature {
     });
   }
 
+  /** The ports stay until an applied overlay has no project, because a starting agent may not know its cluster yet. */
+  isBusy(): boolean {
+    return this.#overlay === undefined || this.#hasProjects();
+  }
+
   reload(): void {
     this.#controller?.request();
   }
@@ -87,7 +92,7 @@ export class RunningMulticast implements RunningFeature {
   }
 
   #hasProjects(): boolean {
-    return this.#overlay?.cluster.overlays.some(({ project }) => project !== undefined) === true;
+    return hasProjects(this.#overlay?.cluster);
   }
 
   #reconcile(): void {
