@@ -7,7 +7,7 @@ import { startTimer } from "../../lib/scheduling/controller.ts";
 import type { Services } from "../../lib/services.ts";
 import type { DnsClient } from "../short-names.ts";
 import type { SandboxAccess } from "./access.ts";
-import { Sandbox, type SandboxEnvironment } from "./sandbox.ts";
+import type { Sandbox, SandboxEnvironment } from "./sandbox.ts";
 
 /**
  * Docker 20.10 creates the namespace after Join, and makes no further call before the container runs. It needs tens of
@@ -168,6 +168,8 @@ export class SandboxResolver {
           throw new Error(`network namespace ${container.path} is not visible to the agent`);
         this.#retry(container, CHECK_INTERVAL_MS);
       } else {
+        // The broker of a node without Docker containers never needs the rule builder.
+        const { Sandbox } = require("./sandbox.ts") as typeof import("./sandbox.ts");
         container.netnsId = netns.id;
         container.sandbox = new Sandbox(this.#options, netns, () => container.client);
         this.#sandboxes.set(container.sandbox.id, container.sandbox);

@@ -102,11 +102,12 @@ const ENTRIES: Readonly<Record<string, string>> = {
 const START_UP_ENTRY = "bin/dcos-net.ts";
 const STARTUP_DIRECTORIES = new Set(["cni", "firewall", "ipam", "kernel"]);
 
-/** Every agent loads these files: the feature definitions, and the cluster with its task sources. */
-const DEFAULT_AGENT_ENTRIES = ["bin/agent-main.ts", "cluster/start.ts", "cluster/tasks/create-sources.ts"];
+/** Every node loads these files: the feature definitions, the cluster with its task sources, and the DNS broker. */
+const DEFAULT_AGENT_ENTRIES = ["bin/agent-main.ts", "cluster/start.ts", "dns/agent/process/main.ts"];
 /** The largest modules that only a setting or a request needs. Each would stay in the memory of every node. */
 const UNUSED_BY_DEFAULT = [
   "cluster/dcos/dcos-cluster.ts",
+  "dns/sandbox/sandbox.ts",
   "inventory/adapters/mesos/agent.ts",
   "inventory/adapters/mesos/master.ts",
   "inventory/adapters/nomad/watcher.ts",
