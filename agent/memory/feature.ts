@@ -1,3 +1,4 @@
+import { trimCHeap } from "../../kernel/system/ffi.ts";
 import { releaseMemory } from "../../lib/host/memory-release.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -10,6 +11,10 @@ export const memoryFeature: Feature = {
   needs: [clusterFeature],
   async start(context) {
     const { view } = context.get(clusterFeature).source.facts;
-    return { stop: releaseAfterLoads(view, context.clock, releaseMemory) };
+    const release = (): void => {
+      releaseMemory();
+      trimCHeap();
+    };
+    return { stop: releaseAfterLoads(view, context.clock, release) };
   },
 };

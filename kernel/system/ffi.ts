@@ -164,6 +164,13 @@ export function exitNow(status: number): never {
   throw new Error("exit_group returned");
 }
 
+/** Returns the free pages of the C heap to the kernel. Bun has its own heap, but libnftables uses this one. */
+export function trimCHeap(): void {
+  const library = dlopen("libc.so.6", { malloc_trim: { args: ["u64"], returns: "i32" } });
+  library.symbols.malloc_trim(0);
+  library.close();
+}
+
 /** An opaque pointer to a libnftables context. */
 export type NftContext = Pointer | bigint;
 
