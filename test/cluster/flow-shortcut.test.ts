@@ -285,8 +285,8 @@ describeLab("the flow cache's shortcut", function () {
     requireRelease(this, RELEASE_WITHOUT_SHORTCUT);
     const path = dirname(await releasedExecutable(RELEASE_WITHOUT_SHORTCUT));
     const flows = await openAll();
-    const { shortcut, ...released } = lab.config(2);
-    lab.defer(() => lab.restart(2, { shortcut }));
+    const { shortcut: _, ...released } = lab.config(2);
+    lab.defer(() => lab.restart(2, { shortcut: "on" }));
     await lab.signal(2, "SIGTERM");
     lab.configure(2, released);
     await lab.start(2, `PATH=${path}`);
