@@ -1,7 +1,9 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { readStatus } from "../../agent/status/status-file.ts";
+import { SERVER_NAME } from "../../cni/names.ts";
+import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
 import { assessHealth } from "../../diagnosis/assess.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
@@ -11,6 +13,7 @@ import { readCpuNs } from "./cpu-time.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { listNodeProcesses, memoryOf } from "./single-agent.ts";
 
+const PATH = process.env["PATH"] ?? "";
 const NODES = ["n1", "n2", "n3"];
 /** Covers the start-up and most JIT compilation. */
 const WARM_UP_MS = 120_000;
@@ -21,7 +24,7 @@ interface Usage {
   readonly cpuPercent: number;
   readonly wakeUps: number;
   readonly anonymousMb: number;
-  /** Also counts the executable's pages, once, because the node's processes share them. */
+  /** Also counts the CNI server, and the executable's pages once, because the node's processes share them. */
   readonly totalMb: number;
 }
 
@@ -36,13 +39,14 @@ export const IDLE: Benchmark = {
   async run(runs) {
     const labs = { current: EXECUTABLE, control: EXECUTABLE, released: await releasedExecutable(THIRD_RELEASE) };
     const root = mkdtempSync(join(tmpdir(), "dcos-net-idle-"));
-    const env = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: root };
+    const env = { PATH, DCOS_NET_LAB_DIR: root };
+    const servers = Object.values(labs).map(startCniServer);
     try {
       for (const [name, executable] of Object.entries(labs))
         await Bun.$`${executable} lab up --nodes ${NODES.length} --lab ${name}`.env(env).quiet();
       await Bun.sleep(WARM_UP_MS);
       const [current = [], control = [], released = []] = await Promise.all(
-        Object.keys(labs).map((lab) => measure(root, lab, runs)),
+        Object.keys(labs).map((lab, index) => measure(root, lab, servers[index]?.pid ?? 0, runs)),
       );
       const compare = (name: string, unit: string, figure: keyof Usage, baseline = released) => ({
         name,
@@ -60,6 +64,7 @@ export const IDLE: Benchmark = {
         compare("Control: anonymous RSS vs. the same build", "MB", "anonymousMb", control),
       ] satisfies Measurement[];
     } finally {
+      for (const server of servers) server.kill();
       for (const [name, executable] of Object.entries(labs))
         await Bun.$`${executable} lab down --lab ${name}`.env(env).quiet().nothrow();
       rmSync(root, { recursive: true, force: true });
@@ -67,16 +72,23 @@ export const IDLE: Benchmark = {
   },
 };
 
+/** A lab's agents start no CNI server, because its socket has a fixed path. This one gets a private directory. */
+function startCniServer(executable: string): Bun.Subprocess {
+  const script = `mount -t tmpfs none /run && mkdir ${dirname(RELAY_SOCKET)} && exec -a ${SERVER_NAME} "$0"`;
+  return Bun.spawn(["unshare", "--mount", "--net", "bash", "-c", script, executable], { stdin: "pipe", env: { PATH } });
+}
+
 /** Returns one sample for each agent and run. */
-async function measure(root: string, lab: string, runs: number): Promise<Usage[]> {
+async function measure(root: string, lab: string, cniServer: number, runs: number): Promise<Usage[]> {
   const runDirs = NODES.map((node) => nodeLayout(labLayout(root, lab), node).runDir);
   const samples: Usage[] = [];
-  for (let run = 0; run < runs; run++) samples.push(...(await Promise.all(runDirs.map(measureAgent))));
+  for (let run = 0; run < runs; run++)
+    samples.push(...(await Promise.all(runDirs.map((runDir) => measureAgent(runDir, cniServer)))));
   return samples;
 }
 
 /** Throws if the agent is unhealthy, because a failing agent's resource usage would be meaningless. */
-async function measureAgent(runDir: string): Promise<Usage> {
+async function measureAgent(runDir: string, cniServer: number): Promise<Usage> {
   const pids = [...new Set(listNodeProcesses(runDir).flatMap((pid) => [pid, ...listChildren(pid)]))];
   const readCpuMs = (): number => pids.reduce((sum, pid) => sum + readCpuNs(pid) / 1e6, 0);
   const [usedMs, before] = [readCpuMs(), readWakeUps(pids)];
@@ -90,11 +102,10 @@ async function measureAgent(runDir: string): Promise<Usage> {
     cpuPercent: ((readCpuMs() - usedMs) / RUN_MS) * 100,
     wakeUps: (wakeUps * 1000) / RUN_MS,
     anonymousMb,
-    totalMb: anonymousMb + sharedMb,
+    totalMb: anonymousMb + memoryOf(cniServer, "RssAnon") / 1e6 + sharedMb,
   };
 }
 
-/** The agent's main thread starts the CNI server. */
 function listChildren(pid: number): number[] {
   return readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number);
 }
