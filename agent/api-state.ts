@@ -38,7 +38,8 @@ export function createApiState(
     statusOf: (node, overlay) => toOverlayStatus(node, findStatus(facts().statuses, node, overlay)),
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),
-    writePool: (name, document, nodes) => source().pools.write(name, document, nodes),
+    admitChange: (request) => source().definition.changes.admit(request),
+    writePool: (...change) => source().pools.write(...change),
     rpc: () => source().rpc,
     // Only this node stores its drains, so a restart would undo a change that it cannot save.
     drain(target, id) {

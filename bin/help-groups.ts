@@ -7,7 +7,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Networks:": ["network", "compose", "policy", "encryption"],
   "Services:": ["task", "dns", "vip", "l7", "pool", "certificate", "binding"],
   "Diagnosis:": ["traffic", "ping", "report", "debug"],
-  "Maintenance:": ["drain", "backup", "restore", "secret", "rollback", "cleanup"],
+  "Maintenance:": ["drain", "conflict", "backup", "restore", "secret", "rollback", "cleanup"],
   "Mesos and DC/OS:": ["migrate", "mesos-dns"],
 };
 const OTHER_HEADING = "Other commands:";

@@ -60,6 +60,7 @@ export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings, 
   readonly advertise_address: string;
   readonly gossip_address: string;
   readonly gossip_port: number;
+  readonly change_majority: "warn" | "required";
   readonly overlay_network_file: string;
   readonly overlay_subnets: "by-role" | "yes" | "no";
   readonly overlay_store: string;

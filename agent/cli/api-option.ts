@@ -1,6 +1,8 @@
 import type { Command } from "commander";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { formatCount } from "../../lib/text/count.ts";
 import type { App } from "../feature.ts";
 import { type ApiAddress, requestAllPages, requestApi } from "../http/client.ts";
 import { isUnknownPath } from "../http/error-cause.ts";
@@ -28,17 +30,35 @@ export function withApi(command: Command): Command {
     .option("--json", "print JSON");
 }
 
-/** Sends a request to the selected agent; see {@link requestApi}. A request rejected as invalid is a usage error. */
-export function queryAgent(
+/** Completes the description of a `--force` option that has further effects. */
+export const WITHOUT_MAJORITY = "or if this node reaches no majority";
+
+export function withForce(command: Command): Command {
+  return command.option("--force", "make the change even if this node reaches no majority");
+}
+
+/**
+ * Sends a request to the selected agent; see {@link requestApi}. A request rejected as invalid is a usage error. If the
+ * request has changed the cluster, reports how many nodes have stored the change.
+ */
+export async function queryAgent(
   app: App,
   options: ApiOptions,
   path: string,
   body?: object,
   timeoutMs?: number,
 ): Promise<unknown> {
-  return requestApi(resolveApiAddress(app, options), path, body, timeoutMs).catch((error: unknown) => {
+  const answer = await requestApi(resolveApiAddress(app, options), path, body, timeoutMs).catch((error: unknown) => {
     throw toCliError(error);
   });
+  const receipt = body && (answer as { readonly receipt?: Receipt } | null)?.receipt;
+  if (receipt !== undefined && (options.json !== true || !receipt.hasMajority)) app.out.note(formatReceipt(receipt));
+  return answer;
+}
+
+function formatReceipt({ storedOn, nodes, hasMajority }: Receipt): string {
+  const count = `stored on ${storedOn.length} of ${formatCount(nodes, "node")}`;
+  return hasMajority ? count : `warning: ${count}; the change is lost if these fail, and a later change elsewhere wins`;
 }
 
 /** Fetches a paginated list from the selected agent; see {@link requestAllPages}. */

@@ -96,6 +96,10 @@ export const CLUSTER_SETTINGS = {
     }),
   }),
   ...since("0.5.0", {
+    change_majority: choice(["warn", "required"], "warn", {
+      doc: "Whether this node refuses an operator's change while it reaches no majority of the nodes.",
+      reload: "live",
+    }),
     join_defaults: listOf(
       "entries such as docker=on",
       /^\w+=[!-~]*$/,

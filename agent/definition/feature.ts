@@ -1,18 +1,22 @@
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 import { DEFINITION_RULES, type DefinitionObservations } from "../health/rules/definition.ts";
+import { acceptConflict, listConflictEntries } from "./conflicts.ts";
 import { DEFINITION_METRICS } from "./metrics.ts";
-import { backupRoutes } from "./routes.ts";
-import { BACKUP_STATE, DEFINITION_STATE } from "./state.ts";
+import { definitionRoutes } from "./routes.ts";
+import { BACKUP_STATE, CONFLICTS_STATE, DEFINITION_STATE } from "./state.ts";
 
 const FINDINGS: FeatureFindings<DefinitionObservations> = {
   rules: DEFINITION_RULES,
-  observe: (state) => ({ definition: DEFINITION_STATE.read(state) ?? {} }),
+  observe: (state) => ({
+    definition: DEFINITION_STATE.read(state) ?? {},
+    conflicts: CONFLICTS_STATE.read(state)?.list() ?? [],
+  }),
 };
 
 /**
- * Provides findings, metrics, backup and restore for the cluster definition. The cluster feature stores and replicates
- * the definition.
+ * Provides findings, metrics, conflicts, backup and restore for the cluster definition. The cluster feature stores and
+ * replicates the definition.
  */
 export const definitionFeature: Feature = {
   name: "definition",
@@ -23,6 +27,10 @@ export const definitionFeature: Feature = {
     return {
       state: {
         ...DEFINITION_STATE.provide(() => source.definition.report()),
+        ...CONFLICTS_STATE.provide(() => ({
+          list: () => listConflictEntries(source),
+          accept: (body) => acceptConflict(source, body),
+        })),
         ...BACKUP_STATE.provide(() => ({
           backUp: async (hasWriteAccess) =>
             (await import("./backups.ts")).exportBackup(source, context, hasWriteAccess),
@@ -31,8 +39,9 @@ export const definitionFeature: Feature = {
       },
     };
   },
-  routes: backupRoutes,
+  routes: definitionRoutes,
   metrics: DEFINITION_METRICS,
   findings: FINDINGS,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+  commands: () => require("./commands.ts") as typeof import("./commands.ts"),
 };

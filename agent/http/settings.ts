@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { SettingsObservation } from "../health/rules/settings.ts";
 import { StateSlot } from "./state-slot.ts";
@@ -25,6 +26,8 @@ export interface SettingChange {
   readonly restartOn: readonly string[];
   /** Names of the nodes that did not respond. They receive the value when they reconnect. */
   readonly pendingOn: readonly string[];
+  /** Absent after a dry run. */
+  readonly receipt?: Receipt;
 }
 
 export interface SettingsState {

@@ -1,5 +1,7 @@
 import type { MasterControl } from "../../cluster/allocation/operations.ts";
 import type { StatusOf } from "../../cluster/allocation/state-json.ts";
+import type { OperatorChanges } from "../../cluster/definition/changes/changes.ts";
+import type { PoolDocuments } from "../../cluster/definition/pool-documents.ts";
 import type { Rpc } from "../../cluster/rpc/rpc.ts";
 import type { ClusterSource, OwnNode } from "../../cluster/source.ts";
 import type { SourceReport } from "../../cluster/tasks/sources.ts";
@@ -40,7 +42,8 @@ export interface ApiState extends Pick<ClusterSource, "members" | "master" | "go
    * Stores a JSON pool definition with the IDs of its selected nodes, or deletes the pool if `document` is undefined.
    * Rejects with a NetError.
    */
-  readonly writePool: (name: string, document: string | undefined, nodes?: readonly string[]) => Promise<void>;
+  readonly writePool: PoolDocuments["write"];
+  readonly admitChange: OperatorChanges["admit"];
   /** Drains a node or task and returns the published fact. Throws a NetError `invalid`. */
   readonly drain: (target: DrainFact["body"]["target"], id: string) => DrainFact;
   /** Cancels a drain that this node created. */

@@ -6,6 +6,7 @@ import {
   requireNoUnattendedHosts,
   requireSynced,
 } from "../../cluster/change-support.ts";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
 import { NetError } from "../../lib/error.ts";
@@ -39,6 +40,7 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   const check = await loadSettingCheck(context.features, key);
   const next = { ...readConfigFromEnv(schema, {}), [key]: value };
   requireChangeable(context, check, tried);
+  if (!dryRun) await definition.changes.admit({ tried, force });
   check.validate?.(source, next, tried);
   const checks = [...(await queryLiveNodes(source, CHECK_SETTING, { key, value }))];
   const problems = [
@@ -53,15 +55,15 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   if (!force && check.breaksTunnel && readStored() !== value)
     await requireNoUnattendedHosts(source, tried, "start these agents, or pass --force");
   const before = readStored();
-  let reached = new Set(checks.map(([id]) => id));
+  let receipt: Receipt | undefined;
   if (!dryRun) {
     // Without a record, each node would fall back to its own file, and the nodes could disagree.
     if (action === "set" || scope === "cluster") definition.put(settingKind, key, { value });
     else definition.delete(settingKind, key);
     log.info("cluster-wide setting changed", { key, value, by: `config ${action}` });
-    reached = new Set((await definition.replicate()).stored);
-    requireStillSet(readStored(), value, tried);
+    receipt = await definition.changes.commit({ tried, force }, "setting", [key]);
   }
+  const reached = new Set(receipt?.storedOn ?? checks.map(([id]) => id));
   const names = (ids: readonly string[]) => ids.map((id) => nodeName(source, id)).sort();
   const nodesWith = (wanted: string) => names(checks.flatMap(([id, { effect }]) => (effect === wanted ? id : [])));
   const pendingOn = names([...source.facts.view.snapshot().nodes.keys()].filter((id) => !reached.has(id)));
@@ -73,6 +75,7 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
     overriddenOn: nodesWith("overridden"),
     restartOn: nodesWith("restart"),
     pendingOn,
+    ...(receipt && { receipt }),
   };
 }
 
@@ -104,11 +107,4 @@ function requireAllChecked(source: ChangeSource, checked: ReadonlySet<string>, t
   const said = `these live nodes did not check the value: ${formatList(names.sort(), MAX_PROBLEMS_SHOWN)}`;
   const remedy = "run `dcos-net status` on these nodes and try again, or pass --force";
   throw new NetError("unavailable", { tried, said, remedy });
-}
-
-/** Replication also fetches records, so a concurrent write on another node may have replaced the value. */
-function requireStillSet(stored: SettingValue, value: SettingValue, tried: string): void {
-  if (stored === value) return;
-  const reason = `a concurrent change set the value to ${JSON.stringify(stored)}`;
-  throw new NetError("conflict", { tried, said: reason, remedy: "run the command again to replace that value" });
 }

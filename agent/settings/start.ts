@@ -117,6 +117,7 @@ export class SharedSettings implements RunningFeature {
       // differed from the cluster's value, the cluster keeps its value.
       if (entry.value !== null || entry.previous === entry.replaces) {
         source.definition.put(settingKind, key, { value });
+        source.definition.changes.record("setting", [key]);
         log.info("cluster-wide setting changed", { key, value, by: "the leader's configuration" });
       }
       if (entry.value === null) edits.forget(key);

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
+import { queryAgent, WITHOUT_MAJORITY, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
 import { listClusterKeys, requireClusterKey } from "../../agent/config/scope.ts";
@@ -23,7 +23,10 @@ function withChangeOptions(command: Command): Command {
   return withApi(command)
     .argument("<key>", listClusterKeys(SCHEMA).join(", "), parseKey)
     .option("--dry-run", "check the value on all nodes without applying it")
-    .option("--force", "apply the value even if a node reports a conflict, cannot check it or would be disconnected");
+    .option(
+      "--force",
+      `apply the value even if a node reports a conflict, cannot check it or would be disconnected, ${WITHOUT_MAJORITY}`,
+    );
 }
 
 async function change(app: App, request: object, options: WriteOptions): Promise<void> {

@@ -10,6 +10,7 @@ const SWITCH = /^(?:on|off)$/;
  * to overwrite, or a server to which the host would send its Mesos or Nomad credentials.
  */
 const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
+  ["change_majority", /^required$/],
   ["docker", SWITCH],
   ["docker_tasks", SWITCH],
   ["lan_access", /^closed$/],

@@ -12,6 +12,7 @@ export interface Preset {
 }
 
 const COMMON = {
+  change_majority: "required",
   docker: "on",
   docker_tasks: "on",
   dns_reverse_name: "instance",

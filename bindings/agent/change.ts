@@ -17,9 +17,10 @@ const MAX_BINDINGS = 4096;
 const EXAMPLE = '{"action": "add" or "remove", "target": "shop.example.com", "frameworks": ["sales"]}';
 
 const target = v.pipe(v.string(), v.maxLength(LIMIT.text));
+const force = v.optional(v.boolean(), false);
 const bindingRequest = v.variant("action", [
-  strictObject({ action: v.literal("add"), target, frameworks: frameworkNames }),
-  strictObject({ action: v.literal("remove"), target, frameworks: v.optional(frameworkNames) }),
+  strictObject({ action: v.literal("add"), target, frameworks: frameworkNames, force }),
+  strictObject({ action: v.literal("remove"), target, frameworks: v.optional(frameworkNames), force }),
 ]);
 type BindingRequest = v.InferOutput<typeof bindingRequest>;
 
@@ -30,12 +31,12 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
   const key = parseBindingTarget(request.target);
   const tried = `${request.action} the binding of ${key}`;
   requireSynced(source, tried);
+  await definition.changes.admit({ tried, force: request.force });
   if (request.action === "add") {
     rejectReserved(source, key, tried);
     rejectFrameworkList(source, request.frameworks, tried);
   }
-  const read = (): readonly string[] => definition.get(bindingKind, key)?.frameworks ?? [];
-  const before = read();
+  const before = definition.get(bindingKind, key)?.frameworks ?? [];
   const frameworks = applyRequest(before, request, tried);
   if (before.length === 0 && definition.list(bindingKind).size >= MAX_BINDINGS) {
     const remedy = "remove unused bindings, or combine them into subnets and wildcards";
@@ -44,18 +45,15 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
   if (frameworks.length === 0) definition.delete(bindingKind, key);
   else definition.put(bindingKind, key, { frameworks });
   log.info("binding changed", { target: key, frameworks });
-  const stored = new Set((await definition.replicate()).stored);
-  if (!Bun.deepEquals(read(), frameworks)) {
-    const remedy = "check `dcos-net binding ls`, then run the command again";
-    throw new NetError("conflict", { tried, said: "a concurrent change replaced the binding", remedy });
-  }
+  const receipt = await definition.changes.commit({ tried, force: request.force }, "binding", [key]);
+  const stored = new Set(receipt.storedOn);
   const { nodes } = source.facts.view.snapshot();
   // Every release that enforces bindings also publishes its reserved addresses.
   const isOlder = (id: string): boolean => nodes.get(id)?.fact.body.reserved === undefined;
   const listNames = (test: (id: string) => boolean): string[] =>
     [...nodes.keys()].flatMap((id) => (id !== source.self.id && test(id) ? nodeName(source, id) : [])).sort();
   const pendingOn = listNames((id) => !stored.has(id) && !isOlder(id));
-  return { target: key, frameworks, before, pendingOn, unsupportedOn: listNames(isOlder) };
+  return { target: key, frameworks, before, pendingOn, unsupportedOn: listNames(isOlder), receipt };
 }
 
 /** Rejects an address that no label can use, because its binding would have no effect. */

@@ -1,4 +1,5 @@
 import { StateSlot } from "../../agent/http/state-slot.ts";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import type { Binding } from "../../lib/net/bindings.ts";
 
 /** The response of `POST /v1/bindings`. */
@@ -9,6 +10,7 @@ export interface BindingChange extends Binding {
   readonly pendingOn: readonly string[];
   /** Names of the nodes that run an older release, which ignores bindings. */
   readonly unsupportedOn: readonly string[];
+  readonly receipt: Receipt;
 }
 
 export interface BindingsState {

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgent, type WriteOptions, withApi, withForce } from "../../agent/cli/api-option.ts";
 import { show, table } from "../../agent/cli/output.ts";
 import type { App, Examples } from "../../agent/feature.ts";
 import { type Binding, describeBinding } from "../../lib/net/bindings.ts";
@@ -25,18 +25,18 @@ Bindings apply to the whole cluster, and the most specific binding decides. The 
 frameworks are refused, and \`dcos-net status\` reports them. To bind a named virtual IP, use its
 DNS name, such as db.shop.l4lb.thisdcos.directory.`,
     );
-  withApi(binding.command("add"))
+  withForce(withApi(binding.command("add")))
     .description("allow these frameworks to use an address range or hostname, and refuse all unlisted frameworks")
     .argument("<target>", TARGET)
     .argument("<framework...>", "exact framework names")
-    .action((target: string, frameworks: string[], options: ApiOptions) =>
+    .action((target: string, frameworks: string[], options: WriteOptions) =>
       change(app, { action: "add", target, frameworks }, options),
     );
-  withApi(binding.command("rm"))
+  withForce(withApi(binding.command("rm")))
     .description("remove a binding, or some of its frameworks")
     .argument("<target>", TARGET)
     .argument("[framework...]", "the frameworks to remove (default: all)")
-    .action((target: string, frameworks: string[], options: ApiOptions) =>
+    .action((target: string, frameworks: string[], options: WriteOptions) =>
       change(app, { action: "remove", target, ...(frameworks.length > 0 && { frameworks }) }, options),
     );
   withApi(binding.command("ls"))
@@ -44,8 +44,11 @@ DNS name, such as db.shop.l4lb.thisdcos.directory.`,
     .action((options: ApiOptions) => list(app, options));
 }
 
-async function change(app: App, request: object, options: ApiOptions): Promise<void> {
-  const result = (await queryAgent(app, options, "/v1/bindings", request)) as BindingChange;
+async function change(app: App, request: object, options: WriteOptions): Promise<void> {
+  const result = (await queryAgent(app, options, "/v1/bindings", {
+    ...request,
+    force: options.force,
+  })) as BindingChange;
   show(app.out, options.json === true, result, ({ target, frameworks, pendingOn, unsupportedOn }) => [
     frameworks.length === 0 ? `${target} is no longer bound` : describeBinding({ target, frameworks }),
     ...(pendingOn.length === 0 ? [] : [`these nodes apply the change when they reconnect: ${pendingOn.join(", ")}`]),

@@ -4,6 +4,7 @@ import { adopt } from "../allocation/adopt.ts";
 import { buildRegistry, createDraft } from "../allocation/registry.ts";
 import { allocationsFromView } from "../allocation/remembered.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
+import { changeKind } from "../definition/kinds/change.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { appointmentKind, roleKind } from "../definition/kinds/leadership.ts";
@@ -21,9 +22,10 @@ import type { ClusterBackup } from "./format.ts";
 /**
  * Record kinds that are left out of a backup's `definition` section. Allocations have their own section. The other
  * listed kinds describe running hosts, and would make a rebuilt cluster wait for masters and keys that no longer exist.
+ * The history of changes would make it report conflicts with itself.
  */
 const OMITTED_KINDS: ReadonlySet<string> = new Set(
-  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind].map(({ name }) => name),
+  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, changeKind].map(({ name }) => name),
 );
 
 /**

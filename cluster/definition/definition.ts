@@ -3,6 +3,7 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { validate, validateJson } from "../../lib/formats/schema.ts";
 import type { Log } from "../../lib/log.ts";
 import { Subscribers } from "../../lib/scheduling/subscribers.ts";
+import { OperatorChanges } from "./changes/changes.ts";
 import {
   compareRanks,
   type DefinitionRecord,
@@ -45,6 +46,10 @@ export interface Replication {
   /** Called with new records. `sender` is the peer that supplied them, or undefined for a local write. */
   spread(entries: readonly EncodedRecord[], sender: string | undefined): void;
   syncAll(): Promise<ReplicationResult>;
+  /** Exchanges records with peers until enough nodes are reached. Returns their IDs, which include this node's. */
+  consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>>;
+  /** A separated peer is behind another NAT router, and receives records only through other nodes. */
+  listLivePeers(): { readonly direct: readonly string[]; readonly separated: readonly string[] };
   /** Returns the live peers with which exchanges keep failing. */
   failingPeers(): ReplicationResult["failed"];
   readonly exchanges: { readonly succeeded: number; readonly failed: number };
@@ -66,6 +71,8 @@ export interface DefinitionReport {
 export interface DefinitionOptions extends StorageOptions {
   /** This node's ID. */
   readonly self: string;
+  /** Returns true if an operator's change needs a majority of the nodes. */
+  readonly needsMajority?: () => boolean;
 }
 
 /**
@@ -75,6 +82,7 @@ export interface DefinitionOptions extends StorageOptions {
 export class ClusterDefinition implements DefinitionReader {
   readonly self: string;
   readonly storage: DefinitionStorage;
+  readonly changes: OperatorChanges;
   readonly #records: RecordSet;
   readonly #log: Log;
   /** A record reaches every node, so an uncaught exception could degrade every agent in the cluster. */
@@ -92,6 +100,7 @@ export class ClusterDefinition implements DefinitionReader {
     this.storage = new DefinitionStorage(options);
     this.#records = this.storage.records;
     this.#log = options.log;
+    this.changes = new OperatorChanges(this, options.clock, options.needsMajority ?? (() => false));
   }
 
   get syncState(): SyncState {
@@ -176,6 +185,14 @@ export class ClusterDefinition implements DefinitionReader {
     if (peers.stored.length > 0) return { ...peers, failed: [{ node: this.self, problem }, ...peers.failed] };
     const remedy = "the change is in effect, but will be lost if the agent restarts before the file can be written";
     throw new NetError("io", { tried: "store the cluster definition", said: problem, remedy });
+  }
+
+  async consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>> {
+    return (await this.#replication?.consult(isEnough)) ?? new Set([this.self]);
+  }
+
+  listLivePeers(): ReturnType<Replication["listLivePeers"]> {
+    return this.#replication?.listLivePeers() ?? { direct: [], separated: [] };
   }
 
   report(): DefinitionReport {

@@ -1,4 +1,4 @@
-import { gunzipSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 import * as v from "valibot";
 import { MAX_POLICY_BYTES, POLICY_NAME, policyKind, type StoredPolicies } from "./kinds/policy.ts";
 import type { DefinitionReader } from "./record-set.ts";
@@ -34,6 +34,11 @@ export function readPolicyDocuments(definition: DefinitionReader): Map<string, s
   return new Map(
     [...mergeEntries(entries)].flatMap(([name, { document }]) => (document === undefined ? [] : [[name, document]])),
   );
+}
+
+/** Converts a JSON array of entries to the form that a record has. */
+export function encodeEntries(json: string): string {
+  return gzipSync(json).toString("base64");
 }
 
 /** If a record becomes unreadable, its previous entries stay in effect, because losing them would open tasks. */

@@ -3,6 +3,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import type { NodeFacts } from "../view/node-facts.ts";
+import type { Receipt } from "./changes/changes.ts";
 import type { ClusterDefinition } from "./definition.ts";
 import { poolKind, type StoredPool } from "./kinds/pool.ts";
 import { anonymousRecord, type DefinitionRecord } from "./record.ts";
@@ -51,18 +52,24 @@ export class PoolDocuments {
   }
 
   /**
-   * Writes a definition, or deletes the pool if `document` is undefined. Resolves once at least one node has stored the
-   * change. Rejects with a NetError `invalid` if the definition cannot be published.
+   * Writes a definition, or deletes the pool if `document` is undefined. Resolves once the reachable nodes have stored
+   * the change. Rejects with a NetError `invalid` if the definition cannot be published.
    */
-  async write(name: string, document: string | undefined, nodes?: readonly string[]): Promise<void> {
+  async write(
+    name: string,
+    document: string | undefined,
+    nodes?: readonly string[],
+    force?: boolean,
+  ): Promise<Receipt> {
     const { definition, facts, now } = this.#options;
-    definition.requireWritable(`${document === undefined ? "delete" : "store"} pool ${name}`);
+    const gate = { tried: `${document === undefined ? "delete" : "store"} pool ${name}`, force };
+    definition.requireWritable(gate.tried);
     const at = Math.max(now(), (this.latest().get(name)?.at ?? 0) + 1);
     const pool = { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) };
     // Publish the fact before storing the record, because facts have the stricter size limit.
     facts.publisher.publish("pool", { name, ...pool });
     definition.put(poolKind, name, pool);
-    await definition.flush().catch(() => definition.replicate());
+    return definition.changes.commit(gate, "pool", [name]);
   }
 
   stop(): void {

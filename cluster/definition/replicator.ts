@@ -30,6 +30,7 @@ const STORED_COPY_WAIT_MS = 15_000;
 const REPORT_AFTER_MS = 30_000;
 const MAX_PARALLEL_EXCHANGES = 16;
 const SYNC_ALL_LIMIT_MS = 20_000;
+const CONSULT_LIMIT_MS = 8000;
 
 export interface ReplicatorOptions extends Pick<Services, "log" | "clock" | "random"> {
   readonly definition: ClusterDefinition;
@@ -81,26 +82,35 @@ export class Replicator implements Replication {
   }
 
   async syncAll(): Promise<ReplicationResult> {
-    const { clock } = this.#options;
     this.#refreshPeers();
     const { live, unidentified, unreachable, unsupported } = this.#peers;
-    const deadline = clock.monotonic() + SYNC_ALL_LIMIT_MS;
-    const recent = [...this.#recent.keys()];
     const stored: string[] = [];
     const failed: { node: string; problem: string }[] = [];
-    const queue = live.keys();
-    const work = async (): Promise<void> => {
-      for (const peer of queue) {
-        const isLate = this.#isStopped || clock.monotonic() > deadline;
-        const problem = isLate
-          ? "the node was not contacted in time"
-          : await this.#exchange({ peer, recent, flush: true });
-        if (problem === undefined) stored.push(peer);
-        else failed.push({ node: peer, problem });
-      }
-    };
-    await Promise.all(Array.from({ length: MAX_PARALLEL_EXCHANGES }, work));
+    await this.#exchangeWith(live.keys(), { flush: true, limitMs: SYNC_ALL_LIMIT_MS }, (node, problem) => {
+      if (problem === undefined) stored.push(node);
+      else failed.push({ node, problem });
+    });
     return { stored: stored.sort(), failed, unreachable: [...unreachable, ...unidentified], unsupported };
+  }
+
+  async consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>> {
+    const { direct, separated } = this.listLivePeers();
+    const reached = new Set([this.#options.definition.self, ...separated]);
+    if (isEnough(reached)) return reached;
+    const enough = Promise.withResolvers<void>();
+    const peers = direct.values().filter(() => !isEnough(reached));
+    const all = this.#exchangeWith(peers, { flush: false, limitMs: CONSULT_LIMIT_MS }, (node, problem) => {
+      if (problem === undefined && isEnough(reached.add(node))) enough.resolve();
+    });
+    // A peer that has just failed must not delay the change.
+    await Promise.race([enough.promise, all]);
+    return reached;
+  }
+
+  listLivePeers(): ReturnType<Replication["listLivePeers"]> {
+    this.#refreshPeers();
+    const place = (peer: string) => (this.#options.nat?.isSeparated(peer) ? "separated" : "direct");
+    return { direct: [], separated: [], ...Object.groupBy(this.#peers.live.keys(), place) };
   }
 
   failingPeers(): ReplicationResult["failed"] {
@@ -210,6 +220,23 @@ export class Replicator implements Replication {
     if (this.#options.definition.syncState === "synced") return [...retried, ...this.#sample(live, 1)];
     const unconsulted = live.filter((peer) => !this.#consulted.has(peer));
     return [...retried, ...this.#sample(unconsulted, this.#fanout())];
+  }
+
+  async #exchangeWith(
+    peers: IteratorObject<string>,
+    { flush, limitMs }: { readonly flush: boolean; readonly limitMs: number },
+    onResult: (peer: string, problem: string | undefined) => void,
+  ): Promise<void> {
+    const { clock } = this.#options;
+    const deadline = clock.monotonic() + limitMs;
+    const recent = [...this.#recent.keys()];
+    const work = async (): Promise<void> => {
+      for (const peer of peers) {
+        const isLate = this.#isStopped || clock.monotonic() > deadline;
+        onResult(peer, isLate ? "the node was not contacted in time" : await this.#exchange({ peer, recent, flush }));
+      }
+    };
+    await Promise.all(Array.from({ length: MAX_PARALLEL_EXCHANGES }, work));
   }
 
   /** Runs one exchange and records the outcome. Returns the problem, if any. */

@@ -69,6 +69,12 @@ paths:
     get: { operationId: backup, tags: [Nodes and masters], summary: Export a backup,
       description: "Fails until this node has the complete cluster definition. Requires write access if a pool has raw configuration.",
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/conflicts:
+    get: { operationId: conflicts, tags: [Nodes and masters], summary: List the changes that a concurrent change has overridden,
+      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `type`, a `name`, the `value` in effect, and the `discarded` changes with `node`, `at` and `value`. A value is JSON text, or null for a removal." }, default: { $ref: "#/components/responses/Error" } } }
+    post: { operationId: acceptConflict, tags: [Nodes and masters], summary: Keep the value in effect and end its conflict,
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [type, name], properties: { type: { type: string }, name: { type: string }, force: { type: boolean } } } } } },
+      responses: { "200": { $ref: "#/components/responses/Object", description: "The `receipt`, as for every operator's change: the IDs of the nodes that it is `storedOn`, the number of `nodes`, and `hasMajority`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/restore:
     post: { operationId: restore, tags: [Nodes and masters], summary: Restore a staged backup,
       description: "Reads the file `restore-ID.json` in state_dir, where `id` is a UUID.",
@@ -103,7 +109,7 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "The cluster's `mode` and `port`, and this node's `appliedMode`, `implementation` and any `problem`. Each of `nodes` has `id`, `name`, `alive`, `self`, `mode`, `implementation`, `publicKey`, `nat` (with `publicAddress`, `address` and a `path` of direct, public, masqueraded or separated), any `obstacle` to the mode required (waiting may suffice unless `isLasting`), and `tunnel` (`state` encrypted, plaintext or cut-off, `lastHandshake`, `reason`, `cause`, `remedy`). Unless the mode is off, `unencrypted` lists up to 1,000 `services` and `addresses` outside the tunnel, with `serviceCount`, `addressCount` and `usesHostPorts`." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: setEncryption, tags: [Secrets and encryption], summary: Set the encryption mode,
       description: "Does not wait for the nodes. `required` returns 409 until the mode is `preferred` and no node has an `obstacle`.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 } } } } } },
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: As in GET /v1/encryption. }, default: { $ref: "#/components/responses/Error" } } }
   /v1/encryption/rotate:
     post: { operationId: rotateTunnelKey, tags: [Secrets and encryption], summary: Replace a node's WireGuard key,
@@ -247,7 +253,7 @@ paths:
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `target` (a subnet, hostname or wildcard) and its `frameworks`." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: changeBinding, tags: [Virtual IPs], summary: Add or remove a binding,
       description: "`target` is a subnet, hostname or wildcard. `remove` without `frameworks` removes the whole binding.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } } } } } } },
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: "`target`, `frameworks`, the frameworks `before` the change, and the nodes that did not respond (`pendingOn`) or lack the feature (`unsupportedOn`)." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
@@ -307,7 +313,7 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`policies`, each with its `document` and the number of attachments that it has `selected`, and the fields of GET /v1/policy/nodes." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: changePolicies, tags: [Network policies], summary: Apply and remove network policies,
       description: "The change is atomic, and does not wait for enforcement. `prune` removes every policy that is not in `apply`. A failed test returns 409, except with `dryRun`. Send label values as strings, because JSON parsers read 1.10 as 1.1.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, properties: { apply: { type: array, maxItems: 2000, items: { type: object } }, remove: { type: array, maxItems: 2000, items: { type: string } }, prune: { type: boolean }, dryRun: { type: boolean } } } } } },
+      requestBody: { required: true, content: { application/json: { schema: { type: object, properties: { apply: { type: array, maxItems: 2000, items: { type: object } }, remove: { type: array, maxItems: 2000, items: { type: string } }, prune: { type: boolean }, dryRun: { type: boolean }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: "`dryRun`, `revision`, `changes` (with `name`, `diff` and the `action` create, update, remove or none), and the fields of GET /v1/policy/tests." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policy/nodes:
     get: { operationId: policyNodes, tags: [Network policies], summary: Show which nodes enforce the policies,

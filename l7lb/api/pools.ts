@@ -2,6 +2,7 @@ import * as v from "valibot";
 import { validateBody } from "../../agent/http/body.ts";
 import type { Caller } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { hasHiddenText, hideRawText } from "../../facts/pool-raw-text.ts";
 import { NetError } from "../../lib/error.ts";
 import { jsonObject, strictObject } from "../../lib/formats/schema.ts";
@@ -52,9 +53,11 @@ export interface WrittenPool extends DocumentDifference {
   readonly warnings: readonly string[];
   /** Remarks that need no action. */
   readonly notes: readonly string[];
+  /** Absent after a dry run. */
+  readonly receipt?: Receipt;
 }
 
-export type WriteState = PlanState & Pick<ApiState, "writePool" | "config">;
+export type WriteState = PlanState & Pick<ApiState, "admitChange" | "writePool" | "config">;
 
 /** Clients in other languages send these values for a flag that is not set. */
 const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
@@ -79,7 +82,7 @@ const force = v.optional(
 const poolRequest = v.variant("action", [
   strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: optionalFlag, force }),
   strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: optionalFlag, force }),
-  strictObject({ action: v.literal("delete"), name: v.string(), dryRun: optionalFlag }),
+  strictObject({ action: v.literal("delete"), name: v.string(), dryRun: optionalFlag, force }),
 ]);
 const EXAMPLE = '{"action": "create" or "update", "pool": {...}} or {"action": "delete", "name": "..."}';
 const FIELD_REMEDY = "correct the field; see docs/reference/pool-format.md";
@@ -91,13 +94,14 @@ const PLACEMENT_REMEDY = "correct the field; see docs/mesos/load-balancers.md#pl
  */
 export async function writePool(state: WriteState, body: unknown, allowsConflicts = false): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
-  const { action, dryRun } = request;
+  const { action, dryRun, force: isForced } = request;
+  if (!dryRun) await state.admitChange({ tried: `${action} the pool`, force: isForced });
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   if (request.action === "delete") {
     const name = wrapShapeErrors("delete a pool", "see `dcos-net pool list`", () => poolName(request.name, "name"));
     const difference = diffDocuments(readPrevious(state, action, name), undefined);
-    if (!dryRun) await state.writePool(name, undefined);
-    return { name, did, ...difference, nodes: [], warnings: [], notes: [] };
+    const receipt = dryRun ? undefined : await state.writePool(name, undefined, undefined, isForced);
+    return { name, did, ...difference, nodes: [], warnings: [], notes: [], ...(receipt && { receipt }) };
   }
   const { document, warnings, notes } = review(state, request.pool);
   const { name } = document;
@@ -107,10 +111,10 @@ export async function writePool(state: WriteState, body: unknown, allowsConflict
   const difference = diffDocuments(readPrevious(state, action, name), document);
   const text = serializePool(request.pool);
   const plan = wrapShapeErrors(tried, PLACEMENT_REMEDY, () => planPool(state, name, text));
-  if (!request.force && !allowsConflicts) rejectConflicts(tried, plan);
-  if (!dryRun) await state.writePool(name, text, plan.selected);
+  if (!isForced && !allowsConflicts) rejectConflicts(tried, plan);
+  const receipt = dryRun ? undefined : await state.writePool(name, text, plan.selected, isForced);
   const allWarnings = [...warnings, ...plan.conflicts, ...plan.warnings];
-  return { name, did, ...difference, nodes: plan.nodes, warnings: allWarnings, notes };
+  return { name, did, ...difference, nodes: plan.nodes, warnings: allWarnings, notes, ...(receipt && { receipt }) };
 }
 
 export function poolNotFoundError(tried: string): NetError {

@@ -1,5 +1,12 @@
 import type { Command } from "commander";
-import { type ApiOptions, queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
+import {
+  type ApiOptions,
+  queryAgent,
+  WITHOUT_MAJORITY,
+  type WriteOptions,
+  withApi,
+  withForce,
+} from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
@@ -25,7 +32,7 @@ export function addPoolWrites(pool: Command, app: App): void {
       .description(`${description}; exits 1 if a node cannot apply the definition`)
       .argument("<file>", FILE_HELP)
       .option("--dry-run", "preview the changes and show which require a reload")
-      .option("--force", "store the definition even if another pool uses one of its ports")
+      .option("--force", `store the definition even if another pool uses one of its ports, ${WITHOUT_MAJORITY}`)
       .action((file: string, options: WriteOptions) => {
         const requests = readDefinitions(file).map((definition) => ({ action, pool: definition }));
         return write(app, options, requests);
@@ -37,7 +44,7 @@ export function addPoolWrites(pool: Command, app: App): void {
     .description("compare a definition with the current pool")
     .argument("<file>", FILE_HELP)
     .action((file: string, options: ApiOptions) => diff(app, options, readDefinitions(file)));
-  withApi(pool.command("delete"))
+  withForce(withApi(pool.command("delete")))
     .description("delete a pool and stop its processes")
     .argument("<name>")
     .option("--dry-run", "preview the changes")

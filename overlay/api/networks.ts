@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { MAX_STATIC_ADDRESSES } from "../../cluster/networks/flat.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { NetworkObservation } from "../agent/networks/rules.ts";
@@ -101,6 +102,8 @@ export interface NetworkResult {
   readonly unsupportedOn?: readonly string[];
   /** Set in the result of an `ensure` request. False if the network already existed. */
   readonly created?: boolean;
+  /** Absent after a dry run, an `ensure` request, or if the leader runs an older release. */
+  readonly receipt?: Receipt;
 }
 
 export interface NetworksState {

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgent, WITHOUT_MAJORITY, withApi } from "../../agent/cli/api-option.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
@@ -67,7 +67,7 @@ export function addNetwork(program: Command, app: App): void {
   withApi(network.command("rm"))
     .description("remove a network from all nodes; fails if containers are attached")
     .argument("<name>", "network name")
-    .option("--force", "remove a project's network even if nodes still have its Docker network")
+    .option("--force", `remove a project's network even if nodes still have its Docker network, ${WITHOUT_MAJORITY}`)
     .option("--dry-run", "check the removal without applying it")
     .action((name: string, options: ChangeOptions) => change(app, "delete", name, options));
 }
@@ -129,7 +129,7 @@ function withSpecOptions(command: Command): Command {
     .option("--no-enabled", "reserve the range, but allocate no further subnets")
     .option(
       "--force",
-      "accept a range that overlaps a host route, or a change that Docker networks in use cannot follow",
+      `proceed even if a range overlaps a host route or Docker networks in use cannot follow, ${WITHOUT_MAJORITY}`,
     )
     .option("--dry-run", "check the change without applying it");
 }

@@ -42,6 +42,8 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
   const deadline = clock.monotonic() + REVIEW_LIMIT_MS;
   const applied = await runSliced(parseAll(request.apply), clock);
   requireAllPolicies(source);
+  const gate = { tried: TRIED, force: request.force };
+  if (!request.dryRun) await source.definition.changes.admit(gate);
   for (;;) {
     const before = store.current();
     const { change, changes, after } = planChange(store, applied, request);
@@ -49,15 +51,22 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
     const review = await reviewPolicies(context, applied, after, deadline);
     // The tests must cover the policies that the change is combined with.
     if (store.current() !== before) continue;
-    if (request.dryRun) store.prepare(change);
-    else requirePassed(review.tests);
-    if (!request.dryRun && change.put.length + change.remove.length > 0) {
+    if (request.dryRun) {
+      store.prepare(change);
+      return { dryRun: true, revision: store.current().revision, changes, ...review };
+    }
+    requirePassed(review.tests);
+    if (change.put.length + change.remove.length > 0) {
       store.write(change);
       const names = changes.flatMap(({ name, action }) => (action === "none" ? [] : `${action} ${name}`));
       log.info("network policies changed", { changes: truncateList(names, MAX_NAMES_LOGGED) });
-      await source.definition.replicate();
     }
-    return { dryRun: request.dryRun, revision: store.current().revision, changes, ...review };
+    // Deployment tools apply the same policies again and again, which needs no records in an undisturbed cluster.
+    const keys = changes.flatMap(({ name, action }) =>
+      action !== "none" || source.definition.changes.mayBeContested("policy", name) ? name : [],
+    );
+    const receipt = await source.definition.changes.commit(gate, "policy", keys);
+    return { dryRun: false, revision: store.current().revision, changes, ...review, receipt };
   }
 }
 

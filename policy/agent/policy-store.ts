@@ -1,10 +1,10 @@
-import { gzipSync } from "node:zlib";
 import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
 import { policyKind, type StoredPolicies } from "../../cluster/definition/kinds/policy.ts";
 import {
   type DecodedRecord,
   decodeRecord,
   type Entry,
+  encodeEntries,
   MAX_DECODED_BYTES,
   mergeEntries,
 } from "../../cluster/definition/policy-documents.ts";
@@ -99,7 +99,7 @@ export class PolicyStore {
     }
     const live = [...entries.values()].filter(({ document }) => document !== undefined);
     const json = JSON.stringify([...live, ...this.#selectRemovals(entries.values())]);
-    const encoded = gzipSync(json).toString("base64");
+    const encoded = encodeEntries(json);
     const remedy = "remove or combine policies; nothing was changed";
     // Concurrent changes can merge to more than the limit, and removals must still work then.
     if (live.length > POLICY_LIMIT.policies && put.length > 0) {

@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { ExtensionPoint } from "../../agent/extension-point.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
+import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { PolicyObservation } from "../agent/rules/policy.ts";
 import type { Denial } from "../denials/denial.ts";
@@ -21,6 +22,7 @@ export const policyRequest = strictObject({
   /** Also removes every policy that is not in `apply`. */
   prune: flag,
   dryRun: flag,
+  force: flag,
 });
 export type PolicyRequest = v.InferOutput<typeof policyRequest>;
 
@@ -42,6 +44,8 @@ export interface PolicyChangeBody extends PolicyReview {
   /** The revision in effect after the request. */
   readonly revision: string;
   readonly changes: readonly ChangedPolicy[];
+  /** Absent after a dry run. */
+  readonly receipt?: Receipt;
 }
 
 export const NODE_STATES = ["enforcing", "behind", "failed", "unreachable", "older-release", "dcos-mode"] as const;

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, withApi, withForce } from "../../agent/cli/api-option.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TestOptions } from "./read.ts";
@@ -52,7 +52,7 @@ export function addPolicy(program: Command, app: App): Command {
 }
 
 function withWriteOptions(command: Command): Command {
-  return withApi(command)
+  return withForce(withApi(command))
     .option("--dry-run", "show the changes and run the tests, but change nothing")
     .option(
       "--wait <seconds>",

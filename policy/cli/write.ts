@@ -12,6 +12,7 @@ export interface WriteOptions extends ApiOptions {
   readonly dryRun?: boolean;
   readonly prune?: boolean;
   /** Seconds. */
+  readonly force?: boolean;
   readonly wait: number;
 }
 
@@ -35,7 +36,13 @@ export async function writePolicies(
   remove: string[],
 ): Promise<void> {
   const isJson = options.json === true;
-  const send = (dryRun: boolean) => requestChange(app, options, sources, { remove, prune: !!options.prune, dryRun });
+  const send = (dryRun: boolean) =>
+    requestChange(app, options, sources, {
+      remove,
+      prune: !!options.prune,
+      dryRun,
+      ...(options.force && { force: true }),
+    });
   // A dry run returns all failed tests, whereas a rejected change names only the first.
   const preview = await send(true);
   const isRejected = hasFailedTest(preview);

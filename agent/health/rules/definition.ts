@@ -1,14 +1,39 @@
 import type { DefinitionReport } from "../../../cluster/definition/definition.ts";
 import { formatList } from "../../../lib/log.ts";
+import type { ConflictEntry } from "../../definition/state.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const MAX_SHOWN = 5;
+const MAX_CONFLICTS_SHOWN = 20;
+const MAX_VALUE_LENGTH = 300;
 
 export interface DefinitionObservations {
   readonly definition?: Partial<DefinitionReport>;
+  readonly conflicts?: readonly ConflictEntry[];
+}
+
+function describeValue(value: string | null): string {
+  if (value === null) return "a removal";
+  return value.length > MAX_VALUE_LENGTH ? `${value.slice(0, MAX_VALUE_LENGTH)}…` : value;
 }
 
 export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] = [
+  {
+    kind: "change-discarded",
+    severity: "degraded",
+    *find({ conflicts = [] }) {
+      for (const { type, name, value, discarded } of conflicts.slice(0, MAX_CONFLICTS_SHOWN)) {
+        const lost = discarded.map((change) => `${describeValue(change.value)} on ${change.node}`);
+        // A wildcard binding is the only name that a shell would expand.
+        const argument = name.includes("*") ? `'${name}'` : name;
+        yield {
+          object: `${type} ${name}`,
+          cause: `of concurrent changes, ${describeValue(value)} is in effect, and ${formatList(lost, MAX_SHOWN)} was discarded`,
+          remedy: `see \`dcos-net conflict ls\`, then repeat the discarded change or run \`dcos-net conflict accept ${type} ${argument}\``,
+        };
+      }
+    },
+  },
   {
     kind: "definition-not-saved",
     severity: "degraded",

@@ -81,6 +81,8 @@ export class NetworkChanges {
     const { source, log } = this.#options;
     const { action, name, dryRun = false } = request;
     const tried = describeRequest(request);
+    const gate = { tried, force: request.force ?? false };
+    if (!dryRun) await source.definition.changes.admit(gate);
     const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
     const spec = await this.#enqueue(tried, () =>
       request.action === "delete" ? this.#remove(request, tried) : this.#write(request, hostRanges, tried),
@@ -92,8 +94,8 @@ export class NetworkChanges {
       const view = source.facts.view.snapshot();
       return view.nodes.get(id)?.liveness === "alive" && !ignoresOverlay(view, id, name);
     };
-    await Promise.all([
-      source.definition.replicate(),
+    const [receipt] = await Promise.all([
+      source.definition.changes.confirm(gate),
       this.#waitFor(() => !this.#listPending(request).some(isAwaited)),
     ]);
     const unready = action === "delete" ? [] : await this.#waitUntilReady(name, spec);
@@ -106,7 +108,7 @@ export class NetworkChanges {
     const listNames = (ids: ReadonlySet<string>) => [...ids].map((id) => nodeName(source, id)).sort();
     const unsupportedOn = listNames(older);
     const pendingOn = listNames(new Set([...this.#listPending(request), ...unready]).difference(older));
-    return { network, dryRun, pendingOn, ...(unsupportedOn.length > 0 && { unsupportedOn }) };
+    return { network, dryRun, pendingOn, ...(unsupportedOn.length > 0 && { unsupportedOn }), receipt };
   }
 
   stop(): void {
@@ -118,6 +120,8 @@ export class NetworkChanges {
     const { source, log } = this.#options;
     const { name, dryRun = false } = request;
     const tried = describeRequest(request);
+    const isNew = source.definition.get(overlayKind, name)?.spec === undefined;
+    if (isNew && !dryRun) await source.definition.changes.admit({ tried, force: undefined });
     const hostRanges = await this.#listHostRanges();
     return this.#enqueue(tried, async () => {
       const { network: inEffect } = this.#registry(tried);
@@ -309,7 +313,9 @@ export class NetworkChanges {
   }
 
   #store(name: string, spec: OverlaySpec | undefined): void {
-    storeNetworkChange(this.#options.source.definition, { overlays: new Map([[name, spec]]) });
+    const { definition } = this.#options.source;
+    storeNetworkChange(definition, { overlays: new Map([[name, spec]]) });
+    definition.changes.record("network", [name]);
   }
 
   #registry(tried: string): Registry {

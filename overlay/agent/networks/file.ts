@@ -139,6 +139,7 @@ export class NetworkFile {
       publishedCount(source, node, overlay),
     );
     storeNetworkChange(definition, change);
+    definition.changes.record("network", [...change.overlays.keys()]);
     log.info("overlay configuration imported", { entries });
   }
 

@@ -19,6 +19,9 @@ export const CHANGE_NETWORK = defineMethod({
     pendingOn: v.pipe(v.array(text), v.readonly()),
     unsupportedOn: v.exactOptional(v.pipe(v.array(text), v.readonly())),
     created: v.exactOptional(v.boolean()),
+    receipt: v.exactOptional(
+      v.object({ storedOn: v.pipe(v.array(text), v.readonly()), nodes: v.number(), hasMajority: v.boolean() }),
+    ),
   }),
   timeoutMs: 28_000,
 });

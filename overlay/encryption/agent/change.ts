@@ -33,19 +33,16 @@ export function requireManageable(context: EncryptionContext, tried: string): vo
 /** Stores the cluster-wide mode. A rejected request changes nothing. */
 export async function changeMode(context: EncryptionContext, status: EncryptionStatus, request: ModeRequest) {
   const { source, log } = context;
-  const { mode, port = status.port } = request;
+  const { mode, port = status.port, force = false } = request;
   const tried = `set the encryption mode to ${mode}`;
   requireManageable(context, tried);
+  await source.definition.changes.admit({ tried, force });
   if (mode !== "off" || port !== status.port) validatePort(context, status, port, tried);
   if (mode !== "required" && status.mode === "required") requireNoNat(status, tried);
   if (mode === "required" && status.mode !== "required") requireReadyForRequired(status, tried);
   source.definition.put(encryptionKind, ENCRYPTION_KEY, { mode, port });
   if (mode !== status.mode) log.info("encryption mode changed", { mode, port });
-  await source.definition.replicate();
-  const stored = source.definition.get(encryptionKind, ENCRYPTION_KEY);
-  if (stored?.mode === mode && stored.port === port) return;
-  const said = `a concurrent change set the mode to ${stored?.mode}`;
-  throw new NetError("conflict", { tried, said, remedy: "run the command again to replace that mode" });
+  return source.definition.changes.commit({ tried, force }, "encryption", [ENCRYPTION_KEY]);
 }
 
 function validatePort({ config }: EncryptionContext, status: EncryptionStatus, port: number, tried: string): void {

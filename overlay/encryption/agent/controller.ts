@@ -1,3 +1,4 @@
+import type { Receipt } from "../../../cluster/definition/changes/changes.ts";
 import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
 import { identityKind } from "../../../cluster/definition/kinds/identity.ts";
 import { PeerKeys, type VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";
@@ -94,9 +95,9 @@ export class EncryptionController {
     return this.#describeFully();
   }
 
-  async setMode(request: ModeRequest): Promise<EncryptionStatus> {
-    await changeMode(this.#context, this.describe(), request);
-    return this.#describeFully();
+  async setMode(request: ModeRequest): Promise<EncryptionStatus & { readonly receipt: Receipt }> {
+    const receipt = await changeMode(this.#context, this.describe(), request);
+    return { ...(await this.#describeFully()), receipt };
   }
 
   rotate(request: KeyRotationRequest): Promise<KeyRotation> {

@@ -1,11 +1,13 @@
 import * as v from "valibot";
 import { StateSlot } from "../../../agent/http/state-slot.ts";
+import type { Receipt } from "../../../cluster/definition/changes/changes.ts";
 import { strictObject } from "../../../lib/formats/schema.ts";
 import type { EncryptionStatus, SettledPeers } from "../status.ts";
 
 export const modeRequest = strictObject({
   mode: v.picklist(["off", "preferred", "required"]),
   port: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535))),
+  force: v.optional(v.boolean()),
 });
 export type ModeRequest = v.InferOutput<typeof modeRequest>;
 
@@ -29,7 +31,7 @@ export interface EncryptionState {
   observe(): (EncryptionStatus & SettledPeers) | undefined;
   /** Like `status`, but also describes a cluster whose encryption is off. Rejects if the node cannot take part. */
   describe(): Promise<EncryptionStatus>;
-  setMode(request: ModeRequest): Promise<EncryptionStatus>;
+  setMode(request: ModeRequest): Promise<EncryptionStatus & { readonly receipt: Receipt }>;
   rotate(request: KeyRotationRequest): Promise<KeyRotation>;
 }
 

@@ -1,5 +1,5 @@
 import { Argument, type Command } from "commander";
-import { type ApiOptions, queryAgent, withApi } from "../../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgent, withApi, withForce } from "../../../agent/cli/api-option.ts";
 import { parseDuration, resolveNodeId } from "../../../agent/cli/arguments.ts";
 import { integerInRange, UsageError } from "../../../agent/cli/checked.ts";
 import { show, table } from "../../../agent/cli/output.ts";
@@ -22,6 +22,7 @@ const DEFAULT_TIMEOUT_MS = 120_000;
 const MAX_NAMES_SHOWN = 10;
 
 interface SetOptions extends ApiOptions {
+  readonly force?: boolean;
   readonly port?: number;
   readonly timeout?: number;
 }
@@ -38,7 +39,7 @@ export function addEncryption(program: Command, app: App): void {
     .action(async (options: ApiOptions) => {
       show(app.out, options.json === true, await queryStatus(app, options), formatEncryption);
     });
-  withApi(encryption.command("set"))
+  withForce(withApi(encryption.command("set")))
     .description("change the encryption mode of the cluster without interrupting traffic")
     .addArgument(new Argument("<mode>", "the new mode").choices(ENCRYPTION_MODES))
     .option("--port <port>", "WireGuard's UDP port; can change only while the mode is off", integerInRange(1, 65_535))
@@ -69,7 +70,8 @@ async function queryStatus(app: App, options: ApiOptions): Promise<EncryptionSta
 
 async function setMode(app: App, mode: EncryptionMode, options: SetOptions): Promise<void> {
   const status = await changeEncryption(mode, options.port, {
-    request: async (body) => (await queryAgent(app, options, "/v1/encryption", body)) as EncryptionStatus,
+    request: async (body) =>
+      (await queryAgent(app, options, "/v1/encryption", body && { ...body, force: options.force })) as EncryptionStatus,
     note: (text) => (options.json === true ? undefined : app.out.note(text)),
     clock: systemClock,
     timeoutMs: options.timeout ?? DEFAULT_TIMEOUT_MS,

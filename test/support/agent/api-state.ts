@@ -39,6 +39,8 @@ import { SAMPLE_POLICY_STATE } from "../policy/state.ts";
 import { observeState, RULES } from "./features.ts";
 import { readConfigFromEnv } from "./settings.ts";
 
+const RECEIPT = { storedOn: ["n1"], nodes: 1, hasMajority: true };
+
 /** 2027-01-15T08:00:00Z. */
 export const NOW = 1_800_000_000_000;
 
@@ -119,6 +121,7 @@ export function sampleState(): SampleState {
       ...BINDINGS_STATE.provide(() => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({
+          receipt: RECEIPT,
           target: "shop.example.com",
           frameworks: ["sales"],
           before: [],
@@ -195,7 +198,8 @@ export function sampleState(): SampleState {
         backUp: async () => ({ format: 1 }),
         restore: async () => ({ nodes: 0, records: 0, skipped: [] }),
       })),
-      writePool: async () => {},
+      admitChange: async () => {},
+      writePool: async () => RECEIPT,
       rpc: () => ({ call: async () => ({}) as never }),
       ...DEFINITION_STATE.provide(() => ({
         records: 3,
@@ -236,7 +240,7 @@ export function sampleState(): SampleState {
         status: () => undefined,
         observe: () => undefined,
         describe: async () => ({ mode: "off", port: 64_001, appliedMode: "off", nodes: [] }),
-        setMode: async ({ mode }) => ({ mode, port: 64_001, appliedMode: "off", nodes: [] }),
+        setMode: async ({ mode }) => ({ receipt: RECEIPT, mode, port: 64_001, appliedMode: "off", nodes: [] }),
         rotate: async ({ node }) => ({ node, publicKey: "", pendingOn: [] }),
       })),
       trust: {

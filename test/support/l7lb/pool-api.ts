@@ -21,7 +21,8 @@ export function createPoolState(source: ClusterSource, l7: () => L7State | undef
     self: { ...state.self, id: source.self.id },
     facts: () => source.facts.view.snapshot(),
     pools: () => source.pools.latest(),
-    writePool: (name, document, nodes) => source.pools.write(name, document, nodes),
+    admitChange: (request) => source.definition.changes.admit(request),
+    writePool: (...change) => source.pools.write(...change),
   };
 }
 

@@ -27,6 +27,7 @@ import type { PolicyLabelObservations } from "../../../../policy/agent/rules/pol
 import type { PathObservation } from "../../../../reachability/observation.ts";
 import { CANARY_EXAMPLES } from "./canary.ts";
 import { COMPOSE_EXAMPLES } from "./compose.ts";
+import { DEFINITION_EXAMPLES } from "./definition.ts";
 import { DOCKER_EXAMPLES, type EngineObservations } from "./docker.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate.ts";
@@ -484,12 +485,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ),
   ],
   "internal-error": [{ unexpectedErrors: { count: 2, first: "RangeError: Invalid array length", since: SEEN_AT } }],
-  "definition-not-saved": [{ definition: { saveProblem: "cannot write /var/lib/dcos-net/definition.part: ENOSPC" } }],
-  "definition-damaged": [{ definition: { unrecoveredFile: "/var/lib/dcos-net/definition.unreadable" } }],
-  "definition-record-ignored": [{ definition: { unreadableRecords: ["overlay/blue"] } }],
-  "definition-not-replicated": [
-    { definition: { failingPeers: [{ node: "n2-84c6", problem: "the request timed out" }] } },
-  ],
+  ...DEFINITION_EXAMPLES,
   "certificate-refused": [
     {
       tls: {
