@@ -1,9 +1,13 @@
 import { writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { expect } from "chai";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
+const OLDER_RELEASE = "a8c58f30";
 const PARTITION = "table inet cut { chain in { type filter hook input priority -500; iifname eth0 drop; }; }";
 
 describeLab("operators' changes in a partition", function () {
@@ -17,6 +21,12 @@ describeLab("operators' changes in a partition", function () {
     const path = lab.path(1, `${client}.json`);
     writeFileSync(path, JSON.stringify({ name: "db", tasks: { name: "db" }, ingress: [{ from: [{ name: client }] }] }));
     return `policy apply ${path} --wait 0`;
+  }
+
+  async function isolateThirdNode(): Promise<void> {
+    await lab.onHost(3, "nft", PARTITION);
+    for (const node of [1, 3])
+      await until(async () => (await lab.node(node)).cluster?.unreachable === (node === 1 ? 1 : 2), "the partition");
   }
 
   before(async () => {
@@ -34,9 +44,7 @@ describeLab("operators' changes in a partition", function () {
   });
 
   it("are refused on an isolated node unless they are forced", async () => {
-    await lab.onHost(3, "nft", PARTITION);
-    for (const node of [1, 3])
-      await until(async () => (await lab.node(node)).cluster?.unreachable === (node === 1 ? 1 : 2), "the partition");
+    await isolateThirdNode();
     expect((await attempt(3, "pool delete web")).stderr).to.include("reaches only 1 of 3 nodes");
     expect((await attempt(3, "encryption set preferred")).stderr).to.include("reaches only 1 of 3 nodes");
     for (const command of [allow("guest"), "binding add shop.example.com guest", "config set log_level debug"]) {
@@ -74,5 +82,36 @@ describeLab("operators' changes in a partition", function () {
     for (const node of lab.hosts) expect(await lab.run(node, "conflict ls")).to.include("no conflicts");
     expect(await lab.run(3, "policy show db")).to.not.include("guest");
     await retry(() => expect(lab.findings(2).map(({ kind }) => kind)).to.not.include("change-discarded"));
+  });
+
+  restAtFullLevel();
+
+  it("have the same outcome on a node with an older release, which can change them again", async function () {
+    requireRelease(this, OLDER_RELEASE);
+    await lab.signal(2, "SIGTERM");
+    await lab.start(2, `PATH=${dirname(await releasedExecutable(OLDER_RELEASE))}`);
+    await lab.agree();
+    await isolateThirdNode();
+    for (const level of ["debug", "error", "debug"]) await lab.run(3, `config set log_level ${level} --force`);
+    await lab.run(3, `${allow("guest")} --force`);
+    await lab.run(1, "config set log_level info");
+    await lab.run(1, allow("api"));
+    await lab.onHost(3, "nft", "delete table inet cut");
+    const expectEverywhere = async (level: string, client: string): Promise<void> => {
+      for (const node of lab.hosts)
+        await retry(async () => {
+          expect((await lab.run(node, "config get log_level")).trim()).to.equal(level);
+          expect(await lab.run(node, "policy show db")).to.include(client);
+        });
+    };
+    await retry(async () => expect(JSON.parse(await lab.run(1, "conflict ls --json"))).to.have.length(2));
+    await expectEverywhere("info", "api");
+    await lab.run(2, "config set log_level warn");
+    await lab.run(2, allow("report"));
+    await expectEverywhere("warn", "report");
+    await lab.restart(2);
+    await expectEverywhere("warn", "report");
+    expect(await lab.run(2, "binding ls")).to.include("guest");
+    expect(JSON.parse(await lab.run(2, "conflict ls --json"))).to.have.length(2);
   });
 });

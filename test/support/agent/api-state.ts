@@ -1,5 +1,5 @@
 import { VIP_NAME_SERVER } from "../../../agent/contracts/vip-names.ts";
-import { BACKUP_STATE, DEFINITION_STATE } from "../../../agent/definition/state.ts";
+import { BACKUP_STATE, CONFLICTS_STATE, DEFINITION_STATE } from "../../../agent/definition/state.ts";
 import { diagnose } from "../../../agent/health/diagnose.ts";
 import type { Access } from "../../../agent/http/access.ts";
 import type { Caller } from "../../../agent/http/route.ts";
@@ -194,6 +194,7 @@ export function sampleState(): SampleState {
       ...TLS_STATE.provide(() => sample.tls),
       ...L7_STATE.provide(() => undefined),
       pools: () => new Map(),
+      ...CONFLICTS_STATE.provide(() => ({ list: () => [], accept: async () => ({ receipt: RECEIPT }) })),
       ...BACKUP_STATE.provide(() => ({
         backUp: async () => ({ format: 1 }),
         restore: async () => ({ nodes: 0, records: 0, skipped: [] }),

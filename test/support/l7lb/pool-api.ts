@@ -21,7 +21,7 @@ export function createPoolState(source: ClusterSource, l7: () => L7State | undef
     self: { ...state.self, id: source.self.id },
     facts: () => source.facts.view.snapshot(),
     pools: () => source.pools.latest(),
-    admitChange: (request) => source.definition.changes.admit(request),
+    admitChange: async () => {},
     writePool: (...change) => source.pools.write(...change),
   };
 }
