@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -69,19 +70,17 @@ describeLab("operators' changes in a partition", function () {
       expect(await lab.run(node, "binding ls")).to.include("no bindings");
       expect(await lab.run(node, "conflict ls")).to.match(/in effect: "warn"\n +discarded, from n3 at \S+: "debug"/);
     }
-    await retry(async () =>
-      expect((await attempt(2, "status")).stdout).to.include("dcos-net conflict accept policy db"),
-    );
   });
 
   it("stay reported until an operator decides", async () => {
-    await lab.run(2, "conflict accept policy db");
-    await lab.run(2, "conflict accept setting log_level");
+    const remedies = Remedies.inLab(lab, 2);
+    await remedies.run("change-discarded", "dcos-net conflict accept policy db");
+    await remedies.run("change-discarded", "dcos-net conflict accept setting log_level");
     await lab.run(2, "binding add shop.example.com guest");
     expect((await attempt(2, "conflict accept policy db")).stderr).to.include("it has no conflict");
     for (const node of lab.hosts) expect(await lab.run(node, "conflict ls")).to.include("no conflicts");
     expect(await lab.run(3, "policy show db")).to.not.include("guest");
-    await retry(() => expect(lab.findings(2).map(({ kind }) => kind)).to.not.include("change-discarded"));
+    await remedies.awaitResolved("change-discarded");
   });
 
   restAtFullLevel();
