@@ -13,6 +13,8 @@ export function isMajority(
   voters: ReadonlySet<string>,
   side: ReadonlySet<string>,
 ): boolean {
+  // A large cluster asks after each of thousands of answers.
+  if (2 * side.size < voters.size) return false;
   const margin = 2 * side.intersection(voters).size - voters.size;
   const leader = definition.get(activeNetworkKind, ACTIVE_NETWORK_KEY)?.leader;
   return margin > 0 || (margin === 0 && leader !== undefined && side.has(leader));
