@@ -75,7 +75,10 @@ export const IDLE: Benchmark = {
 /** A lab's agents start no CNI server, because its socket has a fixed path. This one gets a private directory. */
 function startCniServer(executable: string): Bun.Subprocess {
   const script = `mount -t tmpfs none /run && mkdir ${dirname(RELAY_SOCKET)} && exec -a ${SERVER_NAME} "$0"`;
-  return Bun.spawn(["unshare", "--mount", "--net", "bash", "-c", script, executable], { stdin: "pipe", env: { PATH } });
+  return Bun.spawn(["unshare", "--mount", "--net", "bash", "--norc", "-c", script, executable], {
+    stdin: "pipe",
+    env: { PATH },
+  });
 }
 
 /** Returns one sample for each agent and run. */
