@@ -50,11 +50,17 @@ export interface Finding {
    * tunnel. `containers` means that local containers cannot reach the containers of the node in `subjects`.
    */
   readonly blocks?: "tunnel" | "containers";
+  /** Set if the finding reports only an effect. Its remedy is a way to find the cause, such as `dcos-net trace`. */
+  readonly isSymptom?: true;
 }
 
-/** Sorts by severity, then by age, because the oldest finding is the most likely root cause. */
+/** Sorts by severity, then causes before symptoms, then by age, because the oldest is the most likely root cause. */
 export function compareFindings(a: Finding, b: Finding): number {
-  return SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) || Date.parse(a.since) - Date.parse(b.since);
+  return (
+    SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
+    Number(a.isSymptom === true) - Number(b.isSymptom === true) ||
+    Date.parse(a.since) - Date.parse(b.since)
+  );
 }
 
 /** Formats a finding as a single line. */

@@ -1,7 +1,8 @@
 import type { Area, Finding, Severity, Subject } from "./finding.ts";
 
 /** The fields of a finding that a rule derives from the observations. */
-export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact" | "blocks"> {
+export interface RuleMatch
+  extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact" | "blocks" | "isSymptom"> {
   /** Start of the problem in Unix milliseconds. Defaults to the time of first detection. */
   readonly since?: number;
   /** Overrides the rule's severity. */

@@ -59,6 +59,7 @@ function describeFailure(failure: ClientFailure): RuleMatch {
     object: `traffic from ${nameClient(failure)} to ${endpoint}${server === undefined ? "" : ` (${server})`}`,
     cause: describeCounts(failure),
     remedy: `unless this traffic is meant to fail, find the cause${place}: \`dcos-net trace ${from}${argument}\``,
+    isSymptom: true,
     since,
     subjects: vip === undefined ? [] : subjectsOf("vip", vip),
     scope: node ?? destination,

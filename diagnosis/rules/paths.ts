@@ -126,6 +126,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
           object: `tunnel to ${path.name}`,
           cause: `${path.lost} of the last ${path.sent} probes were lost${path.isUnconfirmed ? UNCONFIRMED : ""}`,
           remedy: `find where packets are lost with \`dcos-net trace ADDRESS:PORT\` for a container on ${path.name}, and check both hosts for interface errors with \`ip -s link\``,
+          isSymptom: true,
           ...(lossRatio(path) >= FAILING_LOSS_RATIO &&
             !path.isUnconfirmed && {
               severity: "failing",
@@ -212,6 +213,7 @@ function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
     return {
       cause: `the host does not respond at ${address}: it is down or has a new address, or the path between the nodes is broken${taskImpact}`,
       remedy: `if the host is running, run \`dcos-net trace ${address}\` here and \`dcos-net status\` there; otherwise bring it online, or if it was decommissioned, run \`dcos-net node forget ${node}\``,
+      isSymptom: true as const,
     };
   }
   if (port === undefined) {

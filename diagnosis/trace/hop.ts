@@ -12,6 +12,8 @@ export interface Hop {
   readonly verified?: true;
   /** Set with `ok` if a probe failed in a way that affects only some clients, or that clients recover from. */
   readonly warning?: true;
+  /** Set if the hop failed without showing why. Another failed hop then summarizes the trace, if it shows a cause. */
+  readonly isSymptom?: true;
   /** Set if only large packets are lost. */
   readonly isSizeLimit?: true;
   /** The result of a failed probe: `no answer` or an errno name. */

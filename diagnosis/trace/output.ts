@@ -10,7 +10,7 @@ const MIN_WIDTH = 7;
 /** The output of a trace. */
 export interface TraceOutput {
   readonly hops: readonly Hop[];
-  /** The first failed hop. */
+  /** The first failed hop that shows a cause, or else the first failed hop. */
   readonly broken?: Hop;
   /** True if no hop failed and traffic was seen to work. */
   readonly verified: boolean;
@@ -35,7 +35,7 @@ export function showHops(
 
 export function summarizeHops(traced: readonly Hop[], missing: Iterable<string>): TraceOutput {
   const hops = addNextSteps(traced);
-  const broken = hops.find(({ ok }) => !ok);
+  const broken = hops.find(({ ok, isSymptom }) => !ok && !isSymptom) ?? hops.find(({ ok }) => !ok);
   const verified = broken === undefined && hops.some((hop) => hop.verified);
   return { hops, ...(broken && { broken }), verified, missing: [...missing] };
 }

@@ -30,7 +30,16 @@ export function describeOutcome(result: string, protocol: Protocol): string {
 
 export function buildFailedHop(hop: string, symptom: string, reason: Reason | undefined, capture?: CaptureResult): Hop {
   const text = reason === undefined ? symptom : `${symptom}: ${reason.cause}`;
-  return { hop, ok: false, text, ...(reason?.remedy !== undefined && { remedy: reason.remedy }), ...capture };
+  const isSighting = reason === capture?.explanation && !isConclusive(capture?.explanation);
+  const isSymptom = reason?.remedy === undefined && (reason === undefined || isSighting);
+  return {
+    hop,
+    ok: false,
+    text,
+    ...(reason?.remedy !== undefined && { remedy: reason.remedy }),
+    ...(isSymptom && { isSymptom }),
+    ...capture,
+  };
 }
 
 /** A failed probe. */
@@ -63,15 +72,16 @@ export function explainFailure(context: TraceContext, { address, refused, captur
   if (container !== undefined) return container;
   // The agent on another node knows the addresses that its containers listen on.
   const reported = context.findings.find(
-    ({ area, object }) => closed && area !== "network" && namesEndpoint(object, address, closed.port),
+    ({ area, object, isSymptom }) =>
+      closed && !isSymptom && area !== "network" && namesEndpoint(object, address, closed.port),
   );
   if (reported !== undefined) return { cause: formatFinding(reported), remedy: reported.remedy };
   if (explanation?.kind === "drop" || refused !== undefined) return explanation;
   const related = findPathFinding(context, address);
   if (related === undefined) return explanation;
   const cause = [explanation?.cause ?? [], `the agent reports: ${formatFinding(related)}`].flat().join("; ");
-  // Some findings suggest running this trace.
-  return { cause, remedy: explanation?.remedy ?? (related.kind === "traffic-fails" ? undefined : related.remedy) };
+  // The remedy for a symptom is to run this trace.
+  return { cause, remedy: explanation?.remedy ?? (related.isSymptom ? undefined : related.remedy) };
 }
 
 /** Returns true if the kernel stopped or diverted the packet for another reason than a closed port. */
@@ -109,7 +119,7 @@ function namesEndpoint(object: string, address: string, port: number): boolean {
   return [address, `${address}:${port}`, `[${address}]:${port}`].some((name) => words.includes(name));
 }
 
-/** Returns a failing network finding about the other node that has the address, or about its subnet. */
+/** Returns a failing network finding about the other node that has the address, or its subnet. Causes come first. */
 function findPathFinding({ nodes, findings }: TraceContext, address: string): Finding | undefined {
   const node = findNodeByAddress(nodes, address);
   if (node === undefined || node.self === true) return undefined;

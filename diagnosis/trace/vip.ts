@@ -70,6 +70,11 @@ export async function traceNamedVip(
 }
 
 const KNOWN_CAUSES: readonly (Explanation["kind"] | undefined)[] = ["rule", "drop", "diverted"];
+/** The only failed hop of the agent that does not rule out traffic. The tasks themselves may be healthy. */
+const UNREACHABLE_NODES = {
+  isSymptom: true,
+  remedy: "check the backends' nodes and the tunnels to them with `dcos-net node ls` and `dcos-net status`",
+} as const;
 
 /**
  * Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. If
@@ -87,7 +92,8 @@ export async function traceVipBackends(
   const works = probed.every(({ ok }) => ok) && probed.some(({ verified }) => verified);
   // The capture of a probe can have the reason why they count as unreachable.
   const hasCause = probed.some(({ ok, explanation }) => !ok && KNOWN_CAUSES.includes(explanation?.kind));
-  return [...hops.map((hop) => (hop.ok || !(works || hasCause) ? hop : asWarning(hop))), ...probed];
+  const judge = (hop: Hop): Hop => (works || hasCause ? asWarning(hop) : { ...hop, ...UNREACHABLE_NODES });
+  return [...hops.map((hop) => (hop.ok ? hop : judge(hop))), ...probed];
 }
 
 /** Returns true if the agent's trace shows that probes cannot succeed. */

@@ -187,6 +187,7 @@ function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {
   return {
     cause: `this node's queries to the resolver ${upstream} fail: the host refuses to send them (EPERM), as it does if its firewall drops them`,
     remedy: `find the rule with \`dcos-net trace ${upstream}/udp\`, and allow this host's traffic to the resolver`,
+    isSymptom: true as const,
   };
 }
 

@@ -547,6 +547,7 @@ components:
         kind: { type: string, description: "A stable identifier" }
         severity: { enum: [failing, degraded, notice] }
         area: { enum: [network, application], description: "application if a workload or its definition is at fault" }
+        isSymptom: { type: boolean, description: Set if the cause is unknown. }
         blocks: { type: string, enum: [tunnel, containers], description: "A firewall rule drops tunnel packets, or no container of the node is reachable" }
         subjects:
           type: array

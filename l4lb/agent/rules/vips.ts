@@ -64,6 +64,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
           subjects: subjectsOf("vip", idle.vip),
           impact: `connections to ${idle.vip} are refused or time out`,
           ...(idle.keptNodes === undefined ? diagnoseIdleVip(idle) : diagnoseKeptBackends(idle.keptNodes, missing)),
+          ...(idle.keptNodes !== undefined && { isSymptom: true }),
           scope: idle.vip,
         };
       }

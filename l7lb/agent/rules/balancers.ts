@@ -85,6 +85,7 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
             subjects: [...subjectsOf("task", task), ...subjectsOf("hostname", ...hostnames)],
             cause: `HAProxy cannot connect to task ${task}: ${isRefused ? "the connection is refused" : error}`,
             remedy: `find the cause with \`dcos-net trace ${endpoint.startsWith("[") ? `'${endpoint}'` : endpoint}\`; add a health check, so that HAProxy avoids unreachable tasks`,
+            isSymptom: true,
             impact: "requests for the service are slow or fail",
           };
         }

@@ -25,6 +25,13 @@ describe("the verdict of a trace", () => {
     ]);
   });
 
+  it("names a cause instead of an earlier symptom", () => {
+    const symptom: Hop = { hop: "task", ok: false, text: "unreachable", isSymptom: true };
+    const cause: Hop = { hop: "backend", ok: false, text: "lost", remedy: "allow VXLAN" };
+    expect(verdict([symptom, cause])).to.deep.equal(["first broken hop: backend: lost", "suggested fix: allow VXLAN"]);
+    expect(summarizeHops([symptom, { ...cause, isSymptom: true }], []).broken?.hop).to.equal("task");
+  });
+
   const PING: Hop = { hop: "ping", ok: true, text: "", verified: true };
   for (const [name, broken, others, step] of [
     ["a lost request", { hop: "size" }, [], /smaller MTU/],
