@@ -177,6 +177,8 @@ export interface MisroutedSubnet {
   readonly subnet: string;
   /** The overlay's full address range. */
   readonly range: string;
+  /** Set if `subnet` is the node's tunnel endpoint, and `range` is the range of all endpoints. */
+  readonly isEndpoint?: true;
   /** The actual outgoing interface. Omitted if the route rejects the packets. */
   readonly link?: string;
   /** The policy routing rule that selects the route's table. */

@@ -4,7 +4,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { DIRECT_TABLE, MAIN_TABLE } from "../../kernel/packet-path/identifiers.ts";
 import { readFib } from "../../kernel/routing/fib.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/routing/route-lookup.ts";
-import { formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { formatPrefix, type Ip, networkPrefix, type Prefix } from "../../lib/address.ts";
 import { covers } from "../../lib/net/address-runs.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
@@ -27,6 +27,7 @@ interface OverlayPath {
   readonly range: Prefix;
   readonly subnet: Prefix;
   readonly packet: RoutedPacket;
+  readonly isEndpoint?: true;
 }
 
 /** Returns the number of polls that check every node once. */
@@ -53,7 +54,7 @@ export function findMisroutedSubnets(
     ({ name }, index) =>
       index % batchCount === pollCount % batchCount || name === self || previouslyMisrouted.has(name),
   );
-  const paths = buildOverlayPaths(kernel, { ...cluster, nodes }, self);
+  const paths = [...buildOverlayPaths(kernel, { ...cluster, nodes }, self), ...buildEndpointPaths(nodes, self)];
   const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
   const misrouted = paths.flatMap((path, index) => {
     const route = lookup[index];
@@ -64,8 +65,23 @@ export function findMisroutedSubnets(
   const routesWithoutSource = kernel.enter(() => lookUpRoutes(misrouted.map(({ path }) => ({ to: path.packet.to }))));
   return misrouted.flatMap(({ path, route }, index) => {
     if (route === undefined && isTunneled(routesWithoutSource[index])) return [];
-    return describeMisroute(kernel, path, route ?? routesWithoutSource[index], nameOf);
+    const found = describeMisroute(kernel, path, route ?? routesWithoutSource[index], nameOf);
+    // Only policy routing counts for an endpoint, whose range a host may share with one of its own networks.
+    return path.isEndpoint && (found.rule?.priority ?? 0) === 0 ? [] : found;
   });
+}
+
+/** The tunnel probes, and a host's own connections to remote containers, use the addresses of the tunnel devices. */
+function buildEndpointPaths(nodes: Cluster["nodes"], self: string): OverlayPath[] {
+  return nodes
+    .filter(({ name, hasLeft }) => name !== self && !hasLeft)
+    .map(({ name, vtep: { ip: endpoint } }) => ({
+      node: name,
+      range: networkPrefix(endpoint),
+      subnet: { ip: endpoint.ip, length: 32 },
+      packet: { to: endpoint.ip },
+      isEndpoint: true,
+    }));
 }
 
 /**
@@ -100,7 +116,7 @@ export function firstContainerAddress({ ip }: Prefix): Ip {
 
 function describeMisroute(
   kernel: Kernel,
-  { node, range, subnet, packet }: OverlayPath,
+  { node, range, subnet, packet, isEndpoint }: OverlayPath,
   lookup: RouteLookupResult | undefined,
   nameOf: (node: string) => string,
 ): MisroutedSubnet {
@@ -113,6 +129,7 @@ function describeMisroute(
     name: nameOf(node),
     subnet: formatPrefix(subnet),
     range: formatPrefix(range),
+    ...(isEndpoint && { isEndpoint }),
     ...(link !== undefined && { link }),
     ...(rule?.priority !== undefined && { rule: { priority: rule.priority } }),
     ...(route && { route: route.words.map(quoteWord).join(" "), isInRange: covers(range, route.dst) }),

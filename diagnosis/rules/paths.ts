@@ -79,12 +79,17 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
       const byCause = Map.groupBy(misroutedSubnets, ({ rule, route, range }) => `${range} ${rule?.priority ?? route}`);
       for (const [first, ...others] of byCause.values()) {
         if (first === undefined) continue;
+        const related = misroutedSubnets.filter(({ rule }) => rule?.priority === first.rule?.priority);
+        // The remedy for an overlay covers all ranges that the same rule diverts.
+        if (first.isEndpoint && related.some(({ isEndpoint }) => !isEndpoint)) continue;
         const name = formatList([first.name, ...others.map((other) => other.name)], MAX_LISTED);
         yield {
           object: others.length === 0 ? first.subnet : first.range,
           cause: describeMisroute({ ...first, name }),
-          remedy: suggestMisrouteFix(first),
-          impact: `local containers cannot reach containers on ${name}`,
+          remedy: suggestMisrouteFix(first, [...new Set(related.map(({ range }) => range))]),
+          impact: first.isEndpoint
+            ? `tunnel probes fail, and ${name} cannot reach local containers from the host network`
+            : `local containers cannot reach containers on ${name}`,
           blocks: "tunnel",
           ...(others.length === 0 && { scope: first.node }),
         };
@@ -241,24 +246,28 @@ function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
   };
 }
 
-function describeMisroute({ name, link, route, rule }: MisroutedSubnet): string {
+function describeMisroute({ name, link, route, rule, isEndpoint }: MisroutedSubnet): string {
   const selectors = [
     ...(rule === undefined ? [] : [`policy routing rule ${rule.priority}`]),
     ...(route === undefined ? [] : [`route \`${route}\``]),
   ].join(" and ");
   const where = link === undefined ? "are rejected instead of entering" : `are routed through ${link} instead of`;
-  return `packets for containers on ${name} ${where} the tunnel${selectors === "" ? "" : `, because of ${selectors}`}`;
+  const destination = isEndpoint ? `the tunnel endpoint of ${name}` : `containers on ${name}`;
+  return `packets for ${destination} ${where} the tunnel${selectors === "" ? "" : `, because of ${selectors}`}`;
 }
 
 /**
- * If a policy routing rule diverts the packets, suggests adding a rule with a higher priority. The conflicting rule,
- * which often comes from a VPN, then still applies to other traffic. The new rule ignores default routes, so that
- * unallocated addresses of the range stay in the VPN.
+ * If a policy routing rule diverts the packets, suggests a rule with a higher priority for each of the `diverted`
+ * ranges. The conflicting rule, which often comes from a VPN, then still applies to other traffic. The new rules ignore
+ * default routes, so that unallocated addresses of the ranges stay in the VPN.
  */
-function suggestMisrouteFix({ range, rule, route, isInRange }: MisroutedSubnet): string {
+function suggestMisrouteFix({ range, rule, route, isInRange }: MisroutedSubnet, diverted: readonly string[]): string {
   if (rule !== undefined) {
     const priority = Math.max(1, rule.priority - 1);
-    return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main suppress_prefixlength 1\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
+    const commands = diverted.map(
+      (to) => `ip rule add priority ${priority} to ${to} lookup main suppress_prefixlength 1`,
+    );
+    return `give overlay routes priority: \`${commands.join(" && ")}\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${diverted.join(" or ")}`;
   }
   if (route === undefined) {
     // Protocol 171 marks the agent's own routes, which reject only unallocated subnets.

@@ -172,6 +172,21 @@ export const FAULTS: readonly Fault[] = [
     after: "ip rule del priority 5269; ip rule del priority 5270; ip link del tun0",
   },
   {
+    name: "a VPN also captures the tunnel endpoints",
+    on: 1,
+    breaks: `${VPN} && for to in 9.0.0.0/8 44.0.0.0/8; do ip route add $to dev tun0 table 52; done
+      ip rule add priority 5270 lookup 52`,
+    cause: /^9\.0\.0\.0\/8: packets for containers on n2, n3 are routed through tun0/,
+    after: "for priority in 5269 5269 5270; do ip rule del priority $priority; done; ip link del tun0",
+  },
+  {
+    name: "a VPN captures only the tunnel endpoints",
+    on: 1,
+    breaks: `${VPN} && ip route add 44.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
+    cause: /^44\.128\.0\.0\/20: packets for the tunnel endpoint of n2, n3 are routed through tun0/,
+    after: "ip rule del priority 5269; ip rule del priority 5270; ip link del tun0",
+  },
+  {
     name: "a more specific route overrides the overlay route",
     on: 1,
     breaks: `${VPN} && ip route add $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1) dev tun0`,

@@ -26,6 +26,8 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["tunnel-lossy", "dcos-net trace", "a default-deny chain accepts only some tunnel packets"],
   ["node-address-local", "ip address del", "another node's address is assigned to this host"],
   ["detour", "ip rule add", "a VPN routing rule captures overlay traffic"],
+  ["detour", "ip rule add", "a VPN also captures the tunnel endpoints"],
+  ["detour", "ip rule add", "a VPN captures only the tunnel endpoints"],
   ["detour", "ip route del", "a more specific route overrides the overlay route"],
   ["link-dead", "ip link set", "the link is down"],
   ["agent-hung", "kill -CONT", "the agent is suspended"],
