@@ -7,7 +7,7 @@ export const DOCKER_RESOLVER: Endpoint = { ip: parseIp("127.0.0.11"), port: 53 }
 
 /** The privileged operations in one container's network namespace. The caller closes each returned descriptor. */
 export interface SandboxAccess {
-  /** Returns the socket that receives the container's queries. Each socket can be taken once. */
+  /** Returns the socket that receives the container's queries. Each call returns the same socket. */
   takeListener(transport: Transport): number;
   /** Returns a socket that bypasses the redirect, and connects to Docker's resolver. */
   connectRelay(transport: Transport): number;

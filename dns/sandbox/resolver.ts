@@ -92,6 +92,16 @@ export class SandboxResolver {
     }
   }
 
+  /** Passes each container's sockets to a restarted server. A failure is reported and retried. Never rejects. */
+  async resume(): Promise<void> {
+    for (const container of [...this.#containers.values()]) {
+      await container.opening;
+      if (container.sandbox === undefined) continue;
+      container.opening = container.sandbox.resume().catch((error: unknown) => this.#fail(container, error));
+      await container.opening;
+    }
+  }
+
   /** Removes an endpoint. The namespace is released with its last endpoint. */
   detach(endpointId: string): void {
     for (const container of this.#containers.values()) {
@@ -177,10 +187,14 @@ export class SandboxResolver {
       }
       this.#setProblem(container, undefined);
     } catch (error) {
-      this.#release(container);
-      this.#setProblem(container, messageOf(error));
-      this.#retry(container, backoffMs(BACKOFF_MS, ++container.failures));
+      this.#fail(container, error);
     }
+  }
+
+  #fail(container: Container, error: unknown): void {
+    this.#release(container);
+    this.#setProblem(container, messageOf(error));
+    this.#retry(container, backoffMs(BACKOFF_MS, ++container.failures));
   }
 
   /** The host end of a veth pair has a carrier once Docker has activated the other end in the container. */

@@ -3,7 +3,7 @@ import { MARKS } from "../../kernel/packet-path/identifiers.ts";
 import { PortRedirect } from "../../kernel/packet-path/port-redirect.ts";
 import { readLocalPort } from "../../kernel/sockets/datagram.ts";
 import { SocketDiag } from "../../kernel/sockets/diag.ts";
-import { bindSocket, connectMarked, openSocket } from "../../kernel/sockets/options.ts";
+import { bindSocket, connectMarked, duplicateSocket, openSocket, setDiscarding } from "../../kernel/sockets/options.ts";
 import { AF_INET, SOCK } from "../../kernel/sockets/socket.ts";
 import { openTcpListener } from "../../kernel/sockets/tcp-listener.ts";
 import { trySystemCall } from "../../kernel/system/ffi.ts";
@@ -31,7 +31,7 @@ export class Sandbox implements SandboxAccess {
   readonly #environment: SandboxEnvironment;
   readonly #client: () => DnsClient;
   readonly #inner: Kernel;
-  /** The descriptors that the server has not taken yet. */
+  /** These sockets stay open here, so that they queue the container's queries while the server restarts. */
   readonly #listeners = new Map<Transport, number>();
   #redirect: PortRedirect | undefined;
 
@@ -45,7 +45,7 @@ export class Sandbox implements SandboxAccess {
 
   /** Starts answering the container's queries. If this method throws, the caller must call `close`. */
   async open(): Promise<void> {
-    const { table, servers } = this.#environment;
+    const { table } = this.#environment;
     // Docker may not have reached this step yet. While the link is down, the kernel treats the address as a broadcast
     // address, and a socket bound to it would reply from another address.
     this.#configure((kernel) => kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]));
@@ -54,7 +54,15 @@ export class Sandbox implements SandboxAccess {
       const to = { udp: this.#listen("udp"), tcp: this.#listen("tcp") };
       this.#redirect = new PortRedirect({ table, ...DOCKER_RESOLVER, to, bypassMark: MARKS.dnsRelay });
     });
-    await servers.openSandbox({ id: this.id, client: this.#client() });
+    await this.#environment.servers.openSandbox({ id: this.id, client: this.#client() });
+  }
+
+  /** Passes the sockets to a restarted server. If this method throws, the caller must call `close`. */
+  async resume(): Promise<void> {
+    // The previous server may have crashed while its queue was full.
+    const udp = this.#listeners.get("udp");
+    if (udp !== undefined) setDiscarding(udp, false);
+    await this.#environment.servers.openSandbox({ id: this.id, client: this.#client() });
   }
 
   /** Sends the container's current networks to the server. Never rejects. */
@@ -72,16 +80,16 @@ export class Sandbox implements SandboxAccess {
   async close(): Promise<void> {
     const removed = this.#redirect?.close();
     this.#redirect = undefined;
-    for (const transport of this.#listeners.keys()) trySystemCall("close", this.takeListener(transport));
+    for (const fd of this.#listeners.values()) trySystemCall("close", fd);
+    this.#listeners.clear();
     this.netns.close();
     await Promise.all([removed, this.#environment.servers.closeSandbox(this.id)]);
   }
 
   takeListener(transport: Transport): number {
     const fd = this.#listeners.get(transport);
-    if (fd === undefined) throw new Error(`the container's ${transport} socket has already been taken`);
-    this.#listeners.delete(transport);
-    return fd;
+    if (fd === undefined) throw new Error(`the container's ${transport} socket is closed`);
+    return duplicateSocket("share the container's socket", fd);
   }
 
   connectRelay(transport: Transport): number {

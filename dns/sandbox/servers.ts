@@ -28,7 +28,7 @@ interface SandboxClient {
 
 /** The calls from the privileged half of the containers' resolvers to the unprivileged half. */
 export interface SandboxControl {
-  /** If this method throws, the caller must call `closeSandbox`. */
+  /** Ignores an open sandbox. If this method throws, the caller must call `closeSandbox`. */
   openSandbox(sandbox: SandboxClient): Promise<void>;
   updateSandbox(sandbox: SandboxClient): Promise<void>;
   /** Waits for the pending queries. */
@@ -46,8 +46,10 @@ export function createSandboxServers(options: SandboxServerOptions): SandboxServ
   const limiter = new ConnectionLimiter("container-dns", options.clock);
   const servers = new Map<number, SandboxServer>();
   return {
-    openSandbox: async (sandbox) =>
-      servers.getOrInsertComputed(sandbox.id, () => new SandboxServer(options, sandbox)).open(limiter),
+    async openSandbox(sandbox) {
+      if (servers.has(sandbox.id)) return;
+      servers.getOrInsertComputed(sandbox.id, () => new SandboxServer(options, sandbox)).open(limiter);
+    },
     updateSandbox: async ({ id, client }) => servers.get(id)?.setClient(client),
     drainSandbox: async (id) => servers.get(id)?.drain(),
     async closeSandbox(id) {

@@ -1,11 +1,11 @@
 import { NetError } from "../../lib/error.ts";
 import { NETLINK_NETFILTER } from "../netlink/netlink.ts";
+import { duplicateSocket } from "../sockets/options.ts";
 import { AF_NETLINK, SO, SOL_SOCKET } from "../sockets/socket.ts";
 import { systemCall, trySystemCall } from "../system/ffi.ts";
 import { linuxFiles } from "../system/file.ts";
 
 /** Constants from asm-generic/fcntl.h. */
-const F_DUPFD_CLOEXEC = 1030;
 const F_SETFD = 2;
 const FD_CLOEXEC = 1;
 
@@ -23,7 +23,7 @@ export function captureLibrarySocket(open: () => void): number {
     throw new NetError("unsupported", { tried, said: "the library did not open exactly one socket" });
   // A child process that inherited the socket would keep the tables locked after this process exits.
   systemCall(tried, "fcntl", descriptor, F_SETFD, FD_CLOEXEC);
-  return systemCall(tried, "fcntl", descriptor, F_DUPFD_CLOEXEC, 0);
+  return duplicateSocket(tried, descriptor);
 }
 
 function listNetfilterSockets(): number[] {

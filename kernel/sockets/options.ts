@@ -5,6 +5,7 @@ import { AF_INET, encodeSocketAddress, IPPROTO, SO, SOCK, SOL_SOCKET } from "./s
 
 export const EINPROGRESS = 115;
 const TCP_MAXSEG = 2;
+const F_DUPFD_CLOEXEC = 1030;
 
 /** A classic BPF program with one instruction, `ret #0`. The kernel reads it through a pointer, so it must stay alive. */
 const DROP_ALL = new Uint8Array(new ArrayBuffer(8)).fill(0x06, 0, 1);
@@ -77,6 +78,11 @@ export function limitSegmentSize(listenerFd: number, bytes: number): void {
 /** Makes the kernel discard or deliver new packets for a socket. Packets that are already queued remain readable. */
 export function setDiscarding(fd: number, isDiscarding: boolean): void {
   trySetOption(fd, SOL_SOCKET, isDiscarding ? SO.ATTACH_FILTER : SO.DETACH_FILTER, encodeFilter(DROP_ALL));
+}
+
+/** Returns another descriptor for a socket, which stays open until both are closed. */
+export function duplicateSocket(tried: string, fd: number): number {
+  return systemCall(tried, "fcntl", fd, F_DUPFD_CLOEXEC, 0);
 }
 
 /** Starts a nonblocking connection with marked packets to an IPv4 address. The caller closes the descriptor. */

@@ -50,11 +50,13 @@ describeLab("the DNS process", function () {
     await until(() => readProcessState(dns) === (name === "SIGSTOP" ? "T" : undefined), `the effect of ${name}`);
   }
 
-  it("has no privileges, and is the only process that holds the sockets", async () => {
-    const { pid } = await waitForDnsProcess(lab, 1);
-    expectUnprivileged(pid);
+  it("has no privileges, and shares its sockets only with its broker", async () => {
+    const dns = await waitForDnsProcess(lab, 1);
+    expectUnprivileged(dns.pid);
     const sockets = await lab.onHost(1, "ss", "-Hlntup", "sport = :53");
-    expect([...new Set(sockets.match(/"[^"]+",pid=\d+/g))]).to.deep.equal([`"dcos-net",pid=${pid}`]);
+    expect([...new Set(sockets.match(/"[^"]+",pid=\d+/g))]).to.have.members(
+      [dns, brokerOf(dns)].map(({ pid }) => `"dcos-net",pid=${pid}`),
+    );
   });
 
   it("serves its last records without the agent, even after its own crash, and shows their age", async () => {

@@ -19,7 +19,7 @@ import { expectUnprivileged, waitForSavedName } from "../support/dns/lab-dns-pro
 import { type Namespace, Namespaces } from "../support/kernel/namespaces.ts";
 import { EXECUTABLE } from "../support/lab/lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
-import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
+import { HANG_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const NOBODY = 65_534;
 const RECORD = { name: "web.test", ttl: 5, data: { type: "A", address: "9.0.0.1" } } as const;
@@ -27,6 +27,12 @@ const RECORD = { name: "web.test", ttl: 5, data: { type: "A", address: "9.0.0.1"
 async function run({ kernel }: Namespace, ...command: string[]): Promise<string> {
   const { stdout, stderr } = kernel.enter(() => Bun.spawn(command, { cwd: "/", stderr: "pipe" }));
   return (await Promise.all([stdout.text(), stderr.text()])).join("").trim();
+}
+
+async function expectHarmlessDescriptors(pid: number): Promise<void> {
+  const open = await retry(() => readdirSync(`/proc/${pid}/fd`).map((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`)));
+  const harmless = /^(?:socket:|anon_inode:|pipe:|\/dev\/(?:null|urandom)$|\/proc\/\d+\/statm$)/;
+  expect(open.filter((target) => !harmless.test(target))).to.deep.equal([]);
 }
 
 describe("the privileges of the DNS process", function () {
@@ -98,9 +104,7 @@ describe("the privileges of the DNS process", function () {
     await expectAnswers();
     const { pid } = findProcess();
     expectUnprivileged(pid);
-    const open = await retry(() => readdirSync(`/proc/${pid}/fd`).map((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`)));
-    const harmless = /^(?:socket:|anon_inode:|pipe:|\/dev\/(?:null|urandom)$|\/proc\/\d+\/statm$)/;
-    expect(open.filter((target) => !harmless.test(target))).to.deep.equal([]);
+    await expectHarmlessDescriptors(pid);
   });
 
   it("keep other users from signaling or inspecting the process, and from sharing its port", async () => {
@@ -120,21 +124,47 @@ describe("the privileges of the DNS process", function () {
     }
   });
 
-  for (const victim of ["process", "broker"]) {
-    it(`are dropped again after a crash of the ${victim} without an agent`, async () => {
-      const broker = startBroker(EXECUTABLE);
-      await serve();
-      await waitForSavedName(directory, "web");
-      const first = findProcess();
-      process.kill(victim === "broker" ? broker.pid : first.pid, "SIGKILL");
-      expect(await broker.exited).to.equal(victim === "broker" ? 137 : 1);
-      await until(() => !isAlive(first), "the process has ended");
-      startBroker(EXECUTABLE);
-      await until(() => findProcess().pid !== first.pid, "the next process serves");
-      await expectAnswers();
+  it("are dropped again after a crash of the broker without an agent", async () => {
+    const broker = startBroker(EXECUTABLE);
+    await serve();
+    await waitForSavedName(directory, "web");
+    const first = findProcess();
+    broker.kill("SIGKILL");
+    await until(() => !isAlive(first), "the process has ended");
+    startBroker(EXECUTABLE);
+    await until(() => findProcess().pid !== first.pid, "the next process serves");
+    await expectAnswers();
+    expectUnprivileged(findProcess().pid);
+  });
+
+  it("are dropped again after each crash of the process, whose queries wait for the restart", async () => {
+    const broker = startBroker(EXECUTABLE);
+    await serve();
+    await waitForSavedName(directory, "web");
+    const listSockets = () => Promise.all([host, container].map((each) => run(each, "ss", "-Hlntu")));
+    const sockets = await listSockets();
+    for (let crash = 0; crash < 2; crash++) {
+      const crashed = findProcess();
+      // The stopped broker cannot restart the process before the queries have arrived.
+      broker.kill("SIGSTOP");
+      process.kill(crashed.pid, "SIGKILL");
+      await until(() => !isAlive(crashed), "the process has ended");
+      const dig = ["dig", "+short", "+tries=1", `+timeout=${Math.ceil(HANG_MS / 1000)}`, RECORD.name];
+      const answers = ["+notcp", "+tcp"].flatMap((transport) => [
+        run(host, ...dig, transport, "@127.0.0.1"),
+        run(container, ...dig, transport, "@127.0.0.11"),
+      ]);
+      await retry(async () => {
+        for (const listed of await listSockets()) expect(listed.match(/^\w+ +\w+ +[1-9]/gm)).to.have.length(2);
+      });
+      broker.kill("SIGCONT");
+      expect(await Promise.all(answers)).to.deep.equal(Array(4).fill("9.0.0.1"));
+      await until(() => findProcess().pid !== crashed.pid, "the next process is registered");
       expectUnprivileged(findProcess().pid);
-    });
-  }
+      await expectHarmlessDescriptors(findProcess().pid);
+    }
+    expect(await listSockets()).to.deep.equal(sockets);
+  });
 
   for (const option of ["--bounding-set=-setuid", "--securebits=+no_setuid_fixup"]) {
     it(`cannot be dropped with ${option}, which is reported while DNS keeps working`, async () => {

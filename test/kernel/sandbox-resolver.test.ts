@@ -172,7 +172,7 @@ describe("the resolver inside a network namespace", function () {
     await resolver.attachAll([endpoint("one", "red"), endpoint("one", "blue")]);
     expect(await one.udp("db")).to.equal("NOERROR 10.2.2.2");
     await Promise.all([one.udp("example.com"), one.tcp("example.com")]);
-    await until(() => countDescriptors() <= before + 5, "a container holds five descriptors");
+    await until(() => countDescriptors() <= before + 7, "five descriptors remain, and a copy of each listener");
     resolver.detach("one-blue");
     expect(await one.udp("db")).to.equal("NOERROR 10.1.2.2");
     resolver.detach("one-red");

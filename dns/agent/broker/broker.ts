@@ -1,6 +1,15 @@
+import { duplicateSocket } from "../../../kernel/sockets/options.ts";
+import { openTcpListener } from "../../../kernel/sockets/tcp-listener.ts";
+import { trySystemCall } from "../../../kernel/system/ffi.ts";
+import { formatEndpoint } from "../../../lib/net/endpoint.ts";
+import type { Endpoint } from "../../endpoint.ts";
+import { MAX_SOCKETS } from "../../fast/layout.ts";
+import { openWorkerSocket } from "../../fast/workers.ts";
 import type { BrokerReport, Channel, ServerMethods } from "../../process/channel.ts";
 import { Replica } from "../../process/replica.ts";
+import type { SavedTables } from "../../process/saved-tables.ts";
 import { createTable, type Entries, SETTINGS_KEY, type ServerSettings, type Update } from "../../process/tables.ts";
+import type { Transport } from "../../respond.ts";
 import { SandboxResolver, type SandboxResolverOptions } from "../../sandbox/resolver.ts";
 import { type Grants, selectNameUpdates } from "./untrusted.ts";
 
@@ -21,12 +30,52 @@ export interface BrokerOptions extends Pick<SandboxResolverOptions, "table" | "k
   readonly findEngineRoot: (socket: string) => string | undefined;
 }
 
+/** The node's sockets. The broker keeps them open, so that they queue queries while the process restarts. */
+class HeldSockets {
+  readonly #groups = new Map<string, { readonly fds: number[]; isInUse: boolean }>();
+
+  /** An endpoint has `count` sockets, which further requests get in turn. The caller closes the descriptor. */
+  take(transport: Transport, endpoint: Endpoint, count: number): number {
+    const key = `${transport} ${formatEndpoint(endpoint)}`;
+    if (!this.#groups.has(key) && this.#groups.size >= 2 * MAX_SOCKETS)
+      throw new Error(`the DNS server cannot listen on more than ${MAX_SOCKETS} addresses`);
+    const group = this.#groups.getOrInsertComputed(key, () => ({ fds: [], isInUse: true }));
+    const open = transport === "udp" ? openWorkerSocket : openTcpListener;
+    try {
+      const fd = (group.fds.length < count ? undefined : group.fds.shift()) ?? open(endpoint.ip, endpoint.port);
+      group.fds.push(fd);
+      group.isInUse = true;
+      return duplicateSocket(`share the socket for ${key}`, fd);
+    } catch (error) {
+      // The process closes the other sockets of the endpoint, and an unread socket would swallow queries.
+      this.#close(key);
+      throw error;
+    }
+  }
+
+  markUnused(): void {
+    for (const group of this.#groups.values()) group.isInUse = false;
+  }
+
+  /** Closes the sockets that have not been taken since `markUnused`. */
+  closeUnused(): void {
+    for (const [key, { isInUse }] of this.#groups) if (!isInUse) this.#close(key);
+  }
+
+  #close(key: string): void {
+    for (const fd of this.#groups.get(key)?.fds ?? []) trySystemCall("close", fd);
+    this.#groups.delete(key);
+  }
+}
+
 /**
  * Passes the agent's tables to the DNS process, and opens the sockets that those tables call for. The broker keeps its
  * own copy of the settings and the containers, so that the process cannot choose an address or a namespace.
  */
 export class Broker {
-  readonly #channel: Child["channel"];
+  #child: Child;
+  readonly #grants: Grants;
+  readonly #sockets = new HeldSockets();
   readonly #resolver: SandboxResolver;
   /** The process never closes an endpoint, and keeps retrying those that it could not bind. */
   readonly #endpoints = new Set<string>();
@@ -46,15 +95,14 @@ export class Broker {
   /** Calls `shutDown` if the DNS process receives SIGTERM. */
   constructor(options: BrokerOptions, shutDown: () => void) {
     const { child, findEngineRoot, log } = options;
-    const { channel } = child;
-    this.#channel = channel;
+    this.#child = child;
     this.#resolver = new SandboxResolver({
       ...options,
       servers: {
-        openSandbox: (sandbox) => channel.call("openSandbox", sandbox),
-        updateSandbox: (sandbox) => channel.call("updateSandbox", sandbox),
-        drainSandbox: (id) => channel.call("drainSandbox", id),
-        closeSandbox: (id) => channel.call("closeSandbox", id),
+        openSandbox: (sandbox) => this.#channel.call("openSandbox", sandbox),
+        updateSandbox: (sandbox) => this.#channel.call("updateSandbox", sandbox),
+        drainSandbox: (id) => this.#channel.call("drainSandbox", id),
+        closeSandbox: (id) => this.#channel.call("closeSandbox", id),
       },
       findRuntimeRoot: () => {
         const socket = this.settings?.shortNames?.dockerSocket;
@@ -65,11 +113,22 @@ export class Broker {
         if (problem !== undefined) log.warn("cannot resolve short names yet", { problem });
       },
     });
-    child.grant({
+    this.#grants = {
       listEndpoints: () => this.#endpoints,
+      listen: (transport, endpoint) =>
+        this.#sockets.take(transport, endpoint, transport === "udp" ? (this.settings?.workers ?? 1) : 1),
       accessSandbox: (id) => this.#resolver.accessSandbox(id),
       shutDown,
-    });
+    };
+    child.grant(this.#grants);
+  }
+
+  get child(): Child {
+    return this.#child;
+  }
+
+  get #channel(): Child["channel"] {
+    return this.#child.channel;
   }
 
   get settings(): ServerSettings | undefined {
@@ -100,9 +159,23 @@ export class Broker {
     return this.#channel.call("complete");
   }
 
+  /** Replaces a process that has ended, and sends it the saved tables. Call `serve` afterward. */
+  async replaceChild(child: Child, saved: SavedTables): Promise<void> {
+    this.#child = child;
+    this.#isComplete = saved.isComplete;
+    this.#sockets.markUnused();
+    child.grant(this.#grants);
+    // The broker's own settings are newer than the saved ones.
+    for (const batches of [saved.batches, this.#replica.listBatches()])
+      for (const batch of batches) await this.#channel.call("update", batch);
+    if (saved.isComplete) await this.#channel.call("complete");
+  }
+
   async serve(): Promise<void> {
     await this.#channel.call("serve");
     this.#isServing = true;
+    this.#sockets.closeUnused();
+    await this.#resolver.resume();
     await this.#attachContainers();
   }
 
@@ -120,6 +193,9 @@ export class Broker {
   /** Answers the pending queries first. No query is lost if another process already serves the same clients. */
   async stop(): Promise<void> {
     await this.#resolver.stop();
+    // A listener that stayed open here would keep taking connections from the successor.
+    this.#sockets.markUnused();
+    this.#sockets.closeUnused();
     await Promise.allSettled([this.#channel.call("stop")]);
   }
 

@@ -1,12 +1,11 @@
-import { openTcpListener } from "../../../kernel/sockets/tcp-listener.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { asRecord } from "../../../lib/formats/object.ts";
 import { integer, oneOf, text } from "../../../lib/formats/shape.ts";
 import type { Fields } from "../../../lib/log.ts";
 import { type Endpoint, tryParseUpstream } from "../../endpoint.ts";
-import { openWorkerSocket } from "../../fast/workers.ts";
 import type { LogEntry } from "../../process/channel.ts";
 import { type TableName, UPDATES_PER_BATCH, type Update } from "../../process/tables.ts";
+import type { Transport } from "../../respond.ts";
 import type { SandboxAccess } from "../../sandbox/access.ts";
 import type { BrokerReply } from "./client.ts";
 
@@ -26,6 +25,8 @@ const NAME_TABLES: readonly TableName[] = ["endpoints", "records", "zones"];
 /** The objects that the agent has assigned to the DNS process. */
 export interface Grants {
   readonly listEndpoints: () => Iterable<string>;
+  /** Returns a socket that is bound to a granted endpoint. The caller closes the descriptor. */
+  readonly listen: (transport: Transport, endpoint: Endpoint) => number;
   /** Throws unless the container is attached. */
   readonly accessSandbox: (id: number) => SandboxAccess;
   readonly shutDown: () => void;
@@ -38,9 +39,8 @@ export function executeRequest(json: string, grants: Grants): BrokerReply {
     const access = (): SandboxAccess => grants.accessSandbox(parseSandboxId(sandbox, "sandbox"));
     switch (action) {
       case "listen": {
-        const { ip, port } = requireGranted(parseText(endpoint, "endpoint"), grants);
-        const open = parseTransport(transport, "transport") === "udp" ? openWorkerSocket : openTcpListener;
-        return { descriptor: open(ip, port) };
+        const granted = requireGranted(parseText(endpoint, "endpoint"), grants);
+        return { descriptor: grants.listen(parseTransport(transport, "transport"), granted) };
       }
       case "takeListener":
       case "connectRelay":

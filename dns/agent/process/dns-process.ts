@@ -6,7 +6,7 @@ import type { Files } from "../../../lib/storage/files.ts";
 import type { ProcessReport } from "../../process/channel.ts";
 import { readTables, saveTables } from "../../process/saved-tables.ts";
 import type { Update } from "../../process/tables.ts";
-import { Broker, type BrokerOptions } from "../broker/broker.ts";
+import { Broker, type BrokerOptions, type Child } from "../broker/broker.ts";
 import {
   findDnsProcess,
   processDirectory,
@@ -27,6 +27,10 @@ const SAVE_BACKOFF = 50;
 const MAX_SAVE_PAUSE_MS = 30_000;
 /** A stopping process that has not answered its pending queries by this time is killed. */
 const STOP_TIMEOUT_MS = 15_000;
+/** A restarted process that does not serve by this time is killed. */
+const RESTART_TIMEOUT_MS = 15_000;
+/** The pause prevents a busy loop if the process keeps crashing. */
+const MIN_RESTART_GAP_MS = 1000;
 
 export interface DnsProcessOptions extends BrokerOptions {
   readonly files: Files;
@@ -38,7 +42,7 @@ export interface DnsProcessOptions extends BrokerOptions {
 export class DnsProcess {
   readonly broker: Broker;
   readonly #options: DnsProcessOptions;
-  readonly #self: Registration;
+  #self: Registration;
   readonly #problems = new ProblemRegistry();
   readonly #ended = Promise.withResolvers<void>();
   /** The time of the agent's last message. Undefined while no agent is connected. */
@@ -49,13 +53,10 @@ export class DnsProcess {
   #saving: Promise<void> | undefined;
   #hasUnsavedChanges = false;
   #nextSaveAt = 0;
+  #nextRestartAt = 0;
 
   constructor(options: DnsProcessOptions) {
-    const { child, supervised } = options;
-    const [broker, server] = [identifyProcess(process.pid), identifyProcess(child.pid)];
-    if (broker === undefined || server === undefined) throw new Error("/proc does not list the DNS process");
-    // Without a supervisor, an earlier release ends only the registered process. The broker takes its child with it.
-    this.#self = supervised === undefined ? broker : { ...server, broker, supervised };
+    this.#self = identifySelf(options.child, options.supervised);
     this.#options = options;
     this.#staleSince = options.clock.now();
     this.broker = new Broker(options, () => this.#ended.resolve());
@@ -106,14 +107,14 @@ export class DnsProcess {
   }
 
   async #startServing(): Promise<void> {
-    const problem = await this.#options.child.channel.call("getPrivilegeProblem");
+    const problem = await this.broker.child.channel.call("getPrivilegeProblem");
     this.#problems.note(problem && `the DNS process has root privileges: ${problem}`, "privileges");
     await this.broker.serve();
   }
 
   /** The process keeps answering despite the problems. After a failed write, it might not survive a crash. */
   async report(): Promise<ProcessReport | undefined> {
-    const report = await this.#options.child.channel.call("report");
+    const report = await this.broker.child.channel.call("report");
     return report && { ...report, ...this.broker.report(), problems: this.#problems.list() };
   }
 
@@ -121,7 +122,7 @@ export class DnsProcess {
     this.#contact = { at: this.#options.clock.now(), ticks: 0 };
     if (this.#staleSince === undefined) return;
     this.#staleSince = undefined;
-    this.#options.child.channel.notify("setAgentPresent", true);
+    this.broker.child.channel.notify("setAgentPresent", true);
     this.#syncRegistration();
   }
 
@@ -143,7 +144,8 @@ export class DnsProcess {
    * crashes first, returns the cause and leaves the files for the restart.
    */
   async run(shutdown: Promise<void>): Promise<string | undefined> {
-    const { files, runDir, clock, child } = this.#options;
+    const { files, runDir, clock } = this.#options;
+    const { child } = this.broker;
     const cancelTicks = startTimer(clock, "supervision", TICK_MS, () => this.#tick());
     const crash = await Promise.race([shutdown, this.#ended.promise, child.ended]);
     cancelTicks();
@@ -165,6 +167,33 @@ export class DnsProcess {
     return undefined;
   }
 
+  /**
+   * Replaces a crashed process while the broker's sockets queue the queries. `disconnect` must close the agent's
+   * connection. Returns false if the process had not served yet. If this method throws, the broker must exit.
+   */
+  async restart(spawn: () => Promise<Child>, disconnect: () => void): Promise<boolean> {
+    const { files, runDir, clock, supervised } = this.#options;
+    if (!this.#isServing) return false;
+    const hadAgent = this.#staleSince === undefined;
+    this.#isServing = false;
+    disconnect();
+    await this.#saving;
+    await new Promise<void>((resolve) => clock.schedule(Math.max(0, this.#nextRestartAt - clock.monotonic()), resolve));
+    this.#nextRestartAt = clock.monotonic() + MIN_RESTART_GAP_MS;
+    const child = await spawn();
+    const cancelKill = clock.schedule(RESTART_TIMEOUT_MS, child.kill);
+    this.#self = identifySelf(child, supervised);
+    const saved = readTables(files, savedTablesPath(runDir));
+    // If the file lacks the newest names, the process denies none until the running agent has sent them again.
+    const isComplete = saved?.isComplete === true && !(hadAgent && this.#hasUnsavedChanges);
+    await this.broker.replaceChild(child, { isComplete, batches: saved?.batches ?? [] });
+    await this.#startServing();
+    cancelKill();
+    this.#isServing = true;
+    this.#syncRegistration();
+    return true;
+  }
+
   #tick(): void {
     const ticks = this.#contact === undefined ? 0 : ++this.#contact.ticks;
     if (ticks === SILENT_TICKS.stale) this.#markStale(this.#contact?.at);
@@ -175,7 +204,7 @@ export class DnsProcess {
 
   #markStale(since: number | undefined): void {
     this.#staleSince ??= since;
-    this.#options.child.channel.notify("setAgentPresent", false);
+    this.broker.child.channel.notify("setAgentPresent", false);
   }
 
   #killAgent(): void {
@@ -263,4 +292,11 @@ export class DnsProcess {
     if (this.#problems.note(problem && `cannot ${operation}: ${problem}`, operation))
       this.#options.log.warn("cannot prepare the DNS standby responder for a crash", { what: operation, problem });
   }
+}
+
+function identifySelf(child: Child, supervised: Supervision | undefined): Registration {
+  const [broker, server] = [identifyProcess(process.pid), identifyProcess(child.pid)];
+  if (broker === undefined || server === undefined) throw new Error("/proc does not list the DNS process");
+  // Without a supervisor, an earlier release ends only the registered process. The broker takes its child with it.
+  return supervised === undefined ? broker : { ...server, broker, supervised };
 }

@@ -67,9 +67,8 @@ async function run(runDir: string, supervised: Supervision): Promise<string | un
     },
   );
   const engineRoots = new Map<string, () => string | undefined>();
-  const child = await spawnChild(log);
   const dns: DnsProcess = new DnsProcess({
-    child,
+    child: await spawnChild(log),
     files,
     clock,
     log,
@@ -81,7 +80,8 @@ async function run(runDir: string, supervised: Supervision): Promise<string | un
   });
   const shutdown = new Promise<void>((resolve) => process.on("SIGTERM", () => resolve()));
   const failure = process.env[FAILURE_VARIABLE];
-  if (failure !== undefined) log.error("the DNS process failed and was restarted", { problem: failure.trim() });
+  const logRestart = (problem: string): void => log.error("the DNS process failed and was restarted", { problem });
+  if (failure !== undefined) logRestart(failure.trim());
   if (await dns.restore()) await dns.serve();
 
   const memory = scheduleRelease(clock, releaseMemory);
@@ -92,9 +92,9 @@ async function run(runDir: string, supervised: Supervision): Promise<string | un
     },
     serve: () => dns.serve(),
     complete: () => dns.complete(),
-    explain: (question) => child.channel.call("explain", question),
-    lookUp: (question) => child.channel.call("lookUp", question),
-    probe: (request) => child.channel.call("probe", request),
+    explain: (question) => dns.broker.child.channel.call("explain", question),
+    lookUp: (question) => dns.broker.child.channel.call("lookUp", question),
+    probe: (request) => dns.broker.child.channel.call("probe", request),
     report() {
       dns.noteContact();
       flushLog();
@@ -110,13 +110,27 @@ async function run(runDir: string, supervised: Supervision): Promise<string | un
     dns.noteContact();
     flushLog();
   };
-  const listener = listenAt(socketPath(runDir, supervised.supervisor), (unix) =>
-    Bun.listen({ unix, socket: { ...CHANNEL_SOCKET, open } }),
-  );
   // From here on, an error in one request or timer must not end the DNS process.
   const logBug = (error: unknown): void =>
     log.error("answering failed", { error: messageOf(error), stack: stackOf(error) });
   process.on("uncaughtException", logBug).on("unhandledRejection", logBug);
   clock.schedule(AGENT_TIMEOUT_MS, () => dns.endIfUnused());
-  return await dns.run(shutdown).finally(() => listener.remove());
+  for (;;) {
+    const listener = listenAt(socketPath(runDir, supervised.supervisor), (unix) =>
+      Bun.listen({ unix, socket: { ...CHANNEL_SOCKET, open } }),
+    );
+    const crash = await dns.run(shutdown).finally(() => listener.remove());
+    if (crash === undefined) return undefined;
+    // The agent polls for the socket, and sends all tables again once the next process serves.
+    const disconnect = (): void => {
+      channel?.close();
+      listener.server.stop(true);
+    };
+    try {
+      if (!(await dns.restart(() => spawnChild(log), disconnect))) return crash;
+    } catch (error) {
+      return `${crash}; the restart failed: ${messageOf(error)}`;
+    }
+    logRestart(crash);
+  }
 }

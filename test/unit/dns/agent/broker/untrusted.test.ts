@@ -6,6 +6,7 @@ import {
   selectNameUpdates,
 } from "../../../../../dns/agent/broker/untrusted.ts";
 import { validateReport } from "../../../../../dns/agent/process/report.ts";
+import { openWorkerSocket } from "../../../../../dns/fast/workers.ts";
 import { TABLE_NAMES } from "../../../../../dns/process/tables.ts";
 import { closeDatagram, readLocalPort } from "../../../../../kernel/sockets/datagram.ts";
 import { freePort } from "../../../../support/free-port.ts";
@@ -13,6 +14,7 @@ import { freePort } from "../../../../support/free-port.ts";
 function execute(request: unknown, endpoint = "127.0.0.1:5300") {
   const grants: Grants = {
     listEndpoints: () => [endpoint],
+    listen: (_transport, { ip, port }) => openWorkerSocket(ip, port),
     accessSandbox: () => expect.fail("not attached"),
     shutDown: () => expect.fail("unexpected shutdown"),
   };
