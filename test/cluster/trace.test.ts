@@ -86,6 +86,7 @@ describeLab("trace", () => {
     expect(stdout, stderr).to.match(/^\{/);
     const output = JSON.parse(stdout) as TraceOutput;
     expect(status).to.equal(output.broken === undefined ? 0 : 1);
+    expect(output.hops.map(({ remedy }) => remedy).join()).not.to.include("dcos-net trace");
     return output;
   };
   const summarize = ({ hops }: TraceOutput): string => hops.map(({ hop, text }) => `${hop}: ${text}`).join("\n");

@@ -192,9 +192,14 @@ function inspectResolution({ packet, sender, hop, neighbor }: Segment, receiver?
 function describeDuplicateAddress({ scene, packet, hop }: Segment, ...owners: AttachedContainer[]): Observation[] {
   const isRegistered = (container: AttachedContainer) =>
     container.addresses.every((address) => scene.listWorkloadAddresses(hop).includes(address));
+  // The CNI plugin labels its ports, so a namespace without a label is more likely to be a leftover.
+  const isLabeled = ({ ports }: AttachedContainer) => ports.some(({ alias }) => Boolean(alias));
   // A container that has further addresses is more likely to have taken another container's address.
   const [suspect, other] = owners.sort(
-    (a, b) => Number(isRegistered(a)) - Number(isRegistered(b)) || b.addresses.length - a.addresses.length,
+    (a, b) =>
+      Number(isRegistered(a)) - Number(isRegistered(b)) ||
+      Number(isLabeled(a)) - Number(isLabeled(b)) ||
+      b.addresses.length - a.addresses.length,
   );
   const site = suspect && scene.open(suspect);
   const own = site && findOwnAddress(site, hop);

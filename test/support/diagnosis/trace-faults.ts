@@ -213,6 +213,33 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     after: "nsenter --net=$UNDERLAY nft delete table bridge site",
   },
   {
+    name: "the underlay has dropped the tunnel's packets for so long that the backend counts as unreachable",
+    on: 1,
+    breaks: `nsenter --net=$UNDERLAY nft "table bridge site { chain c { type filter hook forward priority 0
+      udp dport 64000 drop; }; }"
+      until dcos-net trace --json web.lab | grep -q mayWork; do sleep 1; done`,
+    trace: FROM_CLIENT,
+    cause: /^backend: .*does not respond: .*last seen.*n1/,
+    traffic: `${GET_VIP} && dcos-net status`,
+    remedy: /firewalls between the hosts allow UDP port 64000/,
+    hasNoCommand: true,
+    after: "nsenter --net=$UNDERLAY nft delete table bridge site",
+  },
+  {
+    name: "a leftover namespace has the address of a running container",
+    on: 2,
+    breaks: `setsid unshare --net sh -c 'echo $$ >$MOOD.pid; exec sleep 1d' >/dev/null 2>&1 </dev/null &
+      until [ -s $MOOD.pid ]; do sleep 0.1; done; pid=$(cat $MOOD.pid)
+      ip link add vethghost master m-dcos up type veth peer eth0 address 02:00:00:00:00:77 netns $pid
+      nsenter -t $pid -n sh -ec "ip address add $WEB/25 dev eth0; ip link set eth0 up
+        ip route add default via $WEB_NET.1"
+      ip neigh replace $WEB lladdr 02:00:00:00:00:77 dev m-dcos`,
+    trace: "--from $CLIENT $WEB:80",
+    cause: /^connect: .*refuses connections: the containers behind ports vethghost and .* both have the address/,
+    traffic: `${GET_VIP} && dcos-net status`,
+    after: "ip link del vethghost; kill $(cat $MOOD.pid); rm $MOOD.pid",
+  },
+  {
     name: "HAProxy cannot reach its task",
     on: 1,
     breaks: site("output", "ip daddr $WEB tcp dport 80 drop"),
