@@ -33,6 +33,7 @@ export function createApiState(
     isSettled: () => source().isSettled,
     members: () => source().members(),
     facts,
+    serving: source,
     master: () => source().master(),
     masters: () => source().masters,
     statusOf: (node, overlay) => toOverlayStatus(node, findStatus(facts().statuses, node, overlay)),

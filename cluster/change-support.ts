@@ -1,21 +1,17 @@
-import type { Snapshot } from "../facts/view.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { formatList } from "../lib/log.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { requireSupport, supportsDefinition } from "./definition/support.ts";
 import type { RpcMethod } from "./rpc/rpc.ts";
+import { findServingNodes, type ServingSource } from "./serving.ts";
 import type { ClusterSource } from "./source.ts";
-
-/** Limits the sockets of one check. Further absent nodes count as running. */
-const MAX_PROBED_HOSTS = 64;
 
 /** The parts of a cluster source that the commands for settings and networks use. */
 export type ChangeSource = Pick<
   ClusterSource,
   "self" | "definition" | "rpc" | "isSettled" | "master" | "members" | "current" | "probeTunnel" | "trust" | "dcos"
-> & {
-  readonly facts: { readonly view: { snapshot(): Snapshot } };
-};
+> &
+  ServingSource;
 
 /** Returns true once the initial sync is complete. Before then, a missing record or node may still be in transit. */
 export function isSynced({ isSettled, definition }: ChangeSource): boolean {
@@ -70,12 +66,8 @@ export function listAbsentNodes(source: ChangeSource): string[] {
  * agent receives the change when it boots.
  */
 export async function requireNoUnattendedHosts(source: ChangeSource, tried: string, remedy: string): Promise<void> {
-  const absent = listAbsentNodes(source);
-  const areUp = await Promise.all(
-    // A probe that could not be sent is no evidence that the host is down.
-    absent.map((id, index) => index >= MAX_PROBED_HOSTS || source.probeTunnel?.(id).catch(() => true)),
-  );
-  const names = absent.filter((_, index) => areUp[index]).map((id) => nodeName(source, id));
+  const serving = await findServingNodes(source, listAbsentNodes(source));
+  const names = [...serving.keys()].map((id) => nodeName(source, id));
   if (names.length === 0) return;
   const said = `these hosts are up without a reachable agent, and their containers would be disconnected until it returns: ${formatList(names.sort())}`;
   throw new NetError("unavailable", { tried, said, remedy });

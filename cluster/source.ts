@@ -156,7 +156,7 @@ export interface ClusterSource {
   master(): MasterReport | undefined;
   /**
    * Removes departed nodes from the cluster and releases their allocations. Works on any node. Rejects with a NetError
-   * `busy` if a node is alive.
+   * `busy` if a node's agent is alive. An operator's command must call `requireNotServing` first.
    */
   forget(ids: readonly string[]): Promise<void>;
   /** Registers a callback that runs asynchronously whenever the state above changes. */

@@ -1,7 +1,7 @@
 import { changeDrain, listDrainEntries } from "../http/drains.ts";
 import { buildFactPage } from "../http/facts.ts";
 import { forgetNodes } from "../http/forget.ts";
-import { changeNode, moveStore, showStore } from "../http/masters.ts";
+import { changeNode, moveStore, renumberNode, showStore } from "../http/masters.ts";
 import { listClusterHosts } from "../http/nodes.ts";
 import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
@@ -22,7 +22,7 @@ export function clusterRoutes(state: ApiState): Route[] {
     post("/v1/nodes/forget", (body) => forgetNodes(state, body)),
     post("/v1/nodes/promote", (body) => changeNode(state, "promote", body)),
     post("/v1/nodes/demote", (body) => changeNode(state, "demote", body)),
-    post("/v1/nodes/renumber", (body) => changeNode(state, "renumber", body)),
+    post("/v1/nodes/renumber", (body) => renumberNode(state, body)),
     getJson("/v1/store", () => showStore(state)),
     post("/v1/store", (body) => moveStore(state, body)),
     ...secretRoutes(state),

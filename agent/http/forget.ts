@@ -1,21 +1,24 @@
 import * as v from "valibot";
 import { isNodeId } from "../../cluster/allocation/types.ts";
+import { type Release, requireNotServing, SIGNS_WITHOUT_AGENT } from "../../cluster/serving.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "./body.ts";
 import { staticClusterError } from "./masters.ts";
-import { mayBeAlive } from "./nodes.ts";
 import type { ApiState } from "./state.ts";
 
 const NAMES_SHOWN = 5;
 const MAX_FORGOTTEN = 1000;
 const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));
-const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)) });
+const forgetRequest = strictObject({
+  nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)),
+  force: v.optional(v.boolean(), false),
+});
 
 /** Handles `POST /v1/nodes/forget`, which removes nodes by ID. */
 export async function forgetNodes(state: ApiState, body: unknown): Promise<{ readonly forgotten: readonly string[] }> {
   const tried = "forget nodes";
-  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with IDs from GET /v1/nodes');
+  const { nodes, force } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with IDs from GET /v1/nodes');
   const ids = [...new Set(nodes)];
   if (state.gossip() === undefined) throw staticClusterError(tried);
   requireSettled(state, tried);
@@ -24,14 +27,25 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
     const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
     throw new NetError("not-found", { tried, said: `unknown node ID ${formatNames(unknown)}`, remedy });
   }
-  const alive = ids.filter((id) => mayBeAlive(state, id));
-  if (alive.length > 0) {
-    const reason = `${formatNames(alive)} may be alive and still using the allocated addresses`;
-    const remedy = "stop the node's agent and wait until the node is unreachable; no nodes were removed";
-    throw new NetError("busy", { tried, said: reason, remedy });
-  }
+  await requireForgettable(state, ids, { tried, force });
   await state.forget(ids);
   return { forgotten: ids };
+}
+
+/** Throws a NetError `busy` if a node's agent may be alive or, without `force`, if its host may still be serving. */
+export function requireForgettable(
+  state: ApiState,
+  ids: readonly string[],
+  { force, ...options }: Pick<Release, "tried" | "name"> & { readonly force: boolean },
+): Promise<void> {
+  return requireNotServing(state.serving(), ids, {
+    ...options,
+    ignored: force ? SIGNS_WITHOUT_AGENT : [],
+    remedy: (sign) =>
+      sign === "agent"
+        ? "run `dcos-net leave` on the host, or shut it down and wait until it is unreachable; no nodes were removed"
+        : "run `dcos-net leave` on the host or shut it down, or use --force to disconnect its containers; no nodes were removed",
+  });
 }
 
 export function requireSettled(state: ApiState, tried: string): void {

@@ -1,4 +1,6 @@
 import * as v from "valibot";
+import { requireNotServing } from "../../cluster/serving.ts";
+import { describeLiveRemoval } from "../../cluster/trust/commands.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "./body.ts";
@@ -27,15 +29,24 @@ export function secretRoutes(state: ApiState): Route[] {
       validateBody(rotateRequest, body, "rotate the cluster secret", "{}");
       return requireTrust(state).rotate();
     }),
-    change("/v1/nodes/remove", (body) => {
-      const { node, force } = validateBody(removeRequest, body, "remove a node", '{"node": "ID", "force": false}');
-      return requireTrust(state).remove(node, force);
-    }),
+    change("/v1/nodes/remove", (body) => removeNode(state, body)),
     change("/v1/nodes/trust", (body) => {
       const { node, publicKey } = validateBody(trustRequest, body, "trust a key", '{"node": "ID", "publicKey": "KEY"}');
       return requireTrust(state).trust(node, publicKey);
     }),
   ];
+}
+
+async function removeNode(state: ApiState, body: unknown): Promise<void> {
+  const { node, force } = validateBody(removeRequest, body, "remove a node", '{"node": "ID", "force": false}');
+  const trust = requireTrust(state);
+  // The removal itself rejects this node and unknown nodes, and a repeated removal releases nothing more.
+  const isNew = trust.report().nodes.some(({ id, identity }) => id === node && identity !== "removed");
+  if (!force && isNew && node !== state.self.id) {
+    const remedy = (): string => describeLiveRemoval(node);
+    await requireNotServing(state.serving(), [node], { tried: `remove node ${node}`, remedy });
+  }
+  await trust.remove(node);
 }
 
 function requireTrust({ trust }: ApiState): TrustOperations {

@@ -1,8 +1,10 @@
 import type { MasterControl } from "../../cluster/allocation/operations.ts";
 import type { StatusOf } from "../../cluster/allocation/state-json.ts";
 import type { Rpc } from "../../cluster/rpc/rpc.ts";
+import type { ServingSource } from "../../cluster/serving.ts";
 import type { ClusterSource, OwnNode } from "../../cluster/source.ts";
 import type { SourceReport } from "../../cluster/tasks/sources.ts";
+import type { SecretReport } from "../../cluster/trust/commands.ts";
 import type { DrainFact } from "../../facts/fact.ts";
 import type { PoolBody } from "../../facts/kinds/pool.ts";
 import type { Snapshot } from "../../facts/view.ts";
@@ -25,6 +27,8 @@ export interface ApiState extends Pick<ClusterSource, "members" | "master" | "go
   readonly now: () => number;
   /** The merged facts of the cluster. */
   readonly facts: () => Snapshot;
+  /** The evidence for `requireNotServing`. */
+  readonly serving: () => ServingSource;
   readonly self: SelfState;
   /**
    * True once the initial sync has completed, and from then on. Until the sync completes, no node is considered dead.
@@ -61,9 +65,9 @@ export interface SelfState extends Pick<OwnNode, "id" | "name" | "role" | "start
 
 /** Commands for cluster secrets and node identities. */
 export interface TrustOperations {
-  report(): object;
+  report(): SecretReport;
   rejection(): { readonly said: string; readonly remedy: string } | undefined;
   rotate(): Promise<void>;
-  remove(node: string, force: boolean): Promise<void>;
+  remove(node: string): Promise<void>;
   trust(node: string, publicKey: string): Promise<void>;
 }

@@ -22,7 +22,7 @@ export function addNodeIdentity(node: Command, app: App): void {
   withApi(node.command("remove"))
     .description("remove a node permanently: revoke its identity, rotate the secret and release its subnets")
     .argument("<node>", "node ID or name from `secret ls`")
-    .option("--force", "remove the node even if it is alive, which disconnects its containers")
+    .option("--force", "remove the node even if it is still serving, which disconnects its containers")
     .addHelpText(
       "after",
       `

@@ -11,6 +11,11 @@ import { formatStoreStatus } from "./store.ts";
 const RESTORED_NOTE =
   "A restored node keeps its subnets until its host joins from the same address, or until you run `dcos-net node forget ID`.";
 
+interface ForceOptions extends ApiOptions {
+  /** Sent only if set, because an agent of an older release rejects the field. */
+  readonly force?: true;
+}
+
 export function addNode(program: Command, app: App): Command {
   const node = program.command("node").description("inspect, promote and remove cluster nodes");
   withApi(node.command("ls"))
@@ -37,20 +42,22 @@ With ZooKeeper, the node becomes an additional master. The node keeps its subnet
   withApi(node.command("renumber"))
     .description("resolve a subnet conflict by giving a node new subnets; stop the node's containers first")
     .argument("<node>", "node ID or name")
-    .action((selector: string, options: ApiOptions) => renumber(app, selector, options));
+    .option("--force", "renumber the node even if it has containers, which disconnects them")
+    .action((selector: string, options: ForceOptions) => renumber(app, selector, options));
   withApi(node.command("forget"))
     .description("remove a decommissioned node from the cluster and release its subnets")
     .argument("<id>", "node ID or name from `node ls`")
+    .option("--force", "forget the node even if its host is still serving, which disconnects its containers")
     .addHelpText(
       "after",
       `
-Run this command on any node, even if no master is running. You cannot forget a node that is alive,
-because its containers would keep using released addresses.
+Run this command on any node, even if no master is running. You cannot forget a node whose agent is
+alive. If only its host or its containers still answer, the command needs --force.
 A node whose host is down is dropped from the membership automatically after three days, but its
 subnets stay reserved until you run this command. A DC/OS host keeps its subnets for as long as the
 Mesos overlay module lists the host.`,
     )
-    .action((id: string, options: ApiOptions) => forget(app, id, options));
+    .action((id: string, options: ForceOptions) => forget(app, id, options));
   return node;
 }
 
@@ -155,9 +162,9 @@ async function changeRole(
   ]);
 }
 
-async function renumber(app: App, selector: string, options: ApiOptions): Promise<void> {
+async function renumber(app: App, selector: string, options: ForceOptions): Promise<void> {
   const node = resolveLiveNodeId(selector, (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
-  const result = (await queryAgent(app, options, "/v1/nodes/renumber", { node })) as {
+  const result = (await queryAgent(app, options, "/v1/nodes/renumber", { node, force: options.force })) as {
     readonly subnets: readonly string[];
   };
   show(app.out, options.json === true, result, ({ subnets }) => [
@@ -165,10 +172,10 @@ async function renumber(app: App, selector: string, options: ApiOptions): Promis
   ]);
 }
 
-async function forget(app: App, selector: string, options: ApiOptions): Promise<void> {
+async function forget(app: App, selector: string, options: ForceOptions): Promise<void> {
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
   const id = resolveNodeId(selector, nodes);
-  const answer = (await queryAgent(app, options, "/v1/nodes/forget", { nodes: [id] })) as {
+  const answer = (await queryAgent(app, options, "/v1/nodes/forget", { nodes: [id], force: options.force })) as {
     readonly forgotten: readonly string[];
   };
   show(app.out, options.json === true, answer, ({ forgotten }) => forgotten.map((each) => `forgot ${each}`));

@@ -119,7 +119,6 @@ export class MasterCommands implements MasterOperations {
   async forget(nodes: readonly string[]): Promise<void> {
     const { member, rpc } = this.#context;
     await this.#awaitReady("forget nodes");
-    this.#requireDeparted(nodes);
     await rpc.call(this.#coordinator("forget nodes", "run the command on that node"), FORGET, { nodes: [...nodes] });
     for (const id of nodes) member.forget(id);
   }
@@ -206,7 +205,9 @@ export class MasterCommands implements MasterOperations {
   async #forgetHere(nodes: readonly string[]): Promise<void> {
     const { member, definition } = this.#context;
     await this.#awaitReady("forget nodes");
-    this.#requireDeparted(nodes);
+    // The caller may be cut off from a node that this master still reaches.
+    const alive = nodes.filter((id) => member.isAlive(id));
+    if (alive.length > 0) throw aliveError(alive);
     if (nodes.includes(leadersWithAssignments(member)[0]?.key ?? "")) {
       // Older releases have no copy of the allocations other than the last leader's facts.
       const running = findNodes(member, ({ key }) => member.isAlive(key)).map(({ key }) => key);
@@ -301,11 +302,6 @@ export class MasterCommands implements MasterOperations {
     const older = findNodes(this.#context.member, ({ key, body }) => selected.has(key) && !supportsDefinition(body));
     const names = older.map(({ body }) => body.name);
     if (names.length > 0) throw olderReleaseError(names, tried, remedy);
-  }
-
-  #requireDeparted(nodes: readonly string[]): void {
-    const alive = nodes.filter((id) => this.#context.member.isAlive(id));
-    if (alive.length > 0) throw aliveError(alive);
   }
 
   /** Retries a call to a master that may have just failed. Returns undefined once gossip reports the failure. */

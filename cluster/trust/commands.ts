@@ -79,8 +79,8 @@ export class TrustCommands {
     await this.#options.rotator.rotate();
   }
 
-  /** Revokes a node's identity and starts a rotation that excludes the node. */
-  async remove(node: string, force: boolean): Promise<void> {
+  /** Revokes a node's identity and starts a rotation that excludes the node, even if the node is serving. */
+  async remove(node: string): Promise<void> {
     const { member, identities, rotator, definition } = this.#options;
     const tried = `remove node ${node}`;
     if (node === member.id) {
@@ -90,10 +90,7 @@ export class TrustCommands {
         remedy: "run the command on another node",
       });
     }
-    const { identity, status } = this.#findNode(node, tried);
-    if (status === "alive" && identity !== "removed" && !force) {
-      throw new NetError("busy", { tried, said: "the node is alive", remedy: describeLiveRemoval(node) });
-    }
+    this.#findNode(node, tried);
     await this.#prepareRotation(tried, node);
     // A new DC/OS host may be running with a key that this node has not pinned yet.
     const advertised = findNodeBody(member, node)?.keys?.identity;

@@ -37,8 +37,8 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`overlays` is omitted until the node has an assignment. `refused` is the reason for a rejected request. `configuration_attempts` counts how often the agent has applied the assignment." }, default: { $ref: "#/components/responses/Error" } } }
   /overlay-master/agents/delete:
     post: { operationId: deleteAgents, tags: [DC/OS routes], summary: Remove nodes by address,
-      description: "Unlike in DC/OS, the request needs a Content-Type header, and fails as a whole if any node may be alive. Unknown addresses are ignored. Send it to the leader: another master returns 503 and names the leader. The leader also returns 503 until its initial sync completes.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [agents], properties: { agents: { type: array, items: { type: string } } } } } } },
+      description: "Unlike in DC/OS, the request needs a Content-Type header, and fails as a whole like POST /v1/nodes/forget. Unknown addresses are ignored. Send it to the leader: another master returns 503 and names the leader. The leader also returns 503 until its initial sync completes.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [agents], properties: { agents: { type: array, items: { type: string } }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/OverlayState" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes:
     get: { operationId: nodes, tags: [Nodes and masters], summary: List nodes,
@@ -47,8 +47,8 @@ paths:
       responses: { "200": { description: Nodes sorted by hostname, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Node" } } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes/forget:
     post: { operationId: forgetNodes, tags: [Nodes and masters], summary: Remove nodes by ID,
-      description: "Their subnets are released. If any ID is unknown (404) or any node may be alive (409), no node is removed.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } } } } } } },
+      description: "Their subnets are released. If any ID is unknown (404) or any node may be serving (409), no node is removed. `force` overrides that unless the agent is alive.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes/promote:
     post: { operationId: promoteNode, tags: [Nodes and masters], summary: Make a node a master,
@@ -62,8 +62,8 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`node`, and the fields of GET /v1/store." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes/renumber:
     post: { operationId: renumberNode, tags: [Nodes and masters], summary: Resolve a subnet conflict,
-      description: "Gives the node new subnets, or returns 409 if it has no conflict.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string } } } } } },
+      description: "Gives the node new subnets, or returns 409 if it has no conflict. A node with containers requires `force`.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: "`node` and its new `subnets`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/backup:
     get: { operationId: backup, tags: [Nodes and masters], summary: Export a backup,
@@ -83,7 +83,7 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: As in GET /v1/store. }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes/remove:
     post: { operationId: removeNode, tags: [Secrets and encryption], summary: Revoke a node's identity and rotate the secret,
-      description: "A running node requires `force`. The removal continues after the response, until `GET /v1/secrets` shows a complete rotation, and the node as `forgotten` and not `allocated`.",
+      description: "A serving node requires `force`. The removal continues after the response, until `GET /v1/secrets` shows a complete rotation, and the node as `forgotten` and not `allocated`.",
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: As in GET /v1/secrets. }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes/trust:

@@ -1,12 +1,11 @@
 import * as v from "valibot";
 import { validateBody } from "../../agent/http/body.ts";
-import { formatNames, requireSettled } from "../../agent/http/forget.ts";
-import { HttpError } from "../../agent/http/http-error.ts";
+import { formatNames, requireForgettable, requireSettled } from "../../agent/http/forget.ts";
 import { staticClusterError } from "../../agent/http/masters.ts";
 import { findLeader, mayBeAlive } from "../../agent/http/nodes.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { assignmentFromBody, networkFromBody } from "../../cluster/allocation/fact-body.ts";
-import { decideDelete } from "../../cluster/allocation/forget.ts";
+import { selectByAddress } from "../../cluster/allocation/forget.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
 import type { Registry } from "../../cluster/allocation/registry.ts";
 import {
@@ -28,7 +27,10 @@ const ipv4 = v.pipe(
   v.string(),
   v.check((text) => tryParseIp(text)?.family === 4, "expected an IPv4 address"),
 );
-const deleteRequest = strictObject({ agents: v.pipe(v.array(ipv4), v.maxLength(MAX_AGENTS)) });
+const deleteRequest = strictObject({
+  agents: v.pipe(v.array(ipv4), v.maxLength(MAX_AGENTS)),
+  force: v.optional(v.boolean(), false),
+});
 
 /** Handles `GET /overlay-master/state`. */
 export function overlayMasterState(state: ApiState): object {
@@ -67,13 +69,11 @@ export function overlayAgentOverlay(state: ApiState): object {
 export async function deleteAgents(state: ApiState, body: unknown): Promise<object> {
   const tried = "delete overlay agents";
   const registry = requireLeaderRegistry(state, tried);
-  const { agents } = validateBody(deleteRequest, body, tried, '{"agents": ["<IPv4 address>"]}');
-  const decision = decideDelete(registry, agents, (id) => mayBeAlive(state, id));
-  if ("status" in decision) {
-    const code = ({ 409: "busy", 503: "unavailable" } as const)[decision.status];
-    throw new HttpError(decision.status, code, { tried, said: decision.message });
-  }
-  if (decision.forget.length > 0) await state.forget(decision.forget);
+  const { agents, force } = validateBody(deleteRequest, body, tried, '{"agents": ["<IPv4 address>"]}');
+  const selected = selectByAddress(registry, agents, (id) => mayBeAlive(state, id));
+  const ids = [...selected.keys()];
+  await requireForgettable(state, ids, { tried, force, name: (id) => `${selected.get(id)} (${id})` });
+  if (ids.length > 0) await state.forget(ids);
   return overlayMasterState(state);
 }
 

@@ -144,7 +144,7 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
     const peer = addresses.get("open")?.startsWith("9.0.0.") ? "9.0.1.5" : "9.0.0.5";
     const isRejected = async () => (await run("host", `ip route get ${peer}`)).includes("No route to host");
     await lab.signal(2, "SIGKILL");
-    await retry(() => lab.command(1, "node", "forget", "n2"));
+    await retry(() => lab.command(1, "node", "forget", "n2", "--force"));
     await until(isRejected, "the rejection of the subnet");
     await lab.signal(1, "SIGTERM");
     await run("host", "ip route flush type unreachable");

@@ -333,7 +333,7 @@ describeLab("init and join", () => {
       await eventually(HANG_MS, nodes, (listed) => listed.includes("unreachable"));
       const refusal = await a.refused("dcos-net leave");
       expect(refusal).to.contain("(0 alive, 1 unreachable)");
-      await a.must(`${commandIn(refusal, /`(dcos-net node forget) NODE`/)} node-b`);
+      await a.must(`${commandIn(refusal, /`(dcos-net node forget) NODE`/)} node-b --force`);
       await eventually(HANG_MS, nodes, (listed) => !listed.includes("node-b"));
       await a.must("dcos-net leave");
     });

@@ -45,7 +45,7 @@ describeLab("promotion with a file store", function () {
       const output = await lab.pinging("c2", "c3", async () => {
         await lab.signal(1, "SIGKILL");
         for (const host of [2, 3]) await awaitFinding(host, "no-master");
-        await lab.command(3, "node", "forget", "n1");
+        await lab.command(3, "node", "forget", "n1", "--force");
         await lab.command(3, "node", "promote", "n2");
         await lab.start(1, releasedPath);
         await awaitFinding(3, "master-replaced");
@@ -85,7 +85,10 @@ describeLab("promotion with a file store", function () {
 
     it("reports a subnet that was allocated twice, and the remedy restores connectivity", async () => {
       await allocateTwice();
-      await Remedies.inLab(lab, 1).run("subnet-conflict", "dcos-net node renumber n3-");
+      const renumber = await Remedies.inLab(lab, 1).command("subnet-conflict", "dcos-net node renumber n3-");
+      const words = renumber.split(" ").slice(1);
+      expect((await lab.tryCommand(1, ...words)).stderr).to.include("--force");
+      await lab.command(1, ...words, "--force");
       await awaitFinding(3, "address-outdated");
       await lab.labs.ok("lab", "stop", "--name", "old");
       await runContainer(3, "c3");
@@ -97,7 +100,7 @@ describeLab("promotion with a file store", function () {
       await allocateTwice();
       await lab.signal(3, "SIGKILL");
       await lab.plug(3, false);
-      await Remedies.inLab(lab, 1).apply("subnet-conflict", "dcos-net node forget n3-");
+      await retry(() => Remedies.inLab(lab, 1).apply("subnet-conflict", "dcos-net node forget n3-"));
       await runContainer(1, "c1");
       await awaitPing("c1", "c4");
     });

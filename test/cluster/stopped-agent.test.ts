@@ -53,6 +53,23 @@ for (const options of [[], ["--encrypt"]]) {
       expect(readId(lab, 3)).not.to.equal(readId(lab, original));
     }
 
+    it("is neither forgotten nor removed without --force, and regains its subnet after a forced forget", async () => {
+      const subnets = await lab.subnetsOf(2);
+      await retry(async () => expect((await lab.tryRun(3, "node renumber n2")).stderr).to.include("--force"));
+      await lab.signal(2, "SIGTERM");
+      await lab.agree([1, 3], 2, 1);
+      for (const command of ["forget", "remove"]) {
+        const { status, stderr } = await lab.tryRun(3, `node ${command} n2 --json`);
+        expect([status, JSON.parse(stderr).error.code]).to.deep.equal([1, "busy"]);
+      }
+      await expectPing();
+      await lab.run(3, "node forget n2 --force");
+      await lab.start(2);
+      await lab.agree();
+      await expectPing();
+      expect(await lab.subnetsOf(2)).to.deep.equal(subnets);
+    });
+
     it("keeps its ID and subnet if a clone boots, even if it ignores pings", async () => {
       await lab.onHost(2, "nft", DROP_PINGS);
       await bootClone(2);
@@ -166,7 +183,7 @@ describeLab("nodes that cannot follow a change", function () {
 
   it("do not prevent a change of the tunnel if their host is down", async () => {
     await lab.plug(3, false);
-    expect(JSON.parse(await lab.run(1, "config set vxlan_vni 7 --json")).pendingOn).to.deep.equal(["n3"]);
+    expect(JSON.parse(await retry(() => lab.run(1, "config set vxlan_vni 7 --json"))).pendingOn).to.deep.equal(["n3"]);
   });
 });
 

@@ -52,7 +52,7 @@ describe("promotions, partitions, secret rotations and long absences", () => {
   it("make a removed master step down, and keep it out after a reboot and 30 days", async () => {
     const scenario = await startCluster(SEED);
     const { time } = scenario.network;
-    await time.complete(scenario.agent("n2").trust.commands.remove("n1", true));
+    await time.complete(scenario.agent("n2").trust.commands.remove("n1"));
     await time.run(60_000);
     expect(scenario.agent("n1").masters.leader()).to.equal(undefined);
     await scenario.promote("n3");

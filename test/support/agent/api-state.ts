@@ -69,6 +69,8 @@ export interface SampleState {
   readonly history: History;
   /** The arguments of each `forget` call. */
   readonly forgotten: string[][];
+  /** The tunnel addresses that answer a probe, by node. */
+  readonly tunnels: Map<string, string>;
   /** Additional behavior for `forget`. */
   forget: (ids: readonly string[]) => Promise<void>;
   /** Adds facts to the node's view. */
@@ -94,6 +96,7 @@ export function sampleState(): SampleState {
     hasNameConflict: false,
     history: new History(() => NOW),
     forgotten: [],
+    tunnels: new Map(),
     forget: async () => {},
     learn,
     state: {
@@ -152,6 +155,12 @@ export function sampleState(): SampleState {
       isSettled: () => sample.settled,
       members: () => sample.members,
       facts: () => view.snapshot(),
+      serving: () => ({
+        isSettled: sample.settled,
+        members: () => sample.members,
+        facts: { view },
+        probeTunnel: async (id) => sample.tunnels.get(id),
+      }),
       master: () => sample.master,
       statusOf(node, overlay) {
         const body = view.snapshot().statuses.get(`${node}/${overlay}`)?.body;

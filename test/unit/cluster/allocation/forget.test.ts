@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type DeleteDecision, decideDelete, forget } from "../../../../cluster/allocation/forget.ts";
+import { forget, selectByAddress } from "../../../../cluster/allocation/forget.ts";
 import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft, type Draft } from "../../../../cluster/allocation/registry.ts";
 import { network, node } from "./fixture.ts";
@@ -8,12 +8,6 @@ function cluster(): Draft {
   const draft = createDraft(buildRegistry(network(), []));
   for (const id of ["a", "b", "c"]) register(draft, node(id, `10.0.0.${id.charCodeAt(0) - 96}`), () => undefined);
   return draft;
-}
-
-const noLiveNodes = () => false;
-
-function decide(agents: readonly string[], isAlive: (id: string) => boolean = noLiveNodes): DeleteDecision {
-  return decideDelete(cluster(), agents, isAlive);
 }
 
 describe("forgetting a node", () => {
@@ -41,28 +35,15 @@ describe("forgetting a node", () => {
   });
 });
 
-describe("decideDelete", () => {
+describe("selectByAddress", () => {
   it("takes IPv4 addresses and ignores unknown ones", () => {
-    expect(decide(["10.0.0.3", "10.0.0.1", "10.9.9.9"])).to.deep.equal({ forget: ["a", "c"] });
-    expect(decide([])).to.deep.equal({ forget: [] });
+    const selected = selectByAddress(cluster(), ["10.0.0.3", "10.0.0.1", "10.9.9.9"], (id) => id === "c");
+    expect(Object.fromEntries(selected)).to.deep.equal({ a: "10.0.0.1", c: "10.0.0.3" });
   });
 
-  it("returns 503 until the store is loaded", () => {
-    expect(decideDelete(undefined, [], noLiveNodes)).to.include({ status: 503 });
-  });
-
-  it("refuses the whole request when one of the nodes is alive, and names it", () => {
-    const decision = decide(["10.0.0.1", "10.0.0.2"], (id) => id === "b");
-    expect(decision).to.include({ status: 409 });
-    expect(decision)
-      .to.have.property("message")
-      .that.matches(/alive: 10.0.0.2 \(b\)\. .*nothing was deleted/);
-  });
-
-  it("forgets an address's dead previous owner and keeps the live one", () => {
+  it("selects an address's dead previous owner and keeps the live one", () => {
     const draft = cluster();
     register(draft, node("new", "10.0.0.1"), () => undefined);
-    const decision = decideDelete(draft, ["10.0.0.1"], (id) => id === "new");
-    expect(decision).to.deep.equal({ forget: ["a"] });
+    expect([...selectByAddress(draft, ["10.0.0.1"], (id) => id === "new").keys()]).to.deep.equal(["a"]);
   });
 });

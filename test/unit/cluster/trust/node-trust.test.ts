@@ -155,10 +155,9 @@ describe("secret rotation and node removal", () => {
     expectAgreement(a, b, c, d);
   });
 
-  it("removes a live node only by force, and revokes the tokens on all nodes", async () => {
-    expect(await b.trust.commands.remove("d", false).catch(messageOf)).to.include("--force");
-    expect(await d.trust.commands.remove("d", true).catch(messageOf)).to.include("cannot remove itself");
-    for (const host of [b, c]) await complete(host.trust.commands.remove("d", true));
+  it("removes a live node, and revokes the tokens on all nodes", async () => {
+    expect(await d.trust.commands.remove("d").catch(messageOf)).to.include("cannot remove itself");
+    for (const host of [b, c]) await complete(host.trust.commands.remove("d"));
     expectAgreement(a, b, c);
     expect([a, b, c].map((host) => host.tokenRevocations)).to.deep.equal([1, 1, 1]);
     expect(a.members().map(({ id }) => id)).to.have.members(["a", "b", "c"]);
@@ -168,7 +167,7 @@ describe("secret rotation and node removal", () => {
 
   it("revokes the tokens of a node that missed the removal and got the secret as a file, but not of a new node", async () => {
     await c.stop();
-    await complete(a.trust.commands.remove("d", true));
+    await complete(a.trust.commands.remove("d"));
     c.secretFiles.primary = a.keyring.primary;
     c.start();
     const joined = cluster.add("e", a.keyring.primary);
@@ -180,7 +179,7 @@ describe("secret rotation and node removal", () => {
   it("keeps out a removed host that got a new ID pinned by a node that missed the removal", async () => {
     c.partition = 1;
     await d.stop();
-    await complete(a.trust.commands.remove("d", true));
+    await complete(a.trust.commands.remove("d"));
     const returned = cluster.add("d2");
     returned.partition = 1;
     await cluster.run(SETTLE_MS);
@@ -196,7 +195,7 @@ describe("secret rotation and node removal", () => {
 
   it("replaces a newer secret that the removed node obtained during a partition", async () => {
     c.partition = d.partition = 1;
-    await complete(a.trust.commands.remove("d", true));
+    await complete(a.trust.commands.remove("d"));
     for (const host of [c, d]) await complete(host.trust.commands.rotate());
     c.partition = d.partition = 0;
     await cluster.run(3 * SETTLE_MS);
@@ -205,7 +204,7 @@ describe("secret rotation and node removal", () => {
   });
 
   it("rotates if a revocation arrives and its author is lost", async () => {
-    await b.trust.commands.remove("d", true);
+    await b.trust.commands.remove("d");
     await b.stop();
     a.definition.merge(b.definition.records());
     await cluster.run(3 * SETTLE_MS);
@@ -214,7 +213,7 @@ describe("secret rotation and node removal", () => {
   });
 
   it("rotates if the removed node's own copy of the revocation arrives and the author is lost", async () => {
-    await b.trust.commands.remove("d", true);
+    await b.trust.commands.remove("d");
     expect(d.authenticates(b)).to.equal(false);
     await b.stop();
     a.definition.merge([...b.definition.records(), ...d.definition.records()]);
@@ -224,7 +223,7 @@ describe("secret rotation and node removal", () => {
   });
 
   it("does not rotate on an isolated node that restores old revocations from a backup", async () => {
-    await complete(a.trust.commands.remove("d", true));
+    await complete(a.trust.commands.remove("d"));
     const restored = cluster.add("restored", a.keyring.primary);
     restored.partition = 1;
     restored.definition.merge(a.definition.records());
@@ -249,20 +248,20 @@ describe("secret rotation and node removal", () => {
     });
 
     it("admits a new host with the current secret, keeps it through other removals, and can remove it", async () => {
-      await complete(a.trust.commands.remove(ID, true));
+      await complete(a.trust.commands.remove(ID));
       expect(first.trust.problem()).to.include("was removed").and.include("migrate undo");
       const second = await replace(first, a.keyring.primary);
       expectAgreement(a, b, c, d, second);
-      await complete(a.trust.commands.remove("d", true));
+      await complete(a.trust.commands.remove("d"));
       expectAgreement(a, b, c, second);
-      await complete(b.trust.commands.remove(ID, true));
+      await complete(b.trust.commands.remove(ID));
       expectAgreement(a, b, c);
       expect([second.decrypts(a), second.authenticates(a)]).to.deep.equal([false, false]);
       expectAgreement(a, b, c, await replace(second, a.keyring.primary));
     });
 
     it("rejects the removed key with the current secret, also after a new host was admitted", async () => {
-      await complete(a.trust.commands.remove(ID, true));
+      await complete(a.trust.commands.remove(ID));
       const secrets = a.keyring.fingerprints();
       const admit = () => b.trust.identities.admit({ node: ID, publicKey: first.publicKey, secrets, host: "10.0.0.5" });
       expect(admit()).to.equal("removed");
@@ -272,20 +271,20 @@ describe("secret rotation and node removal", () => {
 
     it("rejects a new key with the old secret, even if a node that missed the removal has pinned it", async () => {
       c.partition = 1;
-      await complete(a.trust.commands.remove(ID, true));
+      await complete(a.trust.commands.remove(ID));
       const returned = await replace(first, FIRST_SECRET);
       expect(returned.authenticates(a)).to.equal(false);
       returned.partition = 1;
       expect(returned.authenticates(c)).to.equal(true);
       c.partition = returned.partition = 0;
       await cluster.run(3 * SETTLE_MS);
-      await complete(a.trust.commands.remove("d", true));
+      await complete(a.trust.commands.remove("d"));
       expectAgreement(a, b, c);
       expect(returned.keyring.newest).to.equal(FIRST_SECRET);
     });
 
     it("rotates if only the revocation arrives and the host returns with a new key", async () => {
-      await b.trust.commands.remove(ID, true);
+      await b.trust.commands.remove(ID);
       await b.stop();
       for (const host of [a, c, d]) host.definition.merge(b.definition.records());
       const returned = await replace(first, FIRST_SECRET);
@@ -307,9 +306,7 @@ describe("secret rotation and node removal", () => {
       await createCluster(SEED + run);
       const { random, hosts } = cluster;
       for (let step = 0; step < 30; step += 1) {
-        await (step === 15
-          ? a.trust.commands.remove("d", true)
-          : disturb(hosts[Math.floor(random() * hosts.length)] ?? a));
+        await (step === 15 ? a.trust.commands.remove("d") : disturb(hosts[Math.floor(random() * hosts.length)] ?? a));
         await cluster.run(random() ** 3 * 6000);
       }
       for (const host of hosts) {

@@ -2,7 +2,6 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { forgetNodes } from "../../../../agent/http/forget.ts";
-import { HttpError } from "../../../../agent/http/http-error.ts";
 import { buildAssignment } from "../../../../cluster/allocation/assignment.ts";
 import { toAssignmentBody } from "../../../../cluster/allocation/fact-body.ts";
 import { register } from "../../../../cluster/allocation/register.ts";
@@ -160,8 +159,16 @@ describe("POST /overlay-master/agents/delete", () => {
 
   it("rejects the whole request with 409 if a node is alive", async () => {
     const error = await refused(leading(), { agents: ["172.17.0.3", "172.17.0.4"] });
-    expect(error).to.be.instanceOf(HttpError).and.to.include({ status: 409, code: "busy" });
+    expect(error).to.include({ code: "busy" });
     expect(error.said).to.include("172.17.0.4 (a4)");
+  });
+
+  it("removes a host that serves without its agent only by force", async () => {
+    const sample = leading();
+    sample.tunnels.set("a3", "44.128.0.3");
+    expect(await refused(sample, { agents: ["172.17.0.3"] })).to.include({ code: "busy" });
+    await deleteAgents(sample.state, { agents: ["172.17.0.3"], force: true });
+    expect(sample.forgotten).to.deep.equal([["a3"]]);
   });
 
   it("rejects a malformed body with 400", async () => {
@@ -225,6 +232,14 @@ describe("POST /v1/nodes/forget", () => {
     expect(error).to.include({ code: "busy" });
     expect(error.said).to.match(/^a4 may be alive/);
     expect(await refused(leading(), { nodes: ["m1"] })).to.include({ code: "busy" });
+  });
+
+  it("lets force override a serving host, but not a live agent", async () => {
+    const sample = leading();
+    sample.tunnels.set("a3", "44.128.0.3");
+    expect((await refused(sample, { nodes: ["a3"] })).remedy).to.include("--force");
+    expect((await refused(sample, { nodes: ["a4"], force: true })).remedy).not.to.include("--force");
+    expect(await forgetNodes(sample.state, { nodes: ["a3"], force: true })).to.deep.equal({ forgotten: ["a3"] });
   });
 
   it("rejects an unknown node", async () => {
