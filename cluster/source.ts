@@ -12,6 +12,7 @@ import type { PoolDocuments } from "./definition/pool-documents.ts";
 import type { KnownMember, MemberCounts } from "./membership/member.ts";
 import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
+import type { Lane } from "./networks/lane.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./tasks/sources.ts";
@@ -73,6 +74,8 @@ export interface MasterReport {
   /** Set while this master is the leader. */
   readonly leading: { readonly epoch: number; readonly registry: Registry; readonly tunnel: Tunnel } | undefined;
   readonly problem: string | undefined;
+  /** Returns this master's lane while another master may be allocating too. */
+  readonly lane?: () => Lane | undefined;
 }
 
 /** Gossip statistics. */

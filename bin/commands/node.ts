@@ -11,6 +11,9 @@ import { formatStoreStatus } from "./store.ts";
 const RESTORED_NOTE =
   "A restored node keeps its subnets until its host joins from the same address, or until you run `dcos-net node forget ID`.";
 
+const ISOLATED_WARNING =
+  "warning: this node reaches no other node; if it is only disconnected, the cluster has two masters until it reconnects";
+
 interface ForceOptions extends ApiOptions {
   /** Sent only if set, because an agent of an older release rejects the field. */
   readonly force?: true;
@@ -155,6 +158,9 @@ async function changeRole(
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
   const node = resolveLiveNodeId(selector ?? nodes.find(({ self }) => self)?.id ?? "", nodes);
   const name = nodes.find(({ id }) => id === node)?.hostname || node;
+  const others = nodes.filter(({ self, status }) => self !== true && status !== "left");
+  if (action === "promote" && others.length > 0 && others.every(({ status }) => status !== "alive"))
+    app.out.note(ISOLATED_WARNING);
   const status = (await queryAgent(app, options, `/v1/nodes/${action}`, { node })) as StoreStatus;
   show(app.out, options.json === true, status, () => [
     `${name} is ${action === "promote" ? "a master" : "an agent"}`,

@@ -20,11 +20,24 @@ export function lowestFree(taken: TakenNumbers, min: bigint, max: bigint): bigin
   return free <= max ? free : undefined;
 }
 
-/** Like {@link lowestFree}, but returns the highest free number. */
+/** Returns the highest free number within the bounds, if any. */
 export function highestFree(taken: TakenNumbers, min: bigint, max: bigint): bigint | undefined {
-  const tail = taken.at(-1);
-  const free = tail === undefined || tail.end <= max ? max : tail.first - 1n;
+  const range = taken[lastStartingAtOrBelow(taken, max)];
+  const free = range === undefined || range.end <= max ? max : range.first - 1n;
   return free >= min ? free : undefined;
+}
+
+/** Returns the list with `numbers` added. Unlike {@link take}, accepts numbers that are already allocated. */
+export function takeAll(taken: TakenNumbers, numbers: readonly bigint[]): TakenNumbers {
+  if (numbers.length === 0) return taken;
+  const ranges = [...taken, ...numbers.map((first) => ({ first, end: first + 1n }))];
+  const merged: Range[] = [];
+  for (const range of ranges.sort((a, b) => Number(a.first - b.first))) {
+    const last = merged.at(-1);
+    if (last === undefined || last.end < range.first) merged.push(range);
+    else if (last.end < range.end) merged[merged.length - 1] = { first: last.first, end: range.end };
+  }
+  return merged;
 }
 
 /** Returns true if `number` is allocated. Uses binary search. */

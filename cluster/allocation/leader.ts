@@ -134,7 +134,7 @@ export class OverlayLeader {
       if (node === undefined) return;
       forget(draft, id);
       this.#adoptAll(draft, id);
-      register(draft, node, this.#options.live, { isDcosOverlay: this.#options.isDcosOverlay });
+      register(draft, node, this.#options.live, { ...this.#options, isSameHost: undefined });
     });
   }
 

@@ -10,13 +10,14 @@ import {
 } from "../../lib/address.ts";
 import type { Overlay } from "../networks/cluster.ts";
 import { blockNumberOf, listStaticAddresses } from "../networks/flat.ts";
+import { type Lane, laneStart } from "../networks/lane.ts";
 import { blockCount, overlayRange } from "../networks/subnet.ts";
-import { countTaken, highestFree, isTaken, lowestFree, release, type TakenNumbers, take } from "./interval.ts";
+import { countTaken, highestFree, isTaken, lowestFree, release, type TakenNumbers, take, takeAll } from "./interval.ts";
 import type { OverlayNetwork } from "./network.ts";
 
 /**
  * An immutable pool of blocks: tunnel endpoint addresses or overlay subnets. Blocks are numbered from the start of the
- * range, and each node gets the lowest free block, as in DC/OS.
+ * range. By default, each node gets the lowest free block, as in DC/OS.
  */
 export interface Pool {
   /** Names the pool in the configuration: `vtep_subnet`, `overlay dcos subnet`. */
@@ -55,16 +56,42 @@ export function createEmptyPools(network: OverlayNetwork): Map<string, Pool> {
   return new Map(pools.map((pool) => [pool.key, pool]));
 }
 
+export interface BlockOrder {
+  /** The default is `bottom`. */
+  readonly from?: "bottom" | "top" | Lane | undefined;
+  /** Blocks that forgotten nodes had, starting with the earliest release. Their containers may still use them. */
+  readonly released?: readonly Prefix[] | undefined;
+  /** The block that the requesting node had before it was forgotten. */
+  readonly previous?: Prefix | undefined;
+}
+
 /** Allocates a free block and returns it with the updated pool. Returns undefined if the pool is exhausted. */
 export function allocateBlock(
   pool: Pool,
-  from: "bottom" | "top" = "bottom",
+  { from = "bottom", released = [], previous }: BlockOrder = {},
 ): { readonly block: Prefix; readonly rest: Pool } | undefined {
-  const findFree = (taken: TakenNumbers) => (from === "top" ? highestFree : lowestFree)(taken, pool.min, pool.max);
-  const avoided = (pool.crowded ?? []).reduce((all, each) => (isTaken(all, each) ? all : take(all, each)), pool.taken);
-  const number = findFree(avoided) ?? findFree(pool.taken);
+  const listFree = (blocks: readonly Prefix[]): bigint[] =>
+    blocks
+      .flatMap((block) => blockNumber(pool, block) ?? [])
+      .filter((each) => each >= pool.min && each <= pool.max && !isTaken(pool.taken, each));
+  const reusable = listFree(released);
+  const used = takeAll(pool.taken, reusable);
+  const number =
+    listFree(previous === undefined ? [] : [previous])[0] ??
+    findFree(pool, takeAll(used, pool.crowded ?? []), from) ??
+    findFree(pool, used, from) ??
+    // Another master would also choose the earliest release.
+    (typeof from === "number" ? findFree(pool, pool.taken, from) : reusable[0]);
   if (number === undefined) return undefined;
   return { block: blockAt(pool, number), rest: { ...pool, taken: take(pool.taken, number) } };
+}
+
+function findFree({ min, max }: Pool, taken: TakenNumbers, from: NonNullable<BlockOrder["from"]>): bigint | undefined {
+  const [lowest, highest] = [lowestFree(taken, min, max), highestFree(taken, min, max)];
+  if (typeof from !== "number" || lowest === undefined || highest === undefined)
+    return from === "top" ? highest : lowest;
+  // The lowest free block comes last, because a master without a lane takes it next.
+  return highestFree(taken, lowest + 1n, laneStart(from, lowest, highest)) ?? highest;
 }
 
 /** Returns an error message if `block` is not a valid block of this pool. */

@@ -1,8 +1,9 @@
 import { contains, equalIp, type Family, formatIp, formatPrefix, type Prefix, sameIp } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../networks/cluster.ts";
+import type { Lane } from "../networks/lane.ts";
 import { findOverlayContaining, overlayRange, vtepMac } from "../networks/subnet.ts";
 import { isDcosNodeId } from "./dcos-id.ts";
-import { allocateBlock, type Pool, poolKey } from "./pool.ts";
+import { allocateBlock, type BlockOrder, type Pool, poolKey } from "./pool.ts";
 import { type Draft, freeAddress, type NodeRecord, putRecord } from "./registry.ts";
 import type { NodeRequest, Refusal } from "./types.ts";
 
@@ -14,6 +15,9 @@ export type LiveNodes = (id: string) => NodeRequest | undefined;
 
 /** Returns true if two node IDs that share an address belong to one host, which lost its state between them. */
 type SameHost = (previousId: string, id: string) => boolean;
+
+/** The blocks that forgotten nodes had, by pool key and then by the last holder's ID, in the order of their release. */
+export type ReleasedBlocks = ReadonlyMap<string, ReadonlyMap<string, Prefix>>;
 
 const NOT_IMPORTED: Refusal = {
   code: "invalid",
@@ -32,10 +36,14 @@ export interface RegisterRules {
    * overlays. Other allocations start at the top of each range, because the module starts at the bottom.
    */
   readonly isDcosOverlay?: ((name: string) => boolean) | undefined;
+  /** Returns this leader's lane while another master may be allocating too. */
+  readonly lane?: (() => Lane | undefined) | undefined;
+  readonly released?: (() => ReleasedBlocks) | undefined;
 }
 
 /** The working state of one registration. */
 interface Allocation {
+  readonly id: string;
   readonly draft: Draft;
   /** The modified pools. */
   readonly pools: Map<string, Pool>;
@@ -55,7 +63,7 @@ export function register(draft: Draft, node: NodeRequest, live: LiveNodes, rules
   const refusals = problem === undefined ? [] : [problem];
   if (problem === undefined || known !== undefined) {
     const pools = new Map<string, Pool>();
-    const allocation = { draft, pools, refusals, rules };
+    const allocation = { id: node.id, draft, pools, refusals, rules };
     const withEndpoint = problem === undefined ? allocateEndpoint(allocation, node, known) : known;
     if (withEndpoint !== undefined) saveRecord(draft, pools, known, addSubnets(allocation, withEndpoint, node), node);
   }
@@ -169,17 +177,25 @@ function missingFamilies(overlay: Overlay, held: NodeSubnets | undefined): Famil
 
 /** Allocates one block per family. Updates `pools` only if all allocations succeed. */
 function allocateBlocks(
-  { draft, pools, refusals, rules }: Allocation,
+  { id, draft, pools, refusals, rules }: Allocation,
   families: readonly Family[],
   overlay: string | undefined,
 ): Map<Family, Prefix> | undefined {
   const blocks = new Map<Family, Prefix>();
-  const from = rules.isDcosOverlay === undefined ? "bottom" : "top";
+  if (families.length === 0) return blocks;
+  const from = rules.lane?.() ?? (rules.isDcosOverlay === undefined ? "bottom" : "top");
+  const released = rules.released?.();
   const updatedPools = new Map<string, Pool>();
   for (const family of families) {
     const key = poolKey(family, overlay);
     const pool = pools.get(key) ?? draft.pools.get(key);
-    const allocation = pool === undefined ? undefined : allocateBlock(pool, from);
+    const blocksOfPool = released?.get(key);
+    const order: BlockOrder = {
+      from,
+      released: blocksOfPool && [...blocksOfPool.values()],
+      previous: blocksOfPool?.get(id),
+    };
+    const allocation = pool === undefined ? undefined : allocateBlock(pool, order);
     if (pool !== undefined && allocation === undefined) {
       refusals.push(poolExhaustedRefusal(pool, overlay));
       return undefined;

@@ -1,5 +1,6 @@
 import type { NodeView } from "../../facts/view.ts";
 import { parseIp } from "../../lib/address.ts";
+import { memoLast } from "../../lib/collections/memo.ts";
 import { NetError } from "../../lib/error.ts";
 import { Campaign } from "../allocation/campaign.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
@@ -16,6 +17,7 @@ import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../defini
 import { isDcosOverlay } from "../definition/kinds/dcos.ts";
 import { underlayAddresses } from "../view/facts-cluster.ts";
 import { publishedContainers } from "../view/published-containers.ts";
+import { findLane, listReleasedBlocks } from "./allocation-order.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
 import { leadersWithAssignments, type MastersContext, nodeEpoch } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
@@ -54,6 +56,7 @@ export class Leadership {
     const { member, definition, store, publisher, clock, random, log, onChange } = options;
     this.#options = options;
     const follower = options.dcos?.follower;
+    const listReleased = memoLast((_stored: unknown) => listReleasedBlocks(definition));
     this.#following = follower?.watch(() => this.leader(), onChange);
     this.#campaign = new Campaign({
       store,
@@ -61,6 +64,8 @@ export class Leadership {
       live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),
       isSameHost: (previousId, id) => haveSameHostname(member, previousId, id),
       isDcosOverlay: options.dcos && ((name) => follower !== undefined && isDcosOverlay(definition, name)),
+      lane: () => findLane(options),
+      released: () => listReleased(definition.list(allocationKind)),
       containers: (node, overlay) => publishedContainers(member.view.snapshot(), node, overlay),
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
       nodes: () => {

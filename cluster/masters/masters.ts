@@ -19,6 +19,7 @@ import { supportsDefinition } from "../definition/support.ts";
 import { allocationRequestFor } from "../prepare.ts";
 import type { MasterReport } from "../source.ts";
 import { claimedEpoch, hasCompleteAssignments } from "../view/facts-cluster.ts";
+import { findLane } from "./allocation-order.ts";
 import { Appointments, storeUrlPath } from "./appointments.ts";
 import { AssignmentPublisher } from "./assignment-publisher.ts";
 import { openCheckedStore } from "./checked-store.ts";
@@ -124,7 +125,7 @@ export class Masters implements MasterControl {
     const network = leader?.registry.network ?? (active ? readNetwork(active.network) : initialNetwork);
     const tunnel = this.#leadership?.tunnel;
     const leading = leader && tunnel && { epoch: leader.epoch, registry: leader.registry, tunnel };
-    return network && { network, leading, problem: this.problem() };
+    return network && { network, leading, problem: this.problem(), lane: () => findLane(this.#context) };
   }
 
   report(): MastersReport {

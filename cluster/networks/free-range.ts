@@ -13,6 +13,7 @@ import {
   parsePrefix,
   prefixSize,
 } from "../../lib/address.ts";
+import { type Lane, laneStart } from "./lane.ts";
 
 /** An address range in use, with a description of the interface address or route that uses the range. */
 export interface UsedRange {
@@ -67,10 +68,11 @@ export function findFreeRange(
   usedRanges: readonly UsedRange[],
   family: Family = 4,
   pool: readonly Prefix[] = [],
+  lane?: Lane,
 ): Prefix | undefined {
   for (const length of lengths) {
     for (const space of listSpaces(family, pool)) {
-      const found = length >= space.length && findHighestFree(space, length, usedRanges);
+      const found = length >= space.length && findInSpace(space, length, usedRanges, lane);
       if (found) return found;
     }
   }
@@ -86,12 +88,13 @@ export function findSharedRange(
   maxLength: number,
   usedRanges: readonly UsedRange[],
   pool: readonly Prefix[] = [],
+  lane?: Lane,
 ): Prefix | undefined {
   for (const space of listSpaces(4, pool)) {
     const maxSize = countFree(space, usedRanges) / MAX_SHARE;
     for (let length = Math.max(space.length, Math.min(preferredLength, maxLength)); length <= maxLength; length++) {
       if (length < maxLength && prefixSize({ ip: space.ip, length }) > maxSize) continue;
-      const found = findHighestFree(space, length, usedRanges);
+      const found = findInSpace(space, length, usedRanges, lane);
       if (found !== undefined) return found;
     }
   }
@@ -115,8 +118,21 @@ function countFree(space: Prefix, usedRanges: readonly UsedRange[]): bigint {
   return free > 0n ? free : 0n;
 }
 
-function findHighestFree(space: Prefix, length: number, usedRanges: readonly UsedRange[]): Prefix | undefined {
-  for (let last: Ip | undefined = lastAddress(space); last !== undefined && contains(space, last); ) {
+function findInSpace(space: Prefix, length: number, usedRanges: readonly UsedRange[], lane?: Lane): Prefix | undefined {
+  const highest = findHighestFree(space, length, usedRanges, lastAddress(space));
+  if (lane === undefined || highest === undefined || highest.ip.value === space.ip.value) return highest;
+  // A master without a lane takes the highest range next, so the search starts below that range.
+  const value = laneStart(lane, space.ip.value, highest.ip.value - 1n);
+  return findHighestFree(space, length, usedRanges, { ...space.ip, value }) ?? highest;
+}
+
+function findHighestFree(
+  space: Prefix,
+  length: number,
+  usedRanges: readonly UsedRange[],
+  start: Ip,
+): Prefix | undefined {
+  for (let last: Ip | undefined = start; last !== undefined && contains(space, last); ) {
     const candidate = networkPrefix({ ip: last, length });
     const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, candidate))?.prefix;
     if (conflict === undefined) return candidate;

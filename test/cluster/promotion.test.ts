@@ -10,6 +10,8 @@ import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease, SECOND_RELEASE
 import { expectNoLossTillSignal } from "../support/traffic/ping.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
+const RELEASE_WITHOUT_LANES = "a8c58f30";
+
 describeLab("promotion with a file store", function () {
   this.timeout(2 * TEST_LIMIT_MS);
   let lab: ClusterLab;
@@ -60,14 +62,20 @@ describeLab("promotion with a file store", function () {
   }
 
   atFullLevel(() => {
-    /** Lets two masters allocate one subnet to hosts 3 and 4, which run the containers "old" and "c4". */
-    const allocateTwice = async () => {
+    /** Lets two masters allocate to hosts 3 and 4, which run the containers "old" and "c4". */
+    const allocateApart = async (...environment: string[]) => {
       await lab.up("--nodes", "4");
       for (const host of [3, 4]) {
         await lab.signal(host, "SIGUSR1");
         lab.wipe(host);
         await retry(() => lab.command(2, "node", "forget", `n${host}`));
       }
+      for (const host of environment.length > 0 ? [1, 2] : []) {
+        await lab.signal(host, "SIGTERM");
+        await lab.start(host, ...environment);
+      }
+      await lab.agree([1, 2], 2);
+      await retry(() => expect(lab.agentStatus(2).cluster?.isSynced).to.equal(true));
       // Each master allocates while the other side is disconnected.
       await lab.plug(2, false);
       await lab.start(3);
@@ -77,14 +85,28 @@ describeLab("promotion with a file store", function () {
       await lab.command(2, "node", "promote");
       lab.configure(4, { ...lab.config(4), join: "10.77.0.2" });
       await lab.start(4);
-      await retry(async () => expect(await lab.subnetsOf(4)).to.deep.equal(await lab.subnetsOf(3)));
+      await retry(async () => expect(await lab.subnetsOf(4)).not.to.be.empty);
       await runContainer(4, "c4");
       for (const host of [1, 3]) await lab.plug(host, true);
+    };
+
+    /** Both masters run a release that always takes the lowest free subnet. */
+    const allocateTwice = async (context: Mocha.Context) => {
+      requireRelease(context, RELEASE_WITHOUT_LANES);
+      await allocateApart(`PATH=${dirname(await releasedExecutable(RELEASE_WITHOUT_LANES))}`);
+      for (const host of [1, 2]) await lab.restart(host);
       for (const host of [1, 2, 3, 4]) await awaitFinding(host, "subnet-conflict");
     };
 
-    it("reports a subnet that was allocated twice, and the remedy restores connectivity", async () => {
-      await allocateTwice();
+    it("connects the hosts that joined two masters during a partition", async () => {
+      await allocateApart();
+      await lab.agree([1, 2, 3, 4], 4);
+      expect(await lab.addressOf("old")).not.to.equal(await lab.addressOf("c4"));
+      await awaitPing("old", "c4");
+    });
+
+    it("reports a subnet that was allocated twice, and the remedy restores connectivity", async function () {
+      await allocateTwice(this);
       const renumber = await Remedies.inLab(lab, 1).command("subnet-conflict", "dcos-net node renumber n3-");
       const words = renumber.split(" ").slice(1);
       expect((await lab.tryCommand(1, ...words)).stderr).to.include("--force");
@@ -96,8 +118,8 @@ describeLab("promotion with a file store", function () {
       await retry(async () => expect(await statusOf(3)).to.not.match(/subnet-conflict|address-outdated/));
     });
 
-    it("ends a subnet conflict with a decommissioned node with the printed command", async () => {
-      await allocateTwice();
+    it("ends a subnet conflict with a decommissioned node with the printed command", async function () {
+      await allocateTwice(this);
       await lab.signal(3, "SIGKILL");
       await lab.plug(3, false);
       await retry(() => Remedies.inLab(lab, 1).apply("subnet-conflict", "dcos-net node forget n3-"));

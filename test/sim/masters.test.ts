@@ -10,7 +10,7 @@ import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import type { MastersContext } from "../../cluster/masters/context.ts";
 import { Masters } from "../../cluster/masters/masters.ts";
 import { PAUSE } from "../../cluster/masters/methods.ts";
-import { allocationsFromDefinition } from "../../cluster/masters/records.ts";
+import { allocationsFromDefinition, storeAllocation } from "../../cluster/masters/records.ts";
 import { clusterFromFacts } from "../../cluster/view/facts-cluster.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../gossip/snapshot.ts";
 import type { NodeState } from "../../gossip/state.ts";
@@ -39,6 +39,8 @@ const AGENT: Config = {
   vxlan_vni: 1024,
   vxlan_port: 64_000,
 };
+/** A subnet in the third quarter of 9.0.0.0/8. */
+const IN_LANE = /^9\.1(2[89]|[3-8]\d|9[01])\.\d+\.0\/24$/;
 const MASTER: Config = { ...AGENT, role: "master", overlay_subnets: "yes" };
 
 describe("masters with a file store", () => {
@@ -126,7 +128,8 @@ describe("masters with a file store", () => {
     expect(b.masters.report().hasMaster).to.equal(false);
     await promote(c, b);
     const d = await start(AGENT);
-    expect([a, b, c, d].map((node) => subnetOn(b, node))).to.deep.equal([0, 1, 2, 3].map((n) => `9.0.${n}.0/24`));
+    expect([a, b, c].map((node) => subnetOn(b, node))).to.deep.equal([0, 1, 2].map((n) => `9.0.${n}.0/24`));
+    expect(subnetOn(b, d)).to.match(IN_LANE);
     expect(assignmentOn(d)?.vtep?.port).to.equal(4789);
   });
 
@@ -165,7 +168,7 @@ describe("masters with a file store", () => {
       expect(b.member.view.snapshot().nodes.has("n1")).to.equal(false);
       expect([subnetOn(b, a), subnetOn(b)]).to.deep.equal([undefined, "9.0.1.0/24"]);
       await promote(b);
-      expect(subnetOn(await start(AGENT))).to.equal("9.0.0.0/24");
+      expect(subnetOn(await start(AGENT))).to.match(IN_LANE);
     });
   }
 
@@ -174,7 +177,7 @@ describe("masters with a file store", () => {
     await kill(a);
     await run(Promise.allSettled([b.masters.commands.promote("n2"), c.masters.commands.promote("n3")]));
     expect(roles(b, c)).to.have.members(["agent", "leader"]);
-    expect(subnetOn(await start(AGENT))).to.equal("9.0.3.0/24");
+    expect(subnetOn(await start(AGENT))).to.match(IN_LANE);
   });
 
   it("ends with one leader after promotions on both sides of a partition", async () => {
@@ -232,18 +235,54 @@ describe("masters with a file store", () => {
     });
   });
 
+  it("reuses a forgotten node's addresses only for that node, also after a restart", async () => {
+    await kill(b);
+    await run(a.masters.commands.forget(["n2"]));
+    a = await reboot(a);
+    const c = await start(AGENT);
+    expect([subnetOn(c), assignmentOn(c)?.vtep?.ip]).to.deep.equal(["9.0.2.0/24", "44.128.0.3/20"]);
+    expect(subnetOn(await reboot(b))).to.equal("9.0.1.0/24");
+  });
+
+  for (const forgets of [false, true]) {
+    it(`gives distinct addresses on three sides of a partition${forgets ? " that forget the first master" : ""}`, async () => {
+      const c = await start(AGENT);
+      const masters = [a, b, c];
+      for (const [side, { host }] of masters.entries()) host.side = side;
+      await network.time.run(15_000);
+      for (const node of [b, c]) await promote(node);
+      if (forgets) for (const node of [b, c]) await run(node.masters.commands.forget(["n1"]));
+      const joined: Node[] = [];
+      for (const master of [...masters, ...masters]) joined.push(await joinBeside(master));
+      await partition();
+      const nodes = [...masters, ...joined];
+      expect(nodes.flatMap(({ masters }) => masters.report().conflicts)).to.deep.equal([]);
+      expect(nodes.map(({ history }) => history.size)).to.deep.equal(nodes.map(() => 1));
+      expect(new Set(nodes.map((node) => subnetOn(a, node))).size).to.equal(9);
+      expect(new Set(nodes.map((node) => assignmentOn(a, node)?.vtep?.mac)).size).to.equal(9);
+      expect(subnetOn(await start(AGENT))).to.equal("9.0.5.0/24");
+    });
+  }
+
   for (const moved of [0, 1]) {
     it(`reports a subnet that both masters allocated until the ${moved ? "routed" : "rejected"} node is renumbered`, async () => {
       await partition(a);
       await promote(b);
-      const pair = [await joinBeside(a), await joinBeside(b)];
+      const third = Object.assign(network.addHost(), { side: a.host.side });
+      const fourth = await joinBeside(b);
+      // The first master chooses the same blocks, as it would in a nearly full range.
+      const { address } = a.masters.allocatedNodes().get("n1") ?? expect.fail("no allocation");
+      const taken = b.masters.allocatedNodes().get("n4") ?? expect.fail("no allocation");
+      storeAllocation(a.definition, { ...taken, id: third.id, address }, 1);
+      const pair = [await start(AGENT, third), fourth];
+      const shared = subnetOn(fourth);
       await partition();
       for (const { masters } of [a, b, ...pair])
         expect(masters.report().conflicts[0]).to.include({ node: "n3", holder: "n4" });
-      expect(pair.flatMap(({ history }) => [...history])).to.deep.equal(["9.0.2.0/24", "9.0.2.0/24"]);
+      expect(pair.flatMap(({ history }) => [...history])).to.deep.equal([shared, shared]);
       expect(await run(a.masters.commands.renumber("n2").catch(messageOf))).to.include("no other node");
       await run(a.masters.commands.renumber(`n${3 + moved}`));
-      expect(pair.map((node) => subnetOn(node))).to.deep.equal([`9.0.${3 - moved}.0/24`, `9.0.${2 + moved}.0/24`]);
+      expect(pair.map((node) => subnetOn(node))).to.deep.equal(moved ? [shared, "9.0.2.0/24"] : ["9.0.2.0/24", shared]);
       expect(a.masters.report().conflicts).to.deep.equal([]);
     });
   }
@@ -309,7 +348,8 @@ describe("masters with a file store", () => {
       await kill(lost);
       const master = await start(MASTER, reinstall(lost));
       expect(roles(master)).to.deep.equal(["leader"]);
-      expect([survivor.history.size, subnetOn(survivor, master)]).to.deep.equal([1, "9.0.2.0/24"]);
+      expect(survivor.history.size).to.equal(1);
+      expect(subnetOn(survivor, master)).to.match(IN_LANE);
     });
   }
 
@@ -387,7 +427,8 @@ describe("masters with a file store", () => {
     expect(subnetOn(master)).to.equal("9.0.0.0/24");
     await partition();
     expect(master.host.disk.files().stat(`${storePath(STATE_DIR)}.unused`)).to.not.equal(undefined);
-    expect([...b.history, subnetOn(b, master)]).to.deep.equal(["9.0.1.0/24", "9.0.2.0/24"]);
+    expect([...b.history]).to.deep.equal(["9.0.1.0/24"]);
+    expect(subnetOn(b, master)).to.match(IN_LANE);
     expect(assignmentOn(b)?.vtep?.port).to.equal(4789);
   });
 });

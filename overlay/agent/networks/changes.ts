@@ -175,6 +175,7 @@ export class NetworkChanges {
       reserved: this.#listReservedRanges(registry),
       upstreams: this.#listUpstreams(),
       pool: parseNetworkPool(config.network_pool) ?? [],
+      lane: source.master()?.lane?.(),
       nodes,
       tried,
     });

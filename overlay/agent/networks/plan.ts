@@ -4,6 +4,7 @@ import type { OverlaySpec } from "../../../cluster/definition/kinds/overlay.ts";
 import type { Overlay, OverlayRange } from "../../../cluster/networks/cluster.ts";
 import { type FlatKeys, findFlatProblem } from "../../../cluster/networks/flat.ts";
 import { findFreeRange, findSharedRange, type UsedRange } from "../../../cluster/networks/free-range.ts";
+import type { Lane } from "../../../cluster/networks/lane.ts";
 import { type Access, findAccessProblem, pickClosedKeys } from "../../../cluster/networks/network-keys.ts";
 import {
   blockCount,
@@ -50,6 +51,7 @@ export interface PlanInput {
   readonly upstreams: readonly UsedRange[];
   /** The `network_pool` setting, which confines automatically chosen ranges. */
   readonly pool: readonly Prefix[];
+  readonly lane?: Lane | undefined;
   /** The number of nodes that need a subnet. */
   readonly nodes: number;
   readonly tried: string;
@@ -179,7 +181,7 @@ function parseSubnet(text: string, family: Family, tried: string): Prefix {
 }
 
 function chooseSubnet(
-  { network, reserved, hostRanges, upstreams, pool, tried }: PlanInput,
+  { network, reserved, hostRanges, upstreams, pool, lane, tried }: PlanInput,
   family: Family,
   nodeLength: number,
   nodeBits: readonly [preferred: number, min: number],
@@ -188,8 +190,8 @@ function chooseSubnet(
   const [preferred = 0, max = 0] = nodeBits.map((bits) => Math.min(nodeLength, addressBits(family)) - bits);
   const used = [...listNetworkRanges(network), ...reserved, ...hostRanges, ...upstreams];
   const subnet = isShared
-    ? findSharedRange(preferred, max, used, pool)
-    : findFreeRange([preferred, max], used, family, pool);
+    ? findSharedRange(preferred, max, used, pool, lane)
+    : findFreeRange([preferred, max], used, family, pool, lane);
   if (subnet !== undefined) return subnet;
   if (pool.some(({ ip }) => ip.family === family)) {
     throw new NetError("exhausted", {

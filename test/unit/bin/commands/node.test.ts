@@ -88,6 +88,12 @@ describe("dcos-net node", () => {
     expect(sample.forgotten).to.deep.equal([]);
   });
 
+  it("warns before a promotion if this node reaches no other node", async () => {
+    expect((await run("promote")).notes).to.include("warning: this node reaches no other node");
+    sample.members.push(member("n4"));
+    expect((await run("promote")).notes).not.to.include("warning");
+  });
+
   it("suggests a correction for an unknown node", async () => {
     const { status, notes } = await run("forget", "n2.exampel");
     expect(status).to.equal(1);

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../../cluster/allocation/network.ts";
+import { laneOf } from "../../../../../cluster/networks/lane.ts";
 import { parsePrefix } from "../../../../../lib/address.ts";
 import { planOverlay, type WriteRequest } from "../../../../../overlay/agent/networks/plan.ts";
 
@@ -7,7 +8,13 @@ const BACK = { name: "back", subnet: "172.31.0.0/20", prefix: 24, internal: true
 const FLAT = { name: "flat", subnet: "192.168.9.0/24", prefix: 27, gateway: "192.168.9.1", static: ["192.168.9.2"] };
 const NETWORK = parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, BACK, FLAT] });
 
-function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], nodes = 3, pool: readonly string[] = []) {
+function plan(
+  options: Partial<WriteRequest>,
+  routes: readonly string[] = [],
+  nodes = 3,
+  pool: readonly string[] = [],
+  lane?: number,
+) {
   const hostRanges = routes.map((route) => ({ prefix: parsePrefix(route), by: `the route ${route}` }));
   const request = { action: "create", name: "red", ...options } as WriteRequest;
   return planOverlay({
@@ -17,6 +24,7 @@ function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], no
     reserved: [],
     upstreams: [],
     hostRanges,
+    lane,
     nodes,
     tried: "plan",
   });
@@ -32,6 +40,20 @@ describe("planning a network", () => {
     expect(plan({ closed: false }, [], 1000).subnet).to.equal("10.240.0.0/12");
     expect(plan({ ipv4: false, ipv6: true })).to.have.keys("subnet6", "prefix6", "enabled", "closed");
   });
+
+  for (const options of [{ closed: false }, { closed: true }, { ipv4: false, ipv6: true }]) {
+    it(`selects different ranges for ${JSON.stringify(options)} on the masters of a partitioned cluster`, () => {
+      const ranges = [undefined, ...[1n, 2n, 3n, 4n, 5n].map(laneOf)].flatMap((lane) => {
+        const used: string[] = [];
+        while (used.length < 5) {
+          const { subnet, subnet6 } = plan(options, used, 3, [], lane);
+          used.push(subnet ?? subnet6 ?? "");
+        }
+        return used;
+      });
+      expect(new Set(ranges).size).to.equal(30);
+    });
+  }
 
   it("makes a closed network with room for 256 nodes by default", () => {
     expect(plan({}, ["10.255.250.0/24"])).to.deep.equal({
