@@ -6,6 +6,7 @@ const EXAMPLES: Examples = {
     "dcos-net init --preset docker",
     "dcos-net init --preset mesos --mesos-master zk://10.0.0.1:2181/mesos",
     "dcos-net init --advertise-addr 10.0.0.1",
+    "dcos-net init --restore cluster.json",
     "dcos-net init --dry-run",
   ],
   join: [

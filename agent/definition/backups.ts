@@ -18,7 +18,7 @@ import { RESTORE_CHECKS } from "./state.ts";
  */
 export function exportBackup(
   { definition, facts }: ClusterSource,
-  { isStatic }: AgentEnvironment,
+  { isStatic, config }: AgentEnvironment,
   hasWriteAccess: boolean,
 ): object {
   const tried = "back up the cluster";
@@ -30,7 +30,7 @@ export function exportBackup(
   if (backup === undefined) throw notSyncedError(tried);
   const secret = hasWriteAccess ? undefined : backup.definition.find(isPoolWithRawText);
   if (secret !== undefined) throw rawConfigurationError(tried, secret.key);
-  return JSON.parse(formatClusterBackup(backup));
+  return JSON.parse(formatClusterBackup({ ...backup, joinDefaults: config.join_defaults || undefined }));
 }
 
 function isPoolWithRawText({ kind, value }: DefinitionRecord): boolean {

@@ -45,8 +45,9 @@ export function addBackupCommands(parent: Command, app: App): void {
 }
 
 async function backUp(app: App, file: string, { json = false }: Options): Promise<void> {
-  const backup = (await fetchBackup(app)) ?? loadSavedBackup(app.files, app.settings().config.state_dir);
-  const text = formatClusterBackup(backup);
+  const { config } = app.settings();
+  const backup = (await fetchBackup(app)) ?? loadSavedBackup(app.files, config.state_dir);
+  const text = formatClusterBackup({ ...backup, joinDefaults: config.join_defaults || backup.joinDefaults });
   if (file === "-") {
     app.out.line(text.trimEnd());
     return;
@@ -76,25 +77,26 @@ async function fetchBackup(app: App): Promise<ClusterBackup | undefined> {
 }
 
 async function restore(app: App, file: string, { json = false }: Options): Promise<void> {
-  const { files } = app;
-  const { config } = app.settings();
-  const backup = readClusterBackup(files, resolve(file));
-  const lock = lockUnlessAgentRuns(app);
+  const backup = readClusterBackup(app.files, resolve(file));
+  const summary = (await restoreUnlessAgentRuns(app, backup)) ?? (await restoreThroughAgent(app, backup));
+  show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
+}
+
+/** Restores a backup into the state directory. Returns undefined if an agent uses that directory. */
+export async function restoreUnlessAgentRuns(app: App, backup: ClusterBackup): Promise<RestoreSummary | undefined> {
   const offline = {
-    config,
-    files,
+    config: app.settings().config,
+    files: app.files,
     clock: systemClock,
     log: createCleanupLog(app),
     findEncryptionProblem: () => findEncryptionProblem(app.kernel),
   };
-  const summary =
-    lock === undefined
-      ? await restoreThroughAgent(app, backup)
-      : await restoreOffline(backup, offline).finally(() => lock.release());
-  show(app.out, json, summary, ({ skipped }) => [
-    ...skipped.map(({ object, reason }) => `skipped ${object}: ${reason}`),
-    describeRestore(summary),
-  ]);
+  const lock = lockUnlessAgentRuns(app);
+  return lock && restoreOffline(backup, offline).finally(() => lock.release());
+}
+
+export function describeSkipped({ skipped }: RestoreSummary): string[] {
+  return skipped.map(({ object, reason }) => `skipped ${object}: ${reason}`);
 }
 
 export function describeRestore(summary: RestoreSummary | LiveRestoreSummary): string {
@@ -115,7 +117,7 @@ function lockUnlessAgentRuns(app: App): FileLock | undefined {
   }
 }
 
-async function restoreThroughAgent(app: App, backup: ClusterBackup): Promise<LiveRestoreSummary> {
+export async function restoreThroughAgent(app: App, backup: ClusterBackup): Promise<LiveRestoreSummary> {
   const id = crypto.randomUUID();
   const path = stagedBackupPath(app.settings().config.state_dir, id);
   try {
@@ -126,6 +128,6 @@ async function restoreThroughAgent(app: App, backup: ClusterBackup): Promise<Liv
   }
 }
 
-function describeContent({ nodes, records }: Pick<RestoreSummary, "nodes" | "records">): string {
+export function describeContent({ nodes, records }: Pick<RestoreSummary, "nodes" | "records">): string {
   return `the allocations of ${formatCount(nodes, "node")} and ${formatCount(records, "other record")}`;
 }

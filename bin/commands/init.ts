@@ -4,12 +4,13 @@ import { formatAge, show } from "../../agent/cli/output.ts";
 import type { Key } from "../../agent/config/schema.ts";
 import { isSetLocally } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
+import type { RestoreSummary } from "../../cluster/backup/restore.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { selectOwnAddresses } from "../../cluster/membership/own-address.ts";
 import { formatIp, formatPrefix, parsePrefix } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
 import { findAdvertisedAddress, findPublicAddress, selectAdvertiseAddress } from "../membership/address.ts";
 import { checkSameSettings, formatReport, planDefaults, reportCurrent } from "../membership/defaults.ts";
 import { planEncryption } from "../membership/encryption.ts";
@@ -18,7 +19,15 @@ import { formatJoinDefaults } from "../membership/join-defaults.ts";
 import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { PRESETS, type Preset, type PresetName } from "../membership/presets.ts";
-import { listRangeWarnings, planRanges, rejectConfiguredRanges } from "../membership/range-plan.ts";
+import { listRangeWarnings, planRanges, type RangePlan, rejectConfiguredRanges } from "../membership/range-plan.ts";
+import {
+  checkSameBackup,
+  listOverlapWarnings,
+  listSavedSettings,
+  readSavedCluster,
+  rejectLeftoverState,
+  type SavedCluster,
+} from "../membership/restore.ts";
 import {
   markComplete,
   type PlannedFile,
@@ -35,10 +44,14 @@ import {
   startMember,
 } from "../membership/start.ts";
 import { addTokenOptions, readChosenToken, type TokenOptions } from "../membership/token-input.ts";
+import { describeContent, describeSkipped, restoreThroughAgent, restoreUnlessAgentRuns } from "./backup.ts";
 import { createInvitation, describeInvitation, formatInvitation, type TokenLimits, ttlOption } from "./token.ts";
 
 const OPERATION = "create a cluster";
 const TIMEOUT_REMEDY = "check `dcos-net status`, or undo the setup with `dcos-net leave`";
+
+/** A restored cluster takes its ranges from the allocation store and the cluster definition. */
+const SAVED_RANGES: RangePlan = { settings: {}, kept: {}, files: [], reasons: [] };
 
 interface Options extends TokenOptions, TokenLimits, MesosOptions {
   readonly preset?: PresetName;
@@ -46,6 +59,7 @@ interface Options extends TokenOptions, TokenLimits, MesosOptions {
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
   readonly privateRanges?: true;
   readonly encrypt?: boolean;
+  readonly restore?: string;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -74,6 +88,13 @@ export function addInit(program: Command, app: App): void {
       repeatable(parsePrefix),
     )
     .option("--encrypt", "encrypt the traffic between nodes with WireGuard (encryption mode `required`)")
+    .addOption(
+      new Option("--restore <file>", "rebuild a lost cluster from a file that `dcos-net backup` created").conflicts([
+        "privateRanges",
+        "avoid",
+        "encrypt",
+      ]),
+    )
     .addOption(ttlOption("join token lifetime, such as 30m, 2h or 1d"))
     .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
     .option("--dry-run", "show the files without writing them")
@@ -98,12 +119,14 @@ async function init(app: App, options: Options): Promise<void> {
   const { json = false, dryRun = false } = options;
   const token = readChosenToken(app, options);
   const host = openHost(app, OPERATION);
+  const saved = options.restore === undefined ? undefined : readSavedCluster(app, options.restore);
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
+  if (existing !== undefined) checkSameBackup(existing.record, saved, OPERATION);
   const wasComplete = existing?.record.isComplete === true;
   const { address, publicAddress, ranges, plan, settings } = existing
     ? await planRepeat(app, existing, options)
-    : await planCluster(app, host, options);
+    : await planCluster(app, host, options, saved);
   let record = token === undefined ? undefined : tokens.get(token);
   if (wasComplete && token !== undefined && record === undefined) {
     const remedy = "to add the token, pass it to `dcos-net token create`";
@@ -111,7 +134,7 @@ async function init(app: App, options: Options): Promise<void> {
   }
   const output = { address, ranges, files: describeFiles(plan), settings };
   const report = formatReport(host, settings);
-  const warnings = wasComplete ? [] : listWarnings(app, existing?.host ?? host, plan, options);
+  const warnings = wasComplete ? [] : listWarnings(app, existing?.host ?? host, plan, options, saved);
   if (dryRun) {
     for (const warning of warnings) out.note(`warning: ${warning}`);
     const lines = [`This node's address: ${address}`, ...report, ...formatFiles(output.files)];
@@ -121,7 +144,7 @@ async function init(app: App, options: Options): Promise<void> {
   await applyPlan(app, host, plan);
   // Register the token before the agent listens, because other hosts may already be waiting.
   if (token !== undefined && !wasComplete) record = registerToken(tokens, token, options);
-  const { node, changed } = await startMember(app, host, 1, TIMEOUT_REMEDY);
+  const { node, changed, restored } = await startFirstNode(app, host, wasComplete ? undefined : saved);
   if (wasComplete) {
     return show(out, json, { node, ...output, warnings, changed }, () => [
       `${node} at ${address} is healthy and has already created its cluster.`,
@@ -129,27 +152,56 @@ async function init(app: App, options: Options): Promise<void> {
     ]);
   }
   const config = { ...host.config, ...(publicAddress && { public_address: publicAddress }) };
-  const saved = readSavedEncryption(files, config.state_dir);
-  const tunnelPort = saved?.mode === "required" ? saved.port : config.vxlan_port;
+  const tunnelPort = findTunnelPort(app, host, saved);
   const invitation = record
     ? describeInvitation(config, address, record)
     : createInvitation(app, config, address, options);
   for (const warning of warnings) out.note(`warning: ${warning}`);
-  show(out, json, { node, ...output, warnings, changed, invitation }, () => [
+  show(out, json, { node, ...output, warnings, changed, invitation, restored }, () => [
     ...report,
-    `${node} at ${address} is healthy and is the first node of a new cluster.`,
+    ...(restored ? [...describeSkipped(restored), `Restored ${describeContent(restored)}.`] : []),
+    `${node} at ${address} is healthy and is the first node of ${restored ? "the restored" : "a new"} cluster.`,
     ...formatInvitation(invitation),
     `Allow TCP and UDP port ${config.gossip_port} and UDP port ${tunnelPort} between the hosts.`,
   ]);
   await markComplete(files, config);
 }
 
+/** Restores the backup before the agent starts, so that the agent never allocates from other ranges. */
+async function startFirstNode(
+  app: App,
+  host: NewHost,
+  saved: SavedCluster | undefined,
+): Promise<{ readonly node: string; readonly changed: boolean; readonly restored: RestoreSummary | undefined }> {
+  const offline =
+    saved &&
+    (await restoreUnlessAgentRuns(app, saved.backup).catch((error: unknown) => {
+      // An interrupted run has filled the store. The agent adds the rest of the backup.
+      if (asNetError(error).code === "already-exists") return undefined;
+      throw error;
+    }));
+  const started = await startMember(app, host, 1, TIMEOUT_REMEDY);
+  return { ...started, restored: offline ?? (saved && (await restoreThroughAgent(app, saved.backup))) };
+}
+
+function findTunnelPort({ files }: App, { config }: NewHost, saved: SavedCluster | undefined): number {
+  const encryption = readSavedEncryption(files, config.state_dir);
+  return encryption?.mode === "required" ? encryption.port : (saved?.backup.tunnel?.port ?? config.vxlan_port);
+}
+
 /** Describes the unsafe properties of the new cluster, and how to avoid them. */
-function listWarnings({ files }: App, { config }: NewHost, plan: SetupPlan | undefined, options: Options): string[] {
-  const warnings = listRangeWarnings(config, plan);
-  if (options.encrypt !== true && readSavedEncryption(files, config.state_dir)?.mode !== "required")
+function listWarnings(
+  app: App,
+  { config }: NewHost,
+  plan: SetupPlan | undefined,
+  options: Options,
+  saved: SavedCluster | undefined,
+): string[] {
+  const warnings = saved ? listOverlapWarnings(app, saved) : listRangeWarnings(config, plan);
+  const encryption = saved?.encryption ?? readSavedEncryption(app.files, config.state_dir);
+  if (options.encrypt !== true && encryption?.mode !== "required")
     warnings.push("traffic between nodes is plaintext; to encrypt it, run `dcos-net encryption set required`");
-  if (options.preset === undefined) {
+  if (options.preset === undefined && saved === undefined) {
     const presets = Object.keys(PRESETS).map((name) => `--preset ${name}`);
     warnings.push(
       `no preset was given; for a new cluster, ${presets.join(" or ")} selects private ranges and the recommended settings`,
@@ -220,21 +272,29 @@ function listAvoided({ avoid = [] }: Options): string[] {
   return [...new Set(avoid.map(formatPrefix))].sort();
 }
 
-async function planCluster(app: App, host: NewHost, options: Options) {
+async function planCluster(app: App, host: NewHost, options: Options, saved: SavedCluster | undefined) {
   const { files, out } = app;
   checkNewHost(app, host, OPERATION);
-  const { address, named, publicAddress } = await selectAddresses(app, host, options);
+  if (saved !== undefined) rejectLeftoverState(app, host, OPERATION);
+  const mode =
+    options.encrypt === true ? ({ mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const) : saved?.encryption;
+  const { address, named, publicAddress } = await selectAddresses(app, host, {
+    ...options,
+    encrypt: mode?.mode === "required",
+  });
   // A detected IPv4 address is not saved, so that the node follows a DHCP change. An IPv6 address is always saved,
   // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
   const preset = options.preset && PRESETS[options.preset];
   const privateRanges = options.privateRanges === true || preset?.privateRanges === true;
   if (options.privateRanges) rejectConfiguredRanges(app, OPERATION);
-  const ranges = planRanges(app, host, options.avoid ?? [], privateRanges);
+  const ranges = saved ? SAVED_RANGES : planRanges(app, host, options.avoid ?? [], privateRanges);
   for (const reason of ranges.reasons) out.note(reason);
   const explicit = readMesosOptions(options);
-  const presetSettings = preset ? { ...ranges.kept, ...ranges.settings, ...listSettings(preset) } : {};
-  const defaults = planDefaults(app, address, presetSettings, explicit);
+  const presetSettings = preset
+    ? { ...ranges.kept, ...ranges.settings, ...listSettings(preset) }
+    : saved && listSavedSettings(app, saved);
+  const defaults = planDefaults(app, address, presetSettings ?? {}, explicit);
   const secret = planSecretFile(app, `${host.dir}/secret`);
   const needed = {
     cluster_secret_file: secret.path,
@@ -254,9 +314,9 @@ async function planCluster(app: App, host: NewHost, options: Options) {
     ttl,
     uses,
     ...(privateRanges && { privateRanges }),
+    ...(saved && { backup: saved.digest }),
   } as const;
-  const required = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
-  const encryption = planEncryption(app, host.config, OPERATION, options.encrypt === true ? required : undefined);
+  const encryption = planEncryption(app, host.config, OPERATION, mode);
   const plan: SetupPlan = { settings, others: [secret, ...ranges.files, ...encryption], record };
   return { address, publicAddress, ranges: ranges.reasons, plan, settings: defaults.report };
 }

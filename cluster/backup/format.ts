@@ -19,6 +19,8 @@ export interface ClusterBackup {
   /** Absent in the backups of older releases. */
   readonly tunnel?: Tunnel | undefined;
   readonly definition: readonly DefinitionRecord[];
+  /** The `join_defaults` setting, which holds the settings of the cluster's preset. Absent if it is empty. */
+  readonly joinDefaults?: string | undefined;
 }
 
 const integerUpTo = (max: number) => v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(max));
@@ -26,6 +28,7 @@ const integerUpTo = (max: number) => v.pipe(v.number(), v.integer(), v.minValue(
 /** Older releases ignore these fields, so they can still restore the allocations. */
 const additionsSchema = v.object({
   tunnel: v.optional(v.object({ vni: integerUpTo(0xff_ff_ff), port: integerUpTo(0xff_ff) })),
+  joinDefaults: v.optional(v.pipe(v.string(), v.maxLength(65_536))),
   definition: v.optional(
     v.array(
       v.pipe(

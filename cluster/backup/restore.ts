@@ -108,7 +108,7 @@ function applyOverlays(current: Allocations, before: DefinitionReader, after: De
       tried: "restore the backup",
       said: `the backup's overlays conflict with this cluster (${problems.join("; ")})`,
       remedy:
-        "run `dcos-net leave`, and repeat `dcos-net init` with the original --preset, --private-ranges and --avoid options, or restore on a master with an empty state directory, before its agent starts; nothing was changed",
+        "to rebuild the cluster, run `dcos-net leave` and then `dcos-net init --restore FILE`; nothing was changed",
     });
   }
   reconfigure(draft, resolved.network, () => 0);

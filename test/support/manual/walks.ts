@@ -406,8 +406,8 @@ const DISMANTLING: readonly Walk[] = [
     from: "## Rebuild the cluster",
     until: "## Restore before the master starts",
     steps: {
-      "dcos-net init": { before: "dcos-net leave" },
-      "dcos-net restore": {
+      "dcos-net init": {
+        before: "dcos-net leave",
         verify: "dcos-net node ls | grep '(restored).*10.240.1.0/24'; dcos-net network ls | grep hello_default",
       },
     },
