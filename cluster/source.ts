@@ -12,6 +12,7 @@ import type { PoolDocuments } from "./definition/pool-documents.ts";
 import type { KnownMember, MemberCounts } from "./membership/member.ts";
 import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
+import type { Lane } from "./networks/lane.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./tasks/sources.ts";
@@ -73,6 +74,8 @@ export interface MasterReport {
   /** Set while this master is the leader. */
   readonly leading: { readonly epoch: number; readonly registry: Registry; readonly tunnel: Tunnel } | undefined;
   readonly problem: string | undefined;
+  /** Returns this master's lane while another master may be allocating too. */
+  readonly lane?: () => Lane | undefined;
 }
 
 /** Gossip statistics. */
@@ -156,7 +159,7 @@ export interface ClusterSource {
   master(): MasterReport | undefined;
   /**
    * Removes departed nodes from the cluster and releases their allocations. Works on any node. Rejects with a NetError
-   * `busy` if a node is alive.
+   * `busy` if a node's agent is alive. An operator's command must call `requireNotServing` first.
    */
   forget(ids: readonly string[]): Promise<void>;
   /** Registers a callback that runs asynchronously whenever the state above changes. */
