@@ -58,7 +58,7 @@ export async function queryAgent(
 
 function formatReceipt({ storedOn, nodes, hasMajority }: Receipt): string {
   const count = `stored on ${storedOn.length} of ${formatCount(nodes, "node")}`;
-  return hasMajority ? count : `warning: ${count}; the change is lost if these fail, and a later change elsewhere wins`;
+  return hasMajority ? count : `warning: ${count}; a failure or a later change elsewhere can undo it`;
 }
 
 /** Fetches a paginated list from the selected agent; see {@link requestAllPages}. */

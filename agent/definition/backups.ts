@@ -53,6 +53,7 @@ export async function restoreStagedBackup(
   const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
   if (definition.syncState === "pending") throw notSyncedError(tried);
   definition.requireWritable(tried);
+  await definition.changes.admit({ tried, force: undefined });
   const view = facts.view.snapshot();
   requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);

@@ -2,13 +2,18 @@ import * as v from "valibot";
 import { type ChangeSource, nodeName, requireSynced } from "../../cluster/change-support.ts";
 import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { listConflicts } from "../../cluster/definition/changes/history.ts";
+import { SUBJECTS } from "../../cluster/definition/changes/subjects.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "../http/body.ts";
 import type { ConflictEntry } from "./state.ts";
 
 const text = v.pipe(v.string(), v.maxLength(512));
-const acceptRequest = strictObject({ type: text, name: text, force: v.optional(v.boolean(), false) });
+const acceptRequest = strictObject({
+  type: v.picklist(Object.keys(SUBJECTS)),
+  name: text,
+  force: v.optional(v.boolean(), false),
+});
 const EXAMPLE = '{"type": "setting", "name": "log_level"}';
 /** The latest time that a Date can represent. */
 const MAX_TIME_MS = 8.64e15;

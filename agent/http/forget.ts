@@ -33,12 +33,12 @@ export async function forgetNodes(state: ApiState, body: unknown): Promise<{ rea
 }
 
 /** Throws a NetError `busy` if a node's agent may be alive or, without `force`, if its host may still be serving. */
-export function requireForgettable(
+export async function requireForgettable(
   state: ApiState,
   ids: readonly string[],
   { force, ...options }: Pick<Release, "tried" | "name"> & { readonly force: boolean },
 ): Promise<void> {
-  return requireNotServing(state.serving(), ids, {
+  await requireNotServing(state.serving(), ids, {
     ...options,
     ignored: force ? SIGNS_WITHOUT_AGENT : [],
     remedy: (sign) =>
@@ -46,6 +46,8 @@ export function requireForgettable(
         ? "run `dcos-net leave` on the host, or shut it down and wait until it is unreachable; no nodes were removed"
         : "run `dcos-net leave` on the host or shut it down, or use --force to disconnect its containers; no nodes were removed",
   });
+  // A node that is cut off cannot tell whether the others are serving, and could forget them to become a majority.
+  await state.admitChange({ tried: options.tried, force });
 }
 
 export function requireSettled(state: ApiState, tried: string): void {

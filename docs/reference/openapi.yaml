@@ -73,7 +73,7 @@ paths:
     get: { operationId: conflicts, tags: [Nodes and masters], summary: List the changes that a concurrent change has overridden,
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `type`, a `name`, the `value` in effect, and the `discarded` changes with `node`, `at` and `value`. A value is JSON text, or null for a removal." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: acceptConflict, tags: [Nodes and masters], summary: Keep the value in effect and end its conflict,
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [type, name], properties: { type: { type: string }, name: { type: string }, force: { type: boolean } } } } } },
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [type, name], properties: { type: { enum: [binding, encryption, network, policy, pool, setting] }, name: { type: string }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: "The `receipt`, as for every operator's change: the IDs of the nodes that it is `storedOn`, the number of `nodes`, and `hasMajority`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/restore:
     post: { operationId: restore, tags: [Nodes and masters], summary: Restore a staged backup,

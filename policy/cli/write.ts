@@ -50,8 +50,10 @@ export async function writePolicies(
   const body = applied ? await send(false) : preview;
   const review = locateReview(body, sources);
   const enforcement = applied ? await awaitEnforcement(app, options, options.wait) : undefined;
+  const { revision, changes, receipt } = body;
+  const result = { applied, revision, changes, ...review, ...enforcement, receipt };
   if (!isJson) for (const line of formatWarnings(review)) app.out.note(line);
-  show(app.out, isJson, { applied, revision: body.revision, changes: body.changes, ...review, ...enforcement }, () => [
+  show(app.out, isJson, result, () => [
     ...(applied ? body.changes.map(formatChange) : []),
     ...(options.dryRun ? body.changes.flatMap(formatPreview) : []),
     ...formatTestResults(review),

@@ -46,6 +46,8 @@ describeLab("operators' changes in a partition", function () {
 
   it("are refused on an isolated node unless they are forced", async () => {
     await isolateThirdNode();
+    const forgetting = async () => (await attempt(3, "node forget n1")).stderr;
+    await retry(async () => expect(await forgetting()).to.include("reaches only 1 of 3 nodes"));
     expect((await attempt(3, "pool delete web")).stderr).to.include("reaches only 1 of 3 nodes");
     expect((await attempt(3, "encryption set preferred")).stderr).to.include("reaches only 1 of 3 nodes");
     for (const command of [allow("guest"), "binding add shop.example.com guest", "config set log_level debug"]) {
@@ -111,6 +113,6 @@ describeLab("operators' changes in a partition", function () {
     await lab.restart(2);
     await expectEverywhere("warn", "report");
     expect(await lab.run(2, "binding ls")).to.include("guest");
-    expect(JSON.parse(await lab.run(2, "conflict ls --json"))).to.have.length(2);
+    expect(await lab.run(2, "conflict ls")).to.include("no conflicts");
   });
 });

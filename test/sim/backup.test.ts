@@ -35,7 +35,7 @@ describe("restoring a backup into a running cluster", () => {
     original = scenario.agent("n1");
     original.definition.put(overlayKind, "red", { spec: { subnet: "10.64.0.0/16", prefix: 24 } });
     original.definition.merge([FUTURE_RECORD]);
-    await original.pools.write("web", "old");
+    await scenario.network.time.complete(original.pools.write("web", "old"));
     for (const through of ["n1", "n2"]) await scenario.join(through);
     const backup = createBackup(original.definition, original.member.view.snapshot()) ?? expect.fail("no backup");
     backups.current = formatClusterBackup(backup);
@@ -98,7 +98,7 @@ describe("restoring a backup into a running cluster", () => {
   }
 
   it("keeps and lists the changes made after the backup", async () => {
-    await original.pools.write("web", "new");
+    await scenario.network.time.complete(original.pools.write("web", "new"));
     await scenario.powerOff("n3");
     await scenario.network.time.run(10_000);
     await scenario.network.time.complete(original.masters.commands.forget(["n3"]));

@@ -62,7 +62,7 @@ export class OperatorChanges {
     throw new NetError("unavailable", {
       tried,
       said: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, including itself`,
-      remedy: `nothing was changed; use a node on the other side, run \`dcos-net node forget\` for lost nodes, or ${override}`,
+      remedy: `nothing was changed; start the other nodes, use a node that reaches them, or ${override}`,
     });
   }
 

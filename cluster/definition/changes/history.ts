@@ -72,7 +72,9 @@ export function listConflicts(definition: DefinitionReader): Conflict[] {
   return [...listHistories(definition).values()].flatMap(({ subject, key, open }) => {
     if (open.length < 2) return [];
     const { read, format } = SUBJECTS[subject];
-    const current = read(definition, key).value;
+    const { value: current, version } = read(definition, key);
+    // A node with an older release has changed the object since, and keeps no record of its changes.
+    if (version > deriveOutcome(open).version) return [];
     const discarded = open.flatMap(({ author, at, value }) =>
       Bun.deepEquals(value, current) ? [] : { node: author, at, value: format(value) },
     );

@@ -7,6 +7,7 @@ import type { App } from "../../../agent/feature.ts";
 import { ENCRYPTION_MODES, type EncryptionMode } from "../../../cluster/definition/kinds/encryption.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
+import { readMember } from "../../../lib/formats/lenient-json.ts";
 import { formatList } from "../../../lib/log.ts";
 import type { KeyRotation } from "../api/encryption.ts";
 import {
@@ -69,14 +70,19 @@ async function queryStatus(app: App, options: ApiOptions): Promise<EncryptionSta
 }
 
 async function setMode(app: App, mode: EncryptionMode, options: SetOptions): Promise<void> {
+  let receipt: unknown;
   const status = await changeEncryption(mode, options.port, {
-    request: async (body) =>
-      (await queryAgent(app, options, "/v1/encryption", body && { ...body, force: options.force })) as EncryptionStatus,
+    async request(body) {
+      const answer = await queryAgent(app, options, "/v1/encryption", body && { ...body, force: options.force });
+      receipt = readMember(answer, "receipt") ?? receipt;
+      return answer as EncryptionStatus;
+    },
     note: (text) => (options.json === true ? undefined : app.out.note(text)),
     clock: systemClock,
     timeoutMs: options.timeout ?? DEFAULT_TIMEOUT_MS,
   });
-  show(app.out, options.json === true, status, () => [...formatEncryption(status), ...describeExceptions(status)]);
+  const lines = () => [...formatEncryption(status), ...describeExceptions(status)];
+  show(app.out, options.json === true, { ...status, receipt }, lines);
 }
 
 async function rotate(app: App, selector: string | undefined, options: RotateOptions): Promise<void> {
