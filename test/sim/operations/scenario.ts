@@ -70,7 +70,7 @@ export class Scenario {
       const deleted = this.network.random() < 0.3 ? [...pools.latest().keys()].slice(-1) : [];
       for (const name of [...deleted, `pool-${this.history.length}`]) {
         const document = deleted.includes(name) ? undefined : `written on ${id}`;
-        await pools.write(name, document);
+        await this.network.time.complete(pools.write(name, document));
         this.#pools.set(name, document);
       }
     });
