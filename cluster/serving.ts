@@ -41,7 +41,10 @@ export async function requireNotServing(
   ids: readonly string[],
   { tried, ignored = [], remedy, name = (id) => id }: Release,
 ): Promise<void> {
-  const serving = await findServingNodes(source, ids, ignored);
+  // An operator has announced the departure of a node that has left, even if its host still answers.
+  const departed = new Set([...source.members()].flatMap(({ id, status }) => (status === "left" ? id : [])));
+  const remaining = ids.filter((id) => !departed.has(id));
+  const serving = await findServingNodes(source, remaining, ignored);
   const [first] = serving.values();
   if (first === undefined) return;
   const signs = formatList([...serving].map(([id, sign]) => `${name(id)} ${SIGNS[sign]}`));
@@ -65,8 +68,7 @@ export async function findServingNodes(
       if (!ignored.includes("agent")) return "agent";
       return hasContainers(source, id) ? "containers" : undefined;
     }
-    // The other nodes have already removed their routes to a node that has left.
-    if (status === "left" || ignored.includes("host")) return undefined;
+    if (ignored.includes("host")) return undefined;
     return checkHost(source, id, probes++ < MAX_PROBED_HOSTS);
   };
   const signs = await Promise.all(ids.map(async (id) => [id, await findSign(id)] as const));
