@@ -35,7 +35,7 @@ async function runRandomStep(scenario: Scenario): Promise<void> {
 restAtFullLevel();
 
 describe("promotions, partitions, secret rotations and long absences", () => {
-  it("lose nothing, and report the subnet that both sides of a 30-day partition allocated", async () => {
+  it("lose nothing, and allocate no subnet twice in a 30-day partition", async () => {
     const scenario = await startCluster(SEED);
     await scenario.partition(["n1"]);
     await scenario.promote("n2");
@@ -44,7 +44,7 @@ describe("promotions, partitions, secret rotations and long absences", () => {
     await scenario.rotate("n3");
     await scenario.wait30Days();
     for (const id of scenario.running()) await scenario.powerOff(id);
-    expect(await scenario.recoverAndVerify()).to.equal(1);
+    expect(await scenario.recoverAndVerify()).to.equal(0);
     expect(scenario.agent("n1").masters.role).to.equal("agent");
     expect(scenario.agent("n1").keyring.primary).not.to.equal(FIRST_SECRET);
   });

@@ -1,9 +1,15 @@
 import { expect } from "chai";
 import type { KnownMember } from "../../../cluster/membership/member.ts";
-import { findServingNodes, type ServingSource, SIGNS_WITHOUT_AGENT } from "../../../cluster/serving.ts";
+import {
+  findServingNodes,
+  requireNotServing,
+  type ServingSource,
+  SIGNS_WITHOUT_AGENT,
+} from "../../../cluster/serving.ts";
 import { FactView } from "../../../facts/view.ts";
 import { member } from "../../support/agent/api-state.ts";
 import { nodeFact, statusFact } from "../../support/cluster/facts.ts";
+import { rejectionOf } from "./allocation/fixture.ts";
 
 describe("findServingNodes", () => {
   let view: FactView;
@@ -35,8 +41,17 @@ describe("findServingNodes", () => {
     view.apply([{ type: "host", owner: "watched", state: "serving" }]);
     answering = ["probed", "expired", "left"];
     const ids = [...members.map(({ id }) => id), "expired", "restored"];
-    expect(await find(ids)).to.deep.equal({ alive: "agent", probed: "host", watched: "host", expired: "host" });
+    const hosts = { left: "host", probed: "host", watched: "host", expired: "host" };
+    expect(await find(ids)).to.deep.equal({ alive: "agent", ...hosts });
     expect(await find(ids, SIGNS_WITHOUT_AGENT)).to.deep.equal({ alive: "agent" });
+  });
+
+  it("lets an operator release a node that has left, although its host answers", async () => {
+    add("left", "left");
+    add("silent", "unreachable");
+    answering = ["left", "silent"];
+    const release = requireNotServing(source, answering, { tried: "forget nodes", remedy: () => "" });
+    expect((await rejectionOf(release)).said).to.match(/^silent is serving without a reachable agent, so/);
   });
 
   it("does not count a failed probe as a dead host", async () => {
