@@ -39,18 +39,10 @@ export function createApiState(
     statusOf: (node, overlay) => toOverlayStatus(node, findStatus(facts().statuses, node, overlay)),
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),
-    admitChange: (request) => source().definition.changes.admit(request),
+    openChange: (request) => source().definition.changes.open(request),
     writePool: (...change) => source().pools.write(...change),
     rpc: () => source().rpc,
-    // Only this node stores its drains, so a restart would undo a change that it cannot save.
-    drain(target, id) {
-      source().definition.requireWritable(`drain ${target} ${id}`);
-      return source().drains.add(target, id);
-    },
-    undrain(target, id) {
-      source().definition.requireWritable(`stop draining ${target} ${id}`);
-      source().drains.delete(target, id);
-    },
+    drains: () => source().drains,
     unfinished: () => retries.list(),
     sources: () => source().taskSources(),
     forget: (ids) => source().forget(ids),

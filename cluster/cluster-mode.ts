@@ -144,7 +144,7 @@ export class ClusterMode implements ClusterSource {
     this.facts = member;
     this.rpc = options.rpc;
     this.#initialSync = new InitialSync(this.#clock);
-    this.drains = new Drains(member, () => this.#clock.now());
+    this.drains = new Drains({ definition: options.definition, facts: member, now: () => this.#clock.now(), log });
     const { addresses, id, name, allocationRequest } = prepared;
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
@@ -411,6 +411,7 @@ export class ClusterMode implements ClusterSource {
     await this.dcos?.stop();
     await this.#options.peers.stop();
     await this.#snapshots.stop();
+    this.drains.stop();
     this.pools.stop();
     this.#replicator.stop();
     await this.definition.stop();

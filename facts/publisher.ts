@@ -82,11 +82,16 @@ export class Publisher {
    * NetError `invalid` and, unlike `put`, keeps the previous fact. For many facts, use `put` and `flush`.
    */
   publish<K extends FactKind>(kind: K, body: FactOf<K>["body"]): void {
+    this.put(this.check(kind, body));
+    this.flush();
+  }
+
+  /** Returns the statement that {@link publish} would make, or throws its error. */
+  check<K extends FactKind>(kind: K, body: FactOf<K>["body"]): Statement {
     const { owner, now } = this.#options;
     const statement = { kind, key: KIND_BY_NAME[kind].keyOf(body, owner), body } as Statement;
     canonicalizeFact({ owner, version: this.#version + 1, observedAt: now(), ...statement });
-    this.put(statement);
-    this.flush();
+    return statement;
   }
 
   /** Withdraws a fact immediately. For facts left by a previous run, see `NodeFacts.withdrawStale`. */

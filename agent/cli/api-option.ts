@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatCount } from "../../lib/text/count.ts";
@@ -30,11 +30,14 @@ export function withApi(command: Command): Command {
     .option("--json", "print JSON");
 }
 
+/** By the options of a command, which prints its receipt once even if it makes several changes. */
+const lastReceipts = new WeakMap<ApiOptions, string>();
+
 /** Completes the description of a `--force` option that has further effects. */
-export const WITHOUT_MAJORITY = "or if this node reaches no majority";
+export const WITHOUT_MAJORITY = "or if this node reaches no majority or engine";
 
 export function withForce(command: Command): Command {
-  return command.option("--force", "make the change even if this node reaches no majority");
+  return command.option("--force", "make the change even if this node reaches no majority or engine");
 }
 
 /**
@@ -52,13 +55,21 @@ export async function queryAgent(
     throw toCliError(error);
   });
   const receipt = body && (answer as { readonly receipt?: Receipt } | null)?.receipt;
-  if (receipt !== undefined && (options.json !== true || !receipt.hasMajority)) app.out.note(formatReceipt(receipt));
+  if (receipt === undefined || (options.json === true && isSafe(receipt))) return answer;
+  const note = formatReceipt(receipt);
+  if (lastReceipts.get(options) !== note) app.out.note(note);
+  lastReceipts.set(options, note);
   return answer;
 }
 
-function formatReceipt({ storedOn, nodes, hasMajority }: Receipt): string {
-  const count = `stored on ${storedOn.length} of ${formatCount(nodes, "node")}`;
-  return hasMajority ? count : `warning: ${count}; a failure or a later change elsewhere can undo it`;
+function isSafe({ hasMajority, engine }: Receipt): boolean {
+  return hasMajority || engine !== undefined;
+}
+
+function formatReceipt(receipt: Receipt): string {
+  const { storedOn, nodes, engine } = receipt;
+  const count = `stored ${engine ? `in ${engine} and ` : ""}on ${storedOn.length} of ${formatCount(nodes, "node")}`;
+  return isSafe(receipt) ? count : `warning: ${count}; a failure or a later change elsewhere can undo it`;
 }
 
 /** Fetches a paginated list from the selected agent; see {@link requestAllPages}. */

@@ -54,7 +54,7 @@ export const CLUSTER_SETTINGS = {
     ),
     overlay_store: text(
       "file",
-      "Masters only. Allocation store: `file` for a single master, or zk://[user:password@]host:port,.../path; " +
+      "Masters only. Allocation store: `file` for a single master, or an `etcd://` or `zk://` URL; " +
         "`store move` overrides it. On a migrated host, `zk-1.zk` to `zk-5.zk` stand for the DC/OS masters.",
       4000,
     ),
@@ -97,8 +97,9 @@ export const CLUSTER_SETTINGS = {
   }),
   ...since("0.5.0", {
     change_majority: choice(["warn", "required"], "warn", {
-      doc: "Whether this node refuses an operator's change while it reaches no majority of the nodes.",
+      doc: "Whether this node refuses an operator's change unless a majority of the nodes, or ZooKeeper, stores it.",
       reload: "live",
+      scope: "cluster-default",
     }),
     join_defaults: listOf(
       "entries such as docker=on",

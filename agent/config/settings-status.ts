@@ -1,4 +1,4 @@
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import type { Config, Settings } from "./config.ts";
 import type { SettingValue } from "./kinds.ts";
 import type { RunningSettings } from "./running-settings.ts";

@@ -1,6 +1,7 @@
 import { createBackup } from "../../cluster/backup/create.ts";
 import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../cluster/backup/format.ts";
 import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { poolKind } from "../../cluster/definition/kinds/pool.ts";
 import type { DefinitionRecord } from "../../cluster/definition/record.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
@@ -40,6 +41,7 @@ function isPoolWithRawText({ kind, value }: DefinitionRecord): boolean {
 export interface LiveRestoreSummary extends RestoreSummary {
   /** The number of `nodes` whose allocations were missing from the cluster. */
   readonly addedNodes: number;
+  readonly receipt: Receipt;
 }
 
 /** Restores the backup that the CLI has placed in the state directory. */
@@ -53,15 +55,16 @@ export async function restoreStagedBackup(
   const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
   if (definition.syncState === "pending") throw notSyncedError(tried);
   definition.requireWritable(tried);
-  await definition.changes.admit({ tried, force: undefined });
+  const change = definition.changes.open({ tried, force: undefined });
+  await change.admit();
   const view = facts.view.snapshot();
   requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);
   for (const check of RESTORE_CHECKS.list(features)) await check(state, records);
+  // A restore needs no place in the order of changes, because it never replaces a later one.
   definition.merge(records);
-  await definition.replicate();
   log.info("backup restored", { nodes: summary.nodes, records: summary.records, skipped: summary.skipped.length });
-  return { ...summary, addedNodes: records.length - summary.records };
+  return { ...summary, addedNodes: records.length - summary.records, receipt: await change.confirm() };
 }
 
 function notSyncedError(tried: string): NetError {

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { type ChangeSource, nodeName, requireSynced } from "../../cluster/change-support.ts";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
 import { listConflicts } from "../../cluster/definition/changes/history.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { SUBJECTS } from "../../cluster/definition/changes/subjects.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
@@ -34,12 +34,13 @@ export function listConflictEntries(source: ChangeSource): ConflictEntry[] {
 /** Confirms the value that is in effect, which replaces the discarded changes. */
 export async function acceptConflict(source: ChangeSource, body: unknown): Promise<{ readonly receipt: Receipt }> {
   const { type, name, force } = validateBody(acceptRequest, body, "resolve a conflict", EXAMPLE);
-  const { changes } = source.definition;
   const tried = `accept the current value of ${type} ${name}`;
   requireSynced(source, tried);
-  await changes.admit({ tried, force });
+  const change = source.definition.changes.open({ tried, force });
+  await change.admit();
   const conflict = listConflicts(source.definition).find(({ subject, key }) => subject === type && key === name);
   if (conflict === undefined)
     throw new NetError("not-found", { tried, said: "it has no conflict", remedy: "see `dcos-net conflict ls`" });
-  return { receipt: await changes.commit({ tried, force }, conflict.subject, [name]) };
+  await change.store(conflict.subject, () => [name]);
+  return { receipt: await change.confirm() };
 }

@@ -47,7 +47,7 @@ export async function requireForgettable(
         : "run `dcos-net leave` on the host or shut it down, or use --force to disconnect its containers; no nodes were removed",
   });
   // A node that is cut off cannot tell whether the others are serving, and could forget them to become a majority.
-  await state.admitChange({ tried: options.tried, force });
+  await state.openChange({ tried: options.tried, force }).admit();
 }
 
 export function requireSettled(state: ApiState, tried: string): void {

@@ -55,7 +55,7 @@ export async function showStore(state: ApiState): Promise<StoreStatus> {
 /** Handles `POST /v1/store`. */
 export async function moveStore(state: ApiState, body: unknown): Promise<StoreStatus> {
   const tried = "move the allocation store";
-  const { store } = validateBody(storeRequest, body, tried, '{"store": "file"} or {"store": "zk://HOST:PORT/PATH"}');
+  const { store } = validateBody(storeRequest, body, tried, '{"store": "file"} or {"store": "etcd://HOST:PORT/PATH"}');
   return requireOperations(state, tried).moveStore(store);
 }
 

@@ -45,7 +45,7 @@ async function removeNode(state: ApiState, body: unknown): Promise<void> {
   if (!force && isNew && node !== state.self.id) {
     const remedy = (): string => describeLiveRemoval(node);
     await requireNotServing(state.serving(), [node], { tried: `remove node ${node}`, remedy });
-    await state.admitChange({ tried: `remove node ${node}`, force });
+    await state.openChange({ tried: `remove node ${node}`, force }).admit();
   }
   await trust.remove(node);
 }

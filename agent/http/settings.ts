@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { SettingsObservation } from "../health/rules/settings.ts";
 import { StateSlot } from "./state-slot.ts";

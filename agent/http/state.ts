@@ -7,7 +7,7 @@ import type { ServingSource } from "../../cluster/serving.ts";
 import type { ClusterSource, OwnNode } from "../../cluster/source.ts";
 import type { SourceReport } from "../../cluster/tasks/sources.ts";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
-import type { DrainFact } from "../../facts/fact.ts";
+import type { Drains } from "../../cluster/view/drains.ts";
 import type { PoolBody } from "../../facts/kinds/pool.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { PendingRetry } from "../../lib/scheduling/retries.ts";
@@ -47,11 +47,8 @@ export interface ApiState extends Pick<ClusterSource, "members" | "master" | "go
    * Rejects with a NetError.
    */
   readonly writePool: PoolDocuments["write"];
-  readonly admitChange: OperatorChanges["admit"];
-  /** Drains a node or task and returns the published fact. Throws a NetError `invalid`. */
-  readonly drain: (target: DrainFact["body"]["target"], id: string) => DrainFact;
-  /** Cancels a drain that this node created. */
-  readonly undrain: (target: DrainFact["body"]["target"], id: string) => void;
+  readonly openChange: OperatorChanges["open"];
+  readonly drains: () => Pick<Drains, "add" | "cancel">;
   /** Failed operations that are being retried. */
   readonly unfinished: () => readonly PendingRetry[];
   /** The task sources that this node runs. */

@@ -1,6 +1,6 @@
 import { readStoredState } from "../../cluster/allocation/file-store.ts";
 import type { OverlayNetwork } from "../../cluster/allocation/network.ts";
-import { storePath } from "../../cluster/allocation/open-store.ts";
+import { engineOf, storePath } from "../../cluster/allocation/open-store.ts";
 import { currentAllocations } from "../../cluster/backup/create.ts";
 import { loadDefinitionFile } from "../../cluster/definition/file.ts";
 import { APPOINTMENT_KEY, appointmentKind } from "../../cluster/definition/kinds/leadership.ts";
@@ -59,7 +59,12 @@ export function readHostState(
   const role = findRole(definition, readSavedId(files, stateDir) ?? "", local.config.role);
   const appointment = role === "master" ? definition.get(appointmentKind, APPOINTMENT_KEY) : undefined;
   const store = findLocalStore(files, local.config, appointment);
-  if (store === undefined)
+  if (engineOf(appointment?.store ?? store ?? "") === "etcd")
+    problems.push({
+      blocker:
+        "older releases cannot use etcd; demote this master or run `dcos-net store move file`, and unset overlay_store",
+    });
+  else if (store === undefined)
     problems.push({ blocker: "this master lacks the ZooKeeper password; run `dcos-net store move URL` first" });
   const shared = withClusterValues(local, listClusterValues(definition)).config;
   const config = { ...shared, role, overlay_store: store ?? shared.overlay_store };

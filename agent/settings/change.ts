@@ -6,7 +6,7 @@ import {
   requireNoUnattendedHosts,
   requireSynced,
 } from "../../cluster/change-support.ts";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
 import { NetError } from "../../lib/error.ts";
@@ -40,7 +40,8 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   const check = await loadSettingCheck(context.features, key);
   const next = { ...readConfigFromEnv(schema, {}), [key]: value };
   requireChangeable(context, check, tried);
-  if (!dryRun) await definition.changes.admit({ tried, force });
+  const change = definition.changes.open({ tried, force });
+  if (!dryRun) await change.admit();
   check.validate?.(source, next, tried);
   const checks = [...(await queryLiveNodes(source, CHECK_SETTING, { key, value }))];
   const problems = [
@@ -54,14 +55,18 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   if (!force) requireAllChecked(source, new Set(checks.map(([id]) => id)), tried);
   if (!force && check.breaksTunnel && readStored() !== value)
     await requireNoUnattendedHosts(source, tried, "start these agents, or pass --force");
-  const before = readStored();
+  let before = readStored();
   let receipt: Receipt | undefined;
   if (!dryRun) {
-    // Without a record, each node would fall back to its own file, and the nodes could disagree.
-    if (action === "set" || scope === "cluster") definition.put(settingKind, key, { value });
-    else definition.delete(settingKind, key);
+    await change.store("setting", () => {
+      before = readStored();
+      // Without a record, each node would fall back to its own file, and the nodes could disagree.
+      if (action === "set" || scope === "cluster") definition.put(settingKind, key, { value });
+      else definition.delete(settingKind, key);
+      return [key];
+    });
     log.info("cluster-wide setting changed", { key, value, by: `config ${action}` });
-    receipt = await definition.changes.commit({ tried, force }, "setting", [key]);
+    receipt = await change.confirm();
   }
   const reached = new Set(receipt?.storedOn ?? checks.map(([id]) => id));
   const names = (ids: readonly string[]) => ids.map((id) => nodeName(source, id)).sort();

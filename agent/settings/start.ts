@@ -1,6 +1,6 @@
 import { isSynced } from "../../cluster/change-support.ts";
 import { listClusterValues, settingKind } from "../../cluster/definition/kinds/setting.ts";
-import { LocalEdits } from "../../cluster/definition/local-edits.ts";
+import { LocalEdits, type LocalEntry } from "../../cluster/definition/local-edits.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../config/schema.ts";
 import { isSetLocally, listClusterKeys } from "../config/scope.ts";
@@ -10,6 +10,8 @@ import { SHARED_SETTINGS_STATE } from "../http/settings.ts";
 import type { SlotValues } from "../http/state-slot.ts";
 import { type ChangeContext, changeSetting } from "./change.ts";
 import { CHECK_SETTING, checkOnHost } from "./host-check.ts";
+
+const IMPORT_EDITS = "import the edited cluster-wide settings";
 
 export type SharedSettingsOptions = ChangeContext &
   Pick<FeatureContext, "own" | "kernel" | "files" | "clock" | "retries" | "notifySettingsChanged">;
@@ -69,14 +71,14 @@ export class SharedSettings implements RunningFeature {
   }
 
   #reconcile(edits: LocalEdits): void {
-    const { source, settings } = this.#options;
+    const { source, settings, retries } = this.#options;
     const { local } = settings;
     const keys = this.#uniformKeys.filter((key) => isSetLocally(local, key));
     edits.observe(new Map(keys.map((key) => [key, local.config[key]])), source.self.role === "master");
     if (!isSynced(source)) return;
     if (source.master()?.leading !== undefined) {
       this.#seed();
-      this.#importEdits(edits);
+      if (this.#listEdits(edits).length > 0) void retries.attempt(IMPORT_EDITS, () => this.#importEdits(edits));
     }
     const values = listClusterValues(source.definition);
     const differing = edits.compare(values);
@@ -106,22 +108,33 @@ export class SharedSettings implements RunningFeature {
     }
   }
 
-  #importEdits(edits: LocalEdits): void {
-    const { source, settings, log } = this.#options;
-    const differing = edits.compare(listClusterValues(source.definition));
-    for (const key of this.#uniformKeys) {
+  #listEdits(edits: LocalEdits): (LocalEntry & { readonly key: Key })[] {
+    const differing = edits.compare(listClusterValues(this.#options.source.definition));
+    return this.#uniformKeys.flatMap((key) => {
       const entry = differing.get(key);
-      if (entry?.state !== "edited") continue;
-      const value = settings.local.config[key];
+      return entry?.state === "edited" ? { ...entry, key } : [];
+    });
+  }
+
+  async #importEdits(edits: LocalEdits): Promise<void> {
+    const { source, settings, log } = this.#options;
+    const { config } = settings.local;
+    let removed: Key[] = [];
+    let imported: Key[] = [];
+    await source.definition.changes.open({ tried: IMPORT_EDITS, force: undefined }).store("setting", () => {
+      const edited = this.#listEdits(edits);
+      removed = edited.flatMap(({ key, value }) => (value === null ? key : []));
       // If the operator removed a local value, the cluster returns to the default. But if the removed value already
       // differed from the cluster's value, the cluster keeps its value.
-      if (entry.value !== null || entry.previous === entry.replaces) {
-        source.definition.put(settingKind, key, { value });
-        source.definition.changes.record("setting", [key]);
-        log.info("cluster-wide setting changed", { key, value, by: "the leader's configuration" });
-      }
-      if (entry.value === null) edits.forget(key);
-    }
+      imported = edited.flatMap(({ key, value, previous, replaces }) =>
+        value !== null || previous === replaces ? key : [],
+      );
+      for (const key of imported) source.definition.put(settingKind, key, { value: config[key] });
+      return imported;
+    });
+    for (const key of imported)
+      log.info("cluster-wide setting changed", { key, value: config[key], by: "the leader's configuration" });
+    for (const key of removed) edits.forget(key);
   }
 
   #observe(): SettingsObservation {

@@ -35,7 +35,7 @@ export function addNode(program: Command, app: App): Command {
       "after",
       `
 With a file store, the node replaces the current master, whether that master is running or not.
-With ZooKeeper, the node becomes an additional master. The node keeps its subnets and containers.`,
+With etcd or ZooKeeper, the node becomes an additional master. The node keeps its subnets and containers.`,
     )
     .action((selector: string | undefined, options: ApiOptions) => changeRole(app, "promote", selector, options));
   withApi(node.command("demote"))

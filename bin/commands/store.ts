@@ -15,20 +15,25 @@ interface MoveOptions extends ApiOptions {
 }
 
 export function addStore(program: Command, app: App): void {
-  const store = program.command("store").description("inspect the allocation store, or move it to or from ZooKeeper");
+  const store = program
+    .command("store")
+    .description("inspect the allocation store, or move it to or from etcd or ZooKeeper");
   withApi(store.command("show"))
     .description("show the allocation store, the reachable masters and the leader")
     .action((options: ApiOptions) => requestStore(app, options));
   withApi(store.command("move"))
-    .description("move the allocations to ZooKeeper or back to a file while the cluster runs")
-    .argument("[store]", "file, or a URL such as zk://10.0.0.1:2181,10.0.0.2:2181/dcos-net")
+    .description("move the allocations to etcd, to ZooKeeper or back to a file while the cluster runs")
+    .argument("[store]", "file, or etcd://[USER:PASSWORD@]HOST:PORT,.../PATH, or the same with zk://")
     .option("--url-file <file>", "read the URL from a file, which keeps its password out of the process list")
     .addHelpText(
       "after",
       `
 Run this command on any node. If the command is interrupted, the cluster uses either the previous store
 or the new store, and you can repeat the command. After a move to a file, the leader is the only
-master.`,
+master.
+
+For etcd with TLS, append ?ca=FILE or ?ca=system to the URL, and &cert=FILE&key=FILE for a client
+certificate. Every master needs these files.`,
     )
     .action((target: string | undefined, options: MoveOptions) =>
       requestStore(app, options, { store: readTarget(target, options) }),
@@ -38,7 +43,7 @@ master.`,
 function readTarget(target: string | undefined, { urlFile }: MoveOptions): string {
   if (target !== undefined && urlFile === undefined) return target;
   if (target !== undefined || urlFile === undefined) {
-    const remedy = "pass file, a zk:// URL, or --url-file FILE";
+    const remedy = "pass file, an etcd:// or zk:// URL, or --url-file FILE";
     throw new UsageError("invalid", {
       tried: "move the allocation store",
       said: "expected exactly one destination",

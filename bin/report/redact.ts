@@ -1,5 +1,5 @@
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 
 /** Ranges that do not identify a site: private, loopback, link-local, documentation and multicast (RFC 6890). */
 const NON_PUBLIC_RANGES = [

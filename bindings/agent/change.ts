@@ -31,21 +31,27 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
   const key = parseBindingTarget(request.target);
   const tried = `${request.action} the binding of ${key}`;
   requireSynced(source, tried);
-  await definition.changes.admit({ tried, force: request.force });
+  const change = definition.changes.open({ tried, force: request.force });
+  await change.admit();
   if (request.action === "add") {
     rejectReserved(source, key, tried);
     rejectFrameworkList(source, request.frameworks, tried);
   }
-  const before = definition.get(bindingKind, key)?.frameworks ?? [];
-  const frameworks = applyRequest(before, request, tried);
-  if (before.length === 0 && definition.list(bindingKind).size >= MAX_BINDINGS) {
-    const remedy = "remove unused bindings, or combine them into subnets and wildcards";
-    throw new NetError("exhausted", { tried, said: `the cluster has ${MAX_BINDINGS} bindings`, remedy });
-  }
-  if (frameworks.length === 0) definition.delete(bindingKind, key);
-  else definition.put(bindingKind, key, { frameworks });
+  let before: readonly string[] = [];
+  let frameworks: string[] = [];
+  await change.store("binding", () => {
+    before = definition.get(bindingKind, key)?.frameworks ?? [];
+    frameworks = applyRequest(before, request, tried);
+    if (before.length === 0 && definition.list(bindingKind).size >= MAX_BINDINGS) {
+      const remedy = "remove unused bindings, or combine them into subnets and wildcards";
+      throw new NetError("exhausted", { tried, said: `the cluster has ${MAX_BINDINGS} bindings`, remedy });
+    }
+    if (frameworks.length === 0) definition.delete(bindingKind, key);
+    else definition.put(bindingKind, key, { frameworks });
+    return [key];
+  });
   log.info("binding changed", { target: key, frameworks });
-  const receipt = await definition.changes.commit({ tried, force: request.force }, "binding", [key]);
+  const receipt = await change.confirm();
   const stored = new Set(receipt.storedOn);
   const { nodes } = source.facts.view.snapshot();
   // Every release that enforces bindings also publishes its reserved addresses.

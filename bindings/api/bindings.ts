@@ -1,5 +1,5 @@
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import type { Binding } from "../../lib/net/bindings.ts";
 
 /** The response of `POST /v1/bindings`. */

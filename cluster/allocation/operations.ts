@@ -24,7 +24,7 @@ export interface MasterControl {
 
 /** The allocation store and its masters. */
 export interface StoreStatus {
-  /** `file`, or a ZooKeeper URL with its password redacted. */
+  /** `file`, or an engine's URL with its password redacted. */
   readonly store: string;
   /** IDs of the reachable masters. */
   readonly masters: readonly string[];

@@ -24,8 +24,22 @@ export interface Term {
    * list, so the caller must end the term and reload.
    */
   commit(changes: readonly Change[]): Promise<void>;
+  /** Only an engine has a log of operators' changes. */
+  readonly log?: TermLog | undefined;
   /** Resolves once this process knows that it no longer leads, with the reason. */
   readonly lost: Promise<NetError>;
   /** Resigns so that another candidate can take over without a timeout. Safe to call after the term is lost. */
   resign(): Promise<void>;
+}
+
+/** Sets an entry, or removes it if `data` is undefined. */
+export interface EntryWrite {
+  readonly name: string;
+  readonly data: Uint8Array | undefined;
+}
+
+export interface TermLog {
+  read(): Promise<ReadonlyMap<string, Uint8Array>>;
+  /** Writes and fails like {@link Term.commit}. An empty list only checks that no other leader has started. */
+  write(writes: readonly EntryWrite[]): Promise<void>;
 }

@@ -1,55 +1,28 @@
 import type { SessionOptions, Write, ZooKeeperSession } from "../../lib/clients/zookeeper-session.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
-import type { Change, NodeRecord } from "./registry.ts";
-import type { LeaderStore, Term } from "./store.ts";
-import {
-  parseStored,
-  readNetwork,
-  readRecord,
-  STORED_FORMAT,
-  type StoredState,
-  serializeNetwork,
-  serializeRecord,
-} from "./stored.ts";
+import { asNetError, type NetError } from "../../lib/error.ts";
+import { createEngineStore, type EngineSession, encodeJson, leadershipLostError } from "./engine-store.ts";
+import type { EntryWrite, LeaderStore } from "./store.ts";
 
 export interface ZooKeeperStoreOptions extends SessionOptions {
   /** Identifies this candidate to operators who inspect ZooKeeper. */
   readonly name: string;
 }
 
-/** ZooKeeper rejects requests of 1 MiB or more (jute.maxbuffer), so large commits are split. */
-const MAX_COMMIT = 400_000;
 const PARALLEL_READS = 64;
 
-/**
- * A store in ZooKeeper, for clusters with several masters. Below the path of the URL:
- *
- * | znode | content |
- * |---|---|
- * | `election/candidate-<number>` | ephemeral; the candidate with the lowest number leads |
- * | `epoch` | set once by each new leader: its version in ZooKeeper is the epoch |
- * | `network` | the active overlay configuration |
- * | `nodes/<id>` | one node's record |
- *
- * Every write is a transaction that checks the version of `epoch`. This fences a leader that was paused, partitioned
- * or deposed without noticing. A new leader sets `epoch` before it reads the state, so no other process can modify
- * the state afterward.
- */
+/** Candidates are ephemeral sequential znodes, and the epoch is the version of the znode `epoch`. */
 export function createZooKeeperStore(options: ZooKeeperStoreOptions): LeaderStore {
-  return {
-    async lead(signal, onWaiting = () => {}, above = () => 0) {
-      const { ZooKeeperSession } = await import("../../lib/clients/zookeeper-session.ts");
-      const session = await ZooKeeperSession.open(options, signal);
-      try {
-        const candidate = await waitForElection(session, options, signal, onWaiting);
-        return await beginTerm(session, options, candidate, above());
-      } catch (error) {
-        await session.close();
-        throw error;
-      }
-    },
-  };
+  return createEngineStore(async (signal, onWaiting) => {
+    const { ZooKeeperSession } = await import("../../lib/clients/zookeeper-session.ts");
+    const session = await ZooKeeperSession.open(options, signal);
+    try {
+      return new ElectedSession(session, options, await waitForElection(session, options, signal, onWaiting));
+    } catch (error) {
+      await session.close();
+      throw error;
+    }
+  }, options.name);
 }
 
 /**
@@ -64,7 +37,7 @@ async function waitForElection(
 ): Promise<string> {
   const election = `${url.path}/election`;
   await session.makePath(election);
-  const candidate = await session.createEphemeral(`${election}/candidate-`, encode({ name }));
+  const candidate = await session.createEphemeral(`${election}/candidate-`, encodeJson({ name }));
   const own = candidate.slice(election.length + 1);
   let wake: () => void = () => undefined;
   for (let watched = ""; ; ) {
@@ -108,108 +81,74 @@ async function waitForChange(
   }
 }
 
-async function beginTerm(
-  session: ZooKeeperSession,
-  options: ZooKeeperStoreOptions,
-  candidate: string,
-  above: number,
-): Promise<ZooKeeperTerm> {
-  const { path } = options.url;
-  await session.makePath(`${path}/nodes`);
-  await session.makePath(`${path}/epoch`);
-  const present = await session.read(`${path}/epoch`);
-  // The znode is empty before the first term.
-  if (present !== undefined && present.data.length > 0) parseStored(present.data, `${path}/epoch`);
-  const setEpoch = () => session.set(`${path}/epoch`, encode({ format: STORED_FORMAT, leader: options.name }));
-  let epoch = await setEpoch();
-  while (epoch <= above) epoch = await setEpoch();
-  return new ZooKeeperTerm(session, options, candidate, epoch, await readState(session, path));
-}
-
-async function readState(session: ZooKeeperSession, path: string): Promise<StoredState> {
-  const network = await session.read(`${path}/network`);
-  const ids = (await session.children(`${path}/nodes`)).sort();
-  const records: NodeRecord[] = [];
-  for (let start = 0; start < ids.length; start += PARALLEL_READS) {
-    const part = ids.slice(start, start + PARALLEL_READS).map((id) => readNode(session, `${path}/nodes/${id}`));
-    records.push(...(await Promise.all(part)));
-  }
-  const value = network && parseStored(network.data, `${path}/network`);
-  return { network: value && readNetwork(value["network"]), records };
-}
-
-async function readNode(session: ZooKeeperSession, path: string): Promise<NodeRecord> {
-  const content = await session.read(path);
-  if (content === undefined) throw leadershipLostError(`read ${path}`, "another client removed the znode");
-  return readRecord(parseStored(content.data, path)["node"]);
-}
-
-class ZooKeeperTerm implements Term {
-  readonly epoch: number;
-  readonly stored: StoredState;
+class ElectedSession implements EngineSession {
+  readonly maxWrites = Number.POSITIVE_INFINITY;
+  readonly path: string;
   readonly #ending = Promise.withResolvers<NetError>();
   readonly lost = this.#ending.promise;
   readonly #session: ZooKeeperSession;
   readonly #options: ZooKeeperStoreOptions;
   readonly #candidate: string;
-  /** Existing znodes, tracked because ZooKeeper has separate create and set operations. */
-  readonly #existingZnodes: Set<string>;
+  /** The names of existing znodes, tracked because ZooKeeper has separate create and set operations. */
+  readonly #existing = new Set<string>();
+  #epoch = 0;
   #cancelHeartbeat: Cancel = () => undefined;
   #hasEnded = false;
 
-  constructor(
-    session: ZooKeeperSession,
-    options: ZooKeeperStoreOptions,
-    candidate: string,
-    epoch: number,
-    stored: StoredState,
-  ) {
+  constructor(session: ZooKeeperSession, options: ZooKeeperStoreOptions, candidate: string) {
     this.#session = session;
     this.#options = options;
     this.#candidate = candidate;
-    this.epoch = epoch;
-    this.stored = stored;
-    this.#existingZnodes = new Set(stored.records.map(({ id }) => this.#nodePath(id)));
-    if (stored.network !== undefined) this.#existingZnodes.add(`${options.url.path}/network`);
-    session.whenEnded((reason) => this.#end(reason));
+    this.path = options.url.path;
     this.#scheduleHeartbeat();
+    session.whenEnded((reason) => this.#end(reason));
   }
 
-  async commit(changes: readonly Change[]): Promise<void> {
-    if (this.#hasEnded) throw leadershipLostError("store allocations", "this leadership term has ended");
-    try {
-      for (const part of splitIntoTransactions(changes.map((change) => this.#buildWrite(change)))) {
-        await this.#session.commit(`${this.#options.url.path}/epoch`, this.epoch, part);
-      }
-    } catch (error) {
-      this.#end(error instanceof NetError ? error : leadershipLostError("store allocations", String(error)));
-      throw error;
+  async read(name: string): Promise<Uint8Array | undefined> {
+    const content = await this.#session.read(`${this.path}/${name}`);
+    if (content !== undefined) this.#existing.add(name);
+    return content?.data;
+  }
+
+  async list(directory: string): Promise<Map<string, Uint8Array>> {
+    const entries = new Map<string, Uint8Array>();
+    if ((await this.read(directory)) === undefined) return entries;
+    const names = (await this.#session.children(`${this.path}/${directory}`)).sort();
+    const readEntry = async (name: string) => {
+      const data = await this.read(`${directory}/${name}`);
+      if (data !== undefined) return [name, data] as const;
+      throw leadershipLostError(`read ${this.path}/${directory}/${name}`, "another client removed the znode");
+    };
+    for (let start = 0; start < names.length; start += PARALLEL_READS) {
+      const part = await Promise.all(names.slice(start, start + PARALLEL_READS).map(readEntry));
+      for (const [name, data] of part) entries.set(name, data);
     }
+    return entries;
   }
 
-  async resign(): Promise<void> {
-    this.#end(leadershipLostError("remain the leader", "the leader resigned"));
-    await this.#session.close();
+  async raiseEpoch(marker: object, above: number): Promise<number> {
+    await this.#session.makePath(`${this.path}/epoch`);
+    do this.#epoch = await this.#session.set(`${this.path}/epoch`, encodeJson(marker));
+    while (this.#epoch <= above);
+    return this.#epoch;
   }
 
-  #buildWrite(change: Change): Write {
-    const path = change.do === "network" ? `${this.#options.url.path}/network` : this.#nodePath(changedNodeId(change));
-    if (change.do === "remove") {
-      this.#existingZnodes.delete(path);
-      return { do: "remove", path };
+  async transact(writes: readonly EntryWrite[]): Promise<void> {
+    for (const directory of new Set(writes.flatMap(({ name }) => name.split("/").slice(0, -1)))) {
+      if (!this.#existing.has(directory)) await this.#session.makePath(`${this.path}/${directory}`);
+      this.#existing.add(directory);
     }
-    const value =
-      change.do === "network"
-        ? { network: serializeNetwork(change.network) }
-        : { node: serializeRecord(change.record) };
-    const data = encode({ format: STORED_FORMAT, ...value });
-    if (this.#existingZnodes.has(path)) return { do: "set", path, data };
-    this.#existingZnodes.add(path);
-    return { do: "create", path, data };
+    const operations = writes.flatMap(({ name, data }): Write | [] => {
+      const [path, exists] = [`${this.path}/${name}`, this.#existing.delete(name)];
+      if (data === undefined) return exists ? { do: "remove", path } : [];
+      this.#existing.add(name);
+      return { do: exists ? "set" : "create", path, data };
+    });
+    await this.#session.commit(`${this.path}/epoch`, this.#epoch, operations);
   }
 
-  #nodePath(id: string): string {
-    return `${this.#options.url.path}/nodes/${id}`;
+  close(): Promise<void> {
+    return this.#session.close();
   }
 
   /** Periodically checks the candidate znode. Otherwise a dead connection would look like an idle connection. */
@@ -221,7 +160,7 @@ class ZooKeeperTerm implements Term {
           throw leadershipLostError("remain the leader", "the candidate znode was removed");
         if (!this.#hasEnded) this.#scheduleHeartbeat();
       } catch (error) {
-        this.#end(error instanceof NetError ? error : leadershipLostError("remain the leader", String(error)));
+        this.#end(asNetError(error));
       }
     });
   }
@@ -233,35 +172,7 @@ class ZooKeeperTerm implements Term {
   }
 }
 
-function changedNodeId(change: Exclude<Change, { readonly do: "network" }>): string {
-  return change.do === "put" ? change.record.id : change.id;
-}
-
-function splitIntoTransactions(writes: readonly Write[]): Write[][] {
-  const parts: Write[][] = [];
-  let room = 0;
-  for (const write of writes) {
-    const size = write.path.length + 100 + (write.do === "remove" ? 0 : write.data.length);
-    if (size > room || parts.length === 0) {
-      parts.push([]);
-      room = MAX_COMMIT;
-    }
-    parts.at(-1)?.push(write);
-    room -= size;
-  }
-  return parts;
-}
-
 /** Sorts by ZooKeeper's ten-digit sequence suffix. */
 function bySequence(a: string, b: string): number {
   return Number(a.slice(-10)) - Number(b.slice(-10));
-}
-
-function encode(value: object): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(value));
-}
-
-function leadershipLostError(tried: string, reason: string): NetError {
-  const remedy = "wait for the next leader election";
-  return new NetError("conflict", { tried, said: reason, remedy });
 }

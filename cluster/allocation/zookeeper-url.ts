@@ -1,11 +1,12 @@
-import { parseZooKeeperUrl as parse, type ZooKeeperUrl } from "../../lib/clients/zookeeper-url.ts";
+import { type EnsembleUrl, parseEnsembleUrl } from "../../lib/clients/ensemble-url.ts";
 
 /**
  * Parses the store URL, `zk://[user:password@]host[:port],…/path`. If the URL is malformed, throws a NetError `invalid`
  * whose message omits the password.
  */
-export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
-  return parse(text, {
+export function parseZooKeeperUrl(text: string): EnsembleUrl {
+  return parseEnsembleUrl(text, {
+    scheme: "zk",
     tried: "use the ZooKeeper URL",
     remedy:
       "use a URL such as zk://10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/dcos-net, with letters, digits, '_', '.' and '-' " +
@@ -19,7 +20,7 @@ export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
  * Replaces the DC/OS names `zk-1.zk` to `zk-5.zk` with the addresses of all masters, so that the store follows replaced
  * masters and is reachable without DNS.
  */
-export function withDcosMasters(url: ZooKeeperUrl, masters: readonly string[]): ZooKeeperUrl {
+export function withDcosMasters(url: EnsembleUrl, masters: readonly string[]): EnsembleUrl {
   const servers = url.servers.flatMap((server) => {
     const port = /^zk-[1-5]\.zk:(\d+)$/.exec(server)?.[1];
     return port === undefined || masters.length === 0 ? server : masters.map((master) => `${master}:${port}`);

@@ -6,6 +6,7 @@ import { allocationsFromView } from "../allocation/remembered.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { changeKind } from "../definition/kinds/change.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
+import { drainKind } from "../definition/kinds/drain.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { appointmentKind, roleKind } from "../definition/kinds/leadership.ts";
 import { recordsFromPoolFacts } from "../definition/pool-documents.ts";
@@ -25,7 +26,9 @@ import type { ClusterBackup } from "./format.ts";
  * The history of changes would make it report conflicts with itself.
  */
 const OMITTED_KINDS: ReadonlySet<string> = new Set(
-  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, changeKind].map(({ name }) => name),
+  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, drainKind, changeKind].map(
+    ({ name }) => name,
+  ),
 );
 
 /**

@@ -17,7 +17,7 @@ import { setsRequiredEncryption } from "./encryption.ts";
 import type { ClusterBackup } from "./format.ts";
 import { planRestore, type RestoreSummary } from "./restore.ts";
 
-/** Limits how long a restore waits for an unavailable ZooKeeper. */
+/** Limits how long a restore waits for an unavailable engine. */
 const RESTORE_LIMIT_MS = 30_000;
 const WRITER = "dcos-net overlay restore";
 

@@ -160,6 +160,11 @@ export class ClusterDefinition implements DefinitionReader {
     if (isFull) throw fullError("merge the cluster definition");
   }
 
+  /** Returns the records that `write` would add. They have no effect until they are merged. */
+  stage(write: () => void): DefinitionRecord[] {
+    return this.#records.stage(write);
+  }
+
   /** Calls `notify` in a microtask after local or remote changes to records of the kind. */
   subscribe(kind: { readonly name: string }, notify: (keys: readonly string[]) => void): Cancel {
     return this.#subscribers.add((keysByKind) => {
@@ -252,6 +257,7 @@ export class ClusterDefinition implements DefinitionReader {
   }
 
   #announce(entries: readonly EncodedRecord[], sender: string | undefined): void {
+    if (this.#records.isStaging) return;
     if (this.#changedKeys.size === 0) queueMicrotask(() => this.#notifySubscribers());
     for (const { record } of entries) {
       this.#changedKeys.set(record.kind, (this.#changedKeys.get(record.kind) ?? new Set<string>()).add(record.key));

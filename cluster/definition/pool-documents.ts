@@ -1,9 +1,9 @@
 import type { PoolFact } from "../../facts/fact.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import type { NodeFacts } from "../view/node-facts.ts";
-import type { Receipt } from "./changes/changes.ts";
+import type { Receipt } from "./changes/operator-change.ts";
 import type { ClusterDefinition } from "./definition.ts";
 import { poolKind, type StoredPool } from "./kinds/pool.ts";
 import { anonymousRecord, type DefinitionRecord } from "./record.ts";
@@ -59,17 +59,28 @@ export class PoolDocuments {
     name: string,
     document: string | undefined,
     nodes?: readonly string[],
-    force?: boolean,
+    change = this.#options.definition.changes.open({ tried: `change pool ${name}`, force: undefined }),
   ): Promise<Receipt> {
     const { definition, facts, now } = this.#options;
-    const gate = { tried: `${document === undefined ? "delete" : "store"} pool ${name}`, force };
-    definition.requireWritable(gate.tried);
-    const at = Math.max(now(), (this.latest().get(name)?.at ?? 0) + 1);
-    const pool = { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) };
-    // Publish the fact before storing the record, because facts have the stricter size limit.
-    facts.publisher.publish("pool", { name, ...pool });
-    definition.put(poolKind, name, pool);
-    return definition.changes.commit(gate, "pool", [name]);
+    const tried = `${document === undefined ? "delete" : "store"} pool ${name}`;
+    definition.requireWritable(tried);
+    const exists = () => definition.get(poolKind, name)?.document !== undefined;
+    const existed = exists();
+    await change.store("pool", () => {
+      if (exists() !== existed) {
+        const said = `a concurrent change has ${existed ? "deleted" : "created"} the pool`;
+        throw new NetError("conflict", { tried, said, remedy: "nothing was changed; see `dcos-net pool list`" });
+      }
+      const at = Math.max(now(), (definition.get(poolKind, name)?.at ?? 0) + 1);
+      const pool = { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) };
+      // Facts have a stricter size limit than records.
+      facts.publisher.check("pool", { name, ...pool });
+      definition.put(poolKind, name, pool);
+      return [name];
+    });
+    const stored = definition.get(poolKind, name);
+    if (stored !== undefined) facts.publisher.publish("pool", { name, ...stored });
+    return change.confirm();
   }
 
   stop(): void {

@@ -36,6 +36,8 @@ export class RecordSet implements DefinitionReader {
   #digest: string | undefined;
   #bytes = 0;
   #maxVersion = 0;
+  /** During {@link stage}, the entries that the staged records have replaced, by record ID. */
+  #replaced: Map<string, Entry | undefined> | undefined;
 
   static from(records: readonly DefinitionRecord[]): RecordSet {
     const set = new RecordSet();
@@ -121,21 +123,58 @@ export class RecordSet implements DefinitionReader {
 
   /** Adds a record if it supersedes the stored record of its key. Returns true if the set changed. */
   add(entry: EncodedRecord): boolean {
-    const { kind, key, version } = entry.record;
-    const entries = this.#byKind.get(kind) ?? new Map<string, Entry>();
-    const previous = entries.get(key);
-    if (previous !== undefined) {
-      if (!supersedes(entry, previous)) return false;
-      this.#unreadable.delete(previous.record);
-      this.#toggleDigest(previous);
+    const previous = this.find(entry.record.kind, entry.record.key);
+    if (previous !== undefined && !supersedes(entry, previous)) return false;
+    this.#replaced?.getOrInsert(entry.id, previous);
+    if (previous !== undefined) this.#remove(previous);
+    this.#insert(entry);
+    this.#maxVersion = Math.max(this.#maxVersion, entry.record.version);
+    return true;
+  }
+
+  get isStaging(): boolean {
+    return this.#replaced !== undefined;
+  }
+
+  /**
+   * Returns the records that `write` adds, and restores the previous ones. {@link maxVersion} stays raised, so that a
+   * later write supersedes the staged records if they take effect after all.
+   */
+  stage(write: () => void): DefinitionRecord[] {
+    const [replaced, lists] = [new Map<string, Entry | undefined>(), new Map(this.#lists)];
+    this.#replaced = replaced;
+    try {
+      write();
+      return [...replaced.keys()].flatMap((id) => this.#byId.get(id)?.record ?? []);
+    } finally {
+      this.#replaced = undefined;
+      for (const [id, previous] of replaced) {
+        const staged = this.#byId.get(id);
+        if (staged !== undefined) this.#remove(staged);
+        if (previous !== undefined) this.#insert(previous);
+      }
+      for (const [kind, list] of lists) this.#lists.set(kind, list);
     }
-    this.#byKind.set(kind, entries.set(key, entry));
+  }
+
+  #insert(entry: Entry): void {
+    const { kind, key } = entry.record;
+    this.#byKind.getOrInsertComputed(kind, () => new Map()).set(key, entry);
     this.#byId.set(entry.id, entry);
+    if (entry.parsed?.success === false) this.#unreadable.add(entry.record);
+    this.#bytes += entry.bytes;
     this.#toggleDigest(entry);
     this.#lists.delete(kind);
-    this.#bytes += entry.bytes - (previous?.bytes ?? 0);
-    this.#maxVersion = Math.max(this.#maxVersion, version);
-    return true;
+  }
+
+  #remove(entry: Entry): void {
+    const { kind, key } = entry.record;
+    this.#byKind.get(kind)?.delete(key);
+    this.#byId.delete(entry.id);
+    this.#unreadable.delete(entry.record);
+    this.#bytes -= entry.bytes;
+    this.#toggleDigest(entry);
+    this.#lists.delete(kind);
   }
 
   #toggleDigest({ id, hash }: EncodedRecord): void {

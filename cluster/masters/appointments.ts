@@ -1,11 +1,11 @@
 import * as v from "valibot";
 import { formatIp } from "../../lib/address.ts";
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
 import { readStoredEpoch } from "../allocation/file-store.ts";
-import { restoreMarkerPath, storePath } from "../allocation/open-store.ts";
+import { engineOf, restoreMarkerPath, storePath } from "../allocation/open-store.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import {
   APPOINTMENT_KEY,
@@ -44,7 +44,7 @@ export function storeUrlPath(stateDir: string): string {
 }
 
 /**
- * Determines this node's role and the allocation store from the cluster definition and the local settings. A ZooKeeper
+ * Determines this node's role and the allocation store from the cluster definition and the local settings. An engine's
  * password stays out of the definition: masters fetch it from each other and keep it in a private file.
  */
 export class Appointments {
@@ -70,7 +70,7 @@ export class Appointments {
 
   role(): Role {
     const { definition, member, config } = this.#context;
-    // A removed node gives up the master role. Otherwise, a removed leader would keep its ZooKeeper session, and no
+    // A removed node gives up the master role. Otherwise, a removed leader would keep its engine session, and no
     // remaining master could lead.
     if (this.isRemoved()) return "agent";
     return findRole(definition, member.id, config.role);
@@ -158,14 +158,14 @@ export class Appointments {
     if (this.#configuredStore() === redacted) return config.overlay_store;
     throw new NetError("unavailable", {
       tried: `connect to ${redacted}`,
-      said: "no reachable master has the ZooKeeper password",
+      said: `no reachable master has the ${engineOf(redacted)} password`,
       remedy: "start another master, or supply the URL again: `dcos-net store move URL`",
     });
   }
 
   /**
    * A backup names no masters, and a promotion is not in the settings. A node that was restored offline therefore
-   * becomes the master, unless another master is running or the cluster is known to elect one through ZooKeeper.
+   * becomes the master, unless another master is running or the cluster is known to elect one through an engine.
    */
   async #completeRestore(): Promise<void> {
     const { config, member, definition, files, log } = this.#context;

@@ -7,6 +7,7 @@ import type { LeaderStore, Term } from "../allocation/store.ts";
 import { withChanges } from "../allocation/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import type { Appointments } from "./appointments.ts";
+import { ChangeLog } from "./change-log.ts";
 import {
   findNodes,
   leadersWithAssignments,
@@ -29,16 +30,23 @@ export function openStoreAt({ config, member, files, clock, dcos }: StoreContext
 
 /**
  * Opens the cluster's store, with safety checks. A master never leads from an empty or outdated store while allocations
- * exist, because it would reallocate subnets that are in use.
+ * exist, because it would reallocate subnets that are in use. `onLog` receives the changes of each term that is about
+ * to start.
  */
-export function openCheckedStore(context: MastersContext, appointments: Appointments): LeaderStore {
+export function openCheckedStore(
+  context: MastersContext,
+  appointments: Appointments,
+  onLog: (log: ChangeLog | undefined) => void,
+): LeaderStore {
   return {
     async lead(signal, onWaiting) {
       const store = await appointments.resolveStore();
       if (store === "file" && appointments.current() === undefined) await claimFileStore(context, appointments);
       const term = await openStoreAt(context, store).lead(signal, onWaiting, () => appointments.highestEpoch());
       try {
-        return await prepareTerm(context, appointments, term);
+        const prepared = await prepareTerm(context, appointments, term);
+        onLog(term.log && (await ChangeLog.load(term.log, context.definition)));
+        return prepared;
       } catch (error) {
         await term.resign();
         throw error;

@@ -1,22 +1,24 @@
+import type { NodeFact } from "../../facts/fact.ts";
 import { formatPrefix } from "../../lib/address.ts";
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { pollUntil, sleep } from "../../lib/scheduling/poll.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import { aliveError, type OverlayLeader } from "../allocation/leader.ts";
-import { validateStore } from "../allocation/open-store.ts";
+import { engineOf, validateStore } from "../allocation/open-store.ts";
 import type { MasterOperations, StoreStatus } from "../allocation/operations.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { roleKind } from "../definition/kinds/leadership.ts";
 import { olderReleaseError, supportsDefinition } from "../definition/support.ts";
+import { ETCD_FEATURE } from "../membership/node-features.ts";
 import { REMOVAL_NOTICE } from "../trust/commands.ts";
 import { type Appointments, GET_STORE } from "./appointments.ts";
 import { findNodes, leadersWithAssignments, liveMasters, type MastersContext, nodeFact, nodeName } from "./context.ts";
 import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
-import { prepareZooKeeper } from "./store-probe.ts";
+import { prepareEngine } from "./store-probe.ts";
 
 const POLL_MS = 100;
 /**
@@ -30,6 +32,7 @@ const PAUSE_MS = 15_000;
 export interface Candidacy {
   readonly isReady: boolean;
   leader(): OverlayLeader | undefined;
+  leaderId(): string | undefined;
   problem(): string | undefined;
   reconcile(): Promise<void>;
   pause(limitMs: number): Promise<void>;
@@ -77,11 +80,14 @@ export class MasterCommands implements MasterOperations {
       });
     }
     this.#requireUpgraded([node], tried);
+    const engine = activeNetwork(this.#context.definition)?.engine;
+    if (engine === "etcd" && !nodeFact(member, node)?.body.features?.includes(ETCD_FEATURE))
+      throw olderReleaseError([nodeName(member, node)], tried, "upgrade the node first");
     const status = await rpc.call(node, PROMOTE, {});
     await this.#waitFor(
       tried,
       "the promotion has not reached this node",
-      () => nodeFact(member, node)?.body.role === "master" && this.#leaderId() !== undefined,
+      () => nodeFact(member, node)?.body.role === "master" && this.#candidacy.leaderId() !== undefined,
     );
     return status;
   }
@@ -141,7 +147,7 @@ export class MasterCommands implements MasterOperations {
     definition.requireWritable(tried);
     const store = await this.#discoverStore(tried);
     if (store === "file") return this.#takeOver(store, tried);
-    await prepareZooKeeper(this.#context, store, store);
+    await prepareEngine(this.#context, store, store);
     if (this.#appointments.localStore() !== store) return this.#takeOver(store, tried);
     this.#appointments.storeRole("master");
     await definition.replicate();
@@ -164,10 +170,11 @@ export class MasterCommands implements MasterOperations {
     const tried = "move the allocation store";
     await this.#awaitReady(tried);
     this.#requireUpgraded(this.#masterIds(), tried);
+    if (engineOf(store) === "etcd") this.#requireEtcdSupport(tried);
     if (store === this.#appointments.localStore() && this.#candidacy.leader() !== undefined) return this.#localStatus();
     this.#context.definition.requireWritable(tried);
     recordAssignments(this.#context);
-    if (store !== "file") await prepareZooKeeper(this.#context, store, this.#appointments.store());
+    if (store !== "file") await prepareEngine(this.#context, store, this.#appointments.store());
     return this.#takeOver(store, tried);
   }
 
@@ -275,7 +282,7 @@ export class MasterCommands implements MasterOperations {
   #localStatus(): { store: string; masters: string[]; leader: string | undefined } {
     const appointment = this.#appointments.current();
     const masters = this.#masterIds().filter((id) => appointment?.store !== "file" || id === appointment.master);
-    return { store: this.#appointments.store(), masters, leader: this.#leaderId() };
+    return { store: this.#appointments.store(), masters, leader: this.#candidacy.leaderId() };
   }
 
   #masterIds(): string[] {
@@ -286,13 +293,9 @@ export class MasterCommands implements MasterOperations {
     return liveMasters(this.#context.member).flatMap(({ key, body }) => (supportsDefinition(body) ? key : []));
   }
 
-  #leaderId(): string | undefined {
-    return this.#candidacy.leader() === undefined ? this.#appointments.otherLeader() : this.#context.member.id;
-  }
-
   /** Returns the leader, or else another live master, or else this node. */
   #coordinator(tried: string, remedy = "upgrade the masters first"): string {
-    const id = this.#leaderId() ?? this.#upgradedMasterIds()[0] ?? this.#context.member.id;
+    const id = this.#candidacy.leaderId() ?? this.#upgradedMasterIds()[0] ?? this.#context.member.id;
     this.#requireUpgraded([id], tried, remedy);
     return id;
   }
@@ -302,6 +305,13 @@ export class MasterCommands implements MasterOperations {
     const older = findNodes(this.#context.member, ({ key, body }) => selected.has(key) && !supportsDefinition(body));
     const names = older.map(({ body }) => body.name);
     if (names.length > 0) throw olderReleaseError(names, tried, remedy);
+  }
+
+  /** Includes the unreachable masters, which could not lead when they return. */
+  #requireEtcdSupport(tried: string): void {
+    const isOlderMaster = ({ body }: NodeFact) => body.role === "master" && !body.features?.includes(ETCD_FEATURE);
+    const names = findNodes(this.#context.member, isOlderMaster).map(({ body }) => body.name);
+    if (names.length > 0) throw olderReleaseError(names, tried, "upgrade or forget these masters first");
   }
 
   /** Retries a call to a master that may have just failed. Returns undefined once gossip reports the failure. */
@@ -328,7 +338,7 @@ export class MasterCommands implements MasterOperations {
     return this.#waitFor(
       tried,
       "the change is stored, but no master has become the leader",
-      () => this.#leaderId() !== undefined,
+      () => this.#candidacy.leaderId() !== undefined,
     );
   }
 

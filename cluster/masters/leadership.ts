@@ -8,6 +8,7 @@ import { desiredNetwork, desiredTunnel } from "../allocation/desired-network.ts"
 import type { Tunnel } from "../allocation/fact-body.ts";
 import type { OverlayLeader } from "../allocation/leader.ts";
 import type { OverlayNetwork } from "../allocation/network.ts";
+import type { EngineName } from "../allocation/open-store.ts";
 import type { LeaderStore } from "../allocation/store.ts";
 import { serializeNetwork } from "../allocation/stored.ts";
 import type { NodeRequest } from "../allocation/types.ts";
@@ -35,6 +36,7 @@ import { haveSameHostname } from "./same-host.ts";
 
 export interface LeadershipOptions extends MastersContext {
   readonly store: LeaderStore;
+  readonly engine: EngineName | undefined;
   readonly publisher: AssignmentPublisher;
   /** Requests a call of {@link Leadership.reconcile}. */
   readonly onChange: () => void;
@@ -153,7 +155,7 @@ export class Leadership {
   }
 
   #record({ epoch, registry: { network, records } }: OverlayLeader): void {
-    const { member, definition } = this.#options;
+    const { member, definition, engine } = this.#options;
     // A master that knows no other node may be a reinstalled host that has not found its cluster yet. Such a master
     // must not overwrite that cluster's records.
     if (activeNetwork(definition) === undefined && records.keys().every((id) => id === member.id)) return;
@@ -162,7 +164,7 @@ export class Leadership {
       storeAllocation(definition, withPendingSubnets(definition, record, network), epoch);
     }
     const active = { epoch, leader: member.id, network: serializeNetwork(network), tunnel: this.tunnel };
-    definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, active);
+    definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, { ...active, ...(engine && { engine }) });
   }
 
   /**

@@ -7,7 +7,7 @@ import { ProblemRegistry } from "../../lib/scheduling/problems.ts";
 import { subscribeToDesiredNetwork } from "../allocation/desired-network.ts";
 import { assignmentFromBody } from "../allocation/fact-body.ts";
 import type { OverlayLeader } from "../allocation/leader.ts";
-import { archiveFileStore } from "../allocation/open-store.ts";
+import { archiveFileStore, engineOf } from "../allocation/open-store.ts";
 import type { MasterControl, MastersReport } from "../allocation/operations.ts";
 import type { NodeRecord } from "../allocation/registry.ts";
 import { readNetwork } from "../allocation/stored.ts";
@@ -22,6 +22,8 @@ import { claimedEpoch, hasCompleteAssignments } from "../view/facts-cluster.ts";
 import { findLane } from "./allocation-order.ts";
 import { Appointments, storeUrlPath } from "./appointments.ts";
 import { AssignmentPublisher } from "./assignment-publisher.ts";
+import type { ChangeLog } from "./change-log.ts";
+import { ChangeOrder } from "./change-order.ts";
 import { openCheckedStore } from "./checked-store.ts";
 import { MasterCommands } from "./commands.ts";
 import { liveMasters, type MastersContext, nodeName } from "./context.ts";
@@ -35,7 +37,7 @@ import { showStoredAssignments } from "./stored-assignments.ts";
 const MIN_BATCH_MS = 10;
 const BATCH_MS_PER_NODE = 0.25;
 const RETRY_MS = 2000;
-/** An election that takes longer than this is reported as a problem. A ZooKeeper failover is several times faster. */
+/** An election that takes longer than this is reported as a problem. A failover is several times faster. */
 const MAX_ELECTION_MS = 20_000;
 
 /**
@@ -53,7 +55,9 @@ export class Masters implements MasterControl {
     (_stored: unknown) => new Map(heldAllocations(this.#context.definition).map((record) => [record.id, record])),
   );
   readonly #conflicts = memoLast((records: ReadonlyMap<string, NodeRecord>) => findConflicts([...records.values()]));
+  readonly #changeOrder: ChangeOrder;
   #leadership: Leadership | undefined;
+  #changeLog: ChangeLog | undefined;
   /** The appointment under which `#leadership` was started. */
   #appointment: Appointment | undefined;
   #state: "created" | "starting" | "running" | "stopped" = "created";
@@ -72,6 +76,7 @@ export class Masters implements MasterControl {
     this.#appointments = new Appointments(context);
     this.#publisher = new AssignmentPublisher(context);
     this.commands = new MasterCommands(context, this.#appointments, this);
+    this.#changeOrder = new ChangeOrder(context, this);
     const schedule = (): void => this.schedule();
     this.#cancels = [
       ...[allocationKind, activeNetworkKind, appointmentKind, roleKind].map((kind) =>
@@ -107,6 +112,14 @@ export class Masters implements MasterControl {
   leader(): OverlayLeader | undefined {
     const isCurrent = Bun.deepEquals(this.#appointment, this.#appointments.current());
     return isCurrent && this.#leadership?.competingLeader() === undefined ? this.#leadership?.leader() : undefined;
+  }
+
+  leaderId(): string | undefined {
+    return this.leader() === undefined ? this.#appointments.otherLeader() : this.#context.member.id;
+  }
+
+  changeLog(): ChangeLog | undefined {
+    return this.leader() && this.#changeLog;
   }
 
   problem(): string | undefined {
@@ -175,6 +188,7 @@ export class Masters implements MasterControl {
     this.#state = "stopped";
     for (const cancel of [...this.#cancels, this.#cancelPass, this.#cancelPause]) cancel?.();
     this.commands.stop();
+    this.#changeOrder.stop();
     await this.#stopLeadership();
     await this.#lastPass;
   }
@@ -210,7 +224,7 @@ export class Masters implements MasterControl {
   #electionProblem(): string | undefined {
     const since = this.#leaderlessSince;
     if (since === undefined || this.#context.clock.monotonic() - since < MAX_ELECTION_MS) return undefined;
-    return "an unreachable or removed host holds the leadership in ZooKeeper, so new nodes and overlays get no subnets; reconnect that host or stop its agent";
+    return `an unreachable or removed host holds the leadership in ${engineOf(this.#appointments.store()) ?? "the store"}, so new nodes and overlays get no subnets; reconnect that host or stop its agent`;
   }
 
   async #updateCandidacy(): Promise<void> {
@@ -230,7 +244,10 @@ export class Masters implements MasterControl {
     if (this.role !== "master" || this.#cancelPause !== undefined) return;
     this.#leadership ??= new Leadership({
       ...this.#context,
-      store: openCheckedStore(this.#context, this.#appointments),
+      store: openCheckedStore(this.#context, this.#appointments, (log) => {
+        this.#changeLog = log;
+      }),
+      engine: engineOf(this.#appointments.store()),
       publisher: this.#publisher,
       onChange: () => this.schedule(),
     });

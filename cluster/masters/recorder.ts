@@ -63,11 +63,13 @@ function recordNetwork({ definition }: Context, leader: NodeFact, facts: readonl
   const body = facts.find((fact) => fact.body.vtep !== undefined)?.body;
   const network = body && networkFromBody(body)?.network;
   if (body?.vtep === undefined || network === undefined) return;
+  const engine = activeNetwork(definition)?.engine;
   definition.put(activeNetworkKind, ACTIVE_NETWORK_KEY, {
     epoch: nodeEpoch(leader),
     leader: leader.key,
     network: serializeNetwork(network),
     tunnel: { vni: body.vtep.vni, port: body.vtep.port },
+    ...(engine && { engine }),
   });
 }
 

@@ -1,6 +1,6 @@
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { NetError } from "../../lib/error.ts";
-import { parseZooKeeperUrl } from "../allocation/zookeeper-url.ts";
+import { engineOf, parseEngineUrl } from "../allocation/open-store.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { importAllocations, openStoreAt } from "./checked-store.ts";
 import type { StoreContext } from "./context.ts";
@@ -9,10 +9,10 @@ import { allocationsFromDefinition } from "./records.ts";
 const PROBE_TIMEOUT_MS = 10_000;
 
 /**
- * Checks that this master can use a ZooKeeper store, and copies the allocations into it. Rejects if the store belongs
+ * Checks that this master can use a store in an engine, and copies the allocations into it. Rejects if the store belongs
  * to another cluster. During the check, the cluster continues to use the store at `current`.
  */
-export async function prepareZooKeeper(context: StoreContext, url: string, current: string): Promise<void> {
+export async function prepareEngine(context: StoreContext, url: string, current: string): Promise<void> {
   const { definition, clock } = context;
   const tried = `use ${redactPasswords(url)}`;
   const inUse = (reason: string) =>
@@ -28,8 +28,8 @@ export async function prepareZooKeeper(context: StoreContext, url: string, curre
     .catch((error: unknown) => {
       if (hasLeader) return undefined;
       if (!abort.signal.aborted) throw error;
-      const remedy = "check that the masters can reach ZooKeeper; nothing was changed";
-      throw new NetError("timeout", { tried, said: "ZooKeeper did not respond", remedy });
+      const remedy = `check that the masters can reach ${engineOf(url)}; nothing was changed`;
+      throw new NetError("timeout", { tried, said: `${engineOf(url)} did not respond`, remedy });
     })
     .finally(cancel);
   if (term === undefined) {
@@ -49,7 +49,7 @@ export async function prepareZooKeeper(context: StoreContext, url: string, curre
 
 /** Recognizes the current store after servers were added to or removed from its URL. */
 function isSameStore(url: string, current: string): boolean {
-  if (current === "file") return false;
-  const [next, previous] = [parseZooKeeperUrl(url), parseZooKeeperUrl(current)];
+  if (engineOf(current) !== engineOf(url)) return false;
+  const [next, previous] = [parseEngineUrl(url), parseEngineUrl(current)];
   return next.path === previous.path && next.servers.some((server) => previous.servers.includes(server));
 }

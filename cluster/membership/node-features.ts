@@ -1,3 +1,4 @@
+import { DRAIN_FEATURE } from "../definition/kinds/drain.ts";
 import { POLICY_FEATURE, POLICY_SERVICE_FEATURE } from "../definition/kinds/policy.ts";
 import { DEFINITION_FEATURE } from "../definition/support.ts";
 import { listEncryptionFeatures } from "../encryption/support.ts";
@@ -15,6 +16,9 @@ const UDP_FLOWS_FEATURE = "udp-flows";
 /** Announced by nodes whose release can receive the multicast of project networks. */
 export const MULTICAST_FEATURE = "multicast";
 
+/** Announced by nodes whose release can lead with a store in etcd. */
+export const ETCD_FEATURE = "etcd";
+
 /** Returns the optional features that this node announces in its node fact. */
 export function listNodeFeatures(config: { readonly migration_mode: string }): string[] {
   // The DC/OS mode does not use nftables.
@@ -24,6 +28,8 @@ export function listNodeFeatures(config: { readonly migration_mode: string }): s
       : [POLICY_FEATURE, CANARY_FEATURE, NAT_FEATURE, UDP_FLOWS_FEATURE, MULTICAST_FEATURE];
   return [
     DEFINITION_FEATURE,
+    DRAIN_FEATURE,
+    ETCD_FEATURE,
     ISOLATION_FEATURE,
     POLICY_SERVICE_FEATURE,
     ...listEncryptionFeatures(config),

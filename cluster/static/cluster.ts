@@ -8,6 +8,7 @@ import { writeIfPossible } from "../../lib/storage/errors.ts";
 import { VERSION } from "../../lib/version.ts";
 import { ContainerCounter } from "../allocation/containers.ts";
 import { ClusterDefinition } from "../definition/definition.ts";
+import { DRAIN_FEATURE } from "../definition/kinds/drain.ts";
 import { PoolDocuments } from "../definition/pool-documents.ts";
 import type { KnownMember } from "../membership/member.ts";
 import type { Cluster } from "../networks/cluster.ts";
@@ -91,13 +92,14 @@ export class StaticCluster implements ClusterSource {
       wish: STATIC_REQUEST,
       versions: { "dcos-net": VERSION, linux },
       bootId,
+      features: [DRAIN_FEATURE],
       ...buildL7Field(config),
     } as const;
-    this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.rpc = new RpcDispatcher(this.facts.id);
     // A separate directory keeps local records out of a gossip cluster that the node belonged to or joins later.
     this.definition = new ClusterDefinition({ self: name, stateDir: `${stateDir}/static`, files, clock, log });
-    this.drains = new Drains(this.facts, () => clock.now());
+    this.drains = new Drains({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
+    this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.pools = new PoolDocuments({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
     this.#sources = createTaskSources({
       config,
@@ -211,6 +213,7 @@ export class StaticCluster implements ClusterSource {
     this.#file.stop();
     await this.#sources.stop();
     await this.#snapshots?.stop();
+    this.drains.stop();
     this.pools.stop();
     await this.definition.stop();
   }

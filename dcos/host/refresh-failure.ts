@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";

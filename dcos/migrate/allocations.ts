@@ -7,8 +7,8 @@ import { buildRegistry, createDraft, type NodeRecord } from "../../cluster/alloc
 import type { LeaderStore, Term } from "../../cluster/allocation/store.ts";
 import { createZooKeeperStore } from "../../cluster/allocation/zookeeper-store.ts";
 import { parseZooKeeperUrl, withDcosMasters } from "../../cluster/allocation/zookeeper-url.ts";
+import type { EnsembleUrl } from "../../lib/clients/ensemble-url.ts";
 import { ZooKeeperSession } from "../../lib/clients/zookeeper-session.ts";
-import type { ZooKeeperUrl } from "../../lib/clients/zookeeper-url.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
@@ -102,7 +102,7 @@ export async function checkStore(
 }
 
 /** Returns the ZooKeeper URL with the addresses of the current masters, or undefined for a file store. */
-async function locateStore(config: StoreConfig): Promise<ZooKeeperUrl | undefined> {
+async function locateStore(config: StoreConfig): Promise<EnsembleUrl | undefined> {
   const { overlay_store: store, dcos_masters: listed, dcos_exhibitor: exhibitor } = config;
   if (store === "file") return undefined;
   const masters = listed === "" && exhibitor !== "" ? await readExhibitorMasters(exhibitor) : splitWords(listed);
@@ -110,7 +110,7 @@ async function locateStore(config: StoreConfig): Promise<ZooKeeperUrl | undefine
 }
 
 /** Returns true if another master has already imported all records. This check does not join the leader election. */
-function isStored(url: ZooKeeperUrl, records: readonly NodeRecord[]): Promise<boolean> {
+function isStored(url: EnsembleUrl, records: readonly NodeRecord[]): Promise<boolean> {
   return withSession(url, async (session) => {
     if (!(await session.exists(`${url.path}/nodes`))) return false;
     const stored = new Set(await session.children(`${url.path}/nodes`));
@@ -118,7 +118,7 @@ function isStored(url: ZooKeeperUrl, records: readonly NodeRecord[]): Promise<bo
   });
 }
 
-async function withSession<T>(url: ZooKeeperUrl, query: (session: ZooKeeperSession) => Promise<T>): Promise<T> {
+async function withSession<T>(url: EnsembleUrl, query: (session: ZooKeeperSession) => Promise<T>): Promise<T> {
   const options = { url, clock: systemClock, sessionMs: SESSION_MS };
   const session = await ZooKeeperSession.open(options, AbortSignal.timeout(LIMIT_MS));
   try {
@@ -151,7 +151,7 @@ async function acquireLeadership(store: LeaderStore): Promise<Term | undefined> 
   }
 }
 
-function openLeaderStore(url: ZooKeeperUrl | undefined, files: Files, stateDir: string): LeaderStore {
+function openLeaderStore(url: EnsembleUrl | undefined, files: Files, stateDir: string): LeaderStore {
   if (url === undefined) return createFileStore(files, `${stateDir}/overlay.store`);
   return createZooKeeperStore({ url, clock: systemClock, sessionMs: SESSION_MS, name: "dcos-net migrate" });
 }

@@ -1,4 +1,4 @@
-import { redactPasswords } from "../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { tryOr } from "../../lib/error.ts";
 import { type MesosDnsConfig, redactConfig } from "./config.ts";
 import type { MesosRecord, MesosRecords, TaskRecords } from "./records.ts";

@@ -73,8 +73,8 @@ paths:
     get: { operationId: conflicts, tags: [Nodes and masters], summary: List the changes that a concurrent change has overridden,
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `type`, a `name`, the `value` in effect, and the `discarded` changes with `node`, `at` and `value`. A value is JSON text, or null for a removal." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: acceptConflict, tags: [Nodes and masters], summary: Keep the value in effect and end its conflict,
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [type, name], properties: { type: { enum: [binding, encryption, network, policy, pool, setting] }, name: { type: string }, force: { type: boolean } } } } } },
-      responses: { "200": { $ref: "#/components/responses/Object", description: "The `receipt`, as for every operator's change: the IDs of the nodes that it is `storedOn`, the number of `nodes`, and `hasMajority`." }, default: { $ref: "#/components/responses/Error" } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [type, name], properties: { type: { enum: [binding, drain, encryption, network, policy, pool, setting] }, name: { type: string }, force: { type: boolean } } } } } },
+      responses: { "200": { $ref: "#/components/responses/Object", description: "The `receipt`, as for every operator's change: the IDs of the nodes that it is `storedOn`, the number of `nodes`, `hasMajority`, and the `engine` that has ordered it, if any." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/restore:
     post: { operationId: restore, tags: [Nodes and masters], summary: Restore a staged backup,
       description: "Reads the file `restore-ID.json` in state_dir, where `id` is a UUID.",
@@ -82,9 +82,9 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`nodes` counts the backup's nodes whose allocations are in effect, `addedNodes` those that were missing, and `records` the other restored records. `skipped` lists the skipped objects." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/store:
     get: { operationId: store, tags: [Nodes and masters], summary: Get the allocation store and its masters,
-      responses: { "200": { $ref: "#/components/responses/Object", description: "`store` (`file`, or a ZooKeeper URL without its password), `masters` (the IDs of the reachable masters) and `leader` (omitted if there is none)." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Object", description: "`store` (`file`, or the engine's URL without its password), `masters` (the IDs of the reachable masters) and `leader` (omitted if there is none)." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: moveStore, tags: [Nodes and masters], summary: Move the allocation store,
-      description: "`store` is `file` or zk://HOST:PORT/PATH.",
+      description: "`store` is `file`, or an etcd:// or zk:// URL.",
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [store], properties: { store: { type: string } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: As in GET /v1/store. }, default: { $ref: "#/components/responses/Error" } } }
   /v1/nodes/remove:
@@ -260,8 +260,8 @@ paths:
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: drain, tags: [Tasks and drains], summary: Create or cancel a drain,
       description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } },
-      responses: { "200": { description: The created or canceled drain, content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean }, force: { type: boolean } } } } } },
+      responses: { "200": { description: "The created or canceled drain, with a `receipt`", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/compose/projects:
     get: { operationId: composeProjects, tags: [Networks and settings], summary: List the Compose projects of all nodes,
       parameters: [{ name: node, in: query, schema: { type: string, enum: [self] } }],

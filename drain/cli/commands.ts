@@ -1,5 +1,12 @@
 import { type Command, Option } from "commander";
-import { type ApiOptions, queryAgent, queryAgentPages, toCliError, withApi } from "../../agent/cli/api-option.ts";
+import {
+  type ApiOptions,
+  queryAgent,
+  queryAgentPages,
+  toCliError,
+  withApi,
+  withForce,
+} from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { parseDuration, resolveNodeId } from "../../agent/cli/arguments.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
@@ -24,8 +31,15 @@ const DEFAULT_TIMEOUT_MS = 600_000;
 
 interface Options extends ApiOptions {
   readonly off?: boolean;
+  readonly force?: boolean;
   readonly wait?: boolean;
   readonly timeout?: number;
+}
+
+interface DrainRequest {
+  readonly target: string;
+  readonly id: string;
+  readonly drain: boolean;
 }
 
 export const EXAMPLES: Examples = {
@@ -50,7 +64,7 @@ immediately. A drain survives agent restarts. To cancel it, repeat the command w
 node where you requested the drain.`,
     );
   const command = (name: string, argument: string) =>
-    withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain");
+    withForce(withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain"));
   command("node", "node")
     .description("drain all tasks on the node that has this ID or name")
     .addOption(
@@ -81,7 +95,7 @@ async function drainNode(app: App, selector: string, options: Options): Promise<
   const id = resolveNodeId(selector, nodes);
   const body = { target: "node", id, drain: options.off !== true };
   if (!wait) return setDrain(app, body, options);
-  const entry = (await queryAgent(app, options, "/v1/drains", body)) as DrainEntry;
+  const entry = await requestChange(app, body, options);
   const path = `/v1/drains/connections?${new URLSearchParams({ node: id })}`;
   const progress = await waitForDrain({
     request: async () => (await queryAgent(app, options, path)) as DrainProgress,
@@ -105,22 +119,27 @@ async function drainTask(app: App, selector: string, options: Options): Promise<
   const keys = listed === undefined ? await findTaskKeys(app, selector, options) : [listed.id];
   // A Podman container has a further task for each alias. The output describes only the container's first task.
   const [id = "", ...aliases] = prefer(keys, (key) => drains.some((each) => each.id === key));
-  for (const alias of aliases) await queryAgent(app, options, "/v1/drains", { target: "task", id: alias, drain });
+  for (const alias of aliases) await requestChange(app, { target: "task", id: alias, drain }, options);
   await setDrain(app, { target: "task", id, drain }, options);
 }
 
-async function setDrain(
-  app: App,
-  body: { readonly target: string; readonly id: string; readonly drain: boolean },
-  options: Options,
-): Promise<void> {
-  const entry = (await queryAgent(app, options, "/v1/drains", body)) as DrainEntry;
-  const { target, id, owner } = entry;
+/** An agent of an older release rejects the field `force`. */
+async function requestChange(app: App, body: DrainRequest, options: Options): Promise<DrainEntry> {
+  return (await queryAgent(app, options, "/v1/drains", {
+    ...body,
+    ...(options.force && { force: true }),
+  })) as DrainEntry;
+}
+
+async function setDrain(app: App, body: DrainRequest, options: Options): Promise<void> {
+  const entry = await requestChange(app, body, options);
+  const { target, id, since, owner } = entry;
   const name = `${target} ${shortenKey(id)}`;
   if (body.drain) return show(app.out, options.json === true, entry, () => [`${name} is drained`]);
   const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
+  // Another node may still list the canceled request of a former node, which it had taken over.
   const others = drains.flatMap((each) =>
-    each.target === target && each.id === id && each.owner !== owner ? each.owner : [],
+    each.target === target && each.id === id && each.owner !== owner && each.since !== since ? each.owner : [],
   );
   show(app.out, options.json === true, entry, () => [
     others.length === 0

@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { validateBody } from "../../agent/http/body.ts";
 import type { Caller } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { hasHiddenText, hideRawText } from "../../facts/pool-raw-text.ts";
 import { NetError } from "../../lib/error.ts";
 import { jsonObject, strictObject } from "../../lib/formats/schema.ts";
@@ -57,7 +57,7 @@ export interface WrittenPool extends DocumentDifference {
   readonly receipt?: Receipt;
 }
 
-export type WriteState = PlanState & Pick<ApiState, "admitChange" | "writePool" | "config">;
+export type WriteState = PlanState & Pick<ApiState, "openChange" | "writePool" | "config">;
 
 /** Clients in other languages send these values for a flag that is not set. */
 const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
@@ -95,12 +95,13 @@ const PLACEMENT_REMEDY = "correct the field; see docs/mesos/load-balancers.md#pl
 export async function writePool(state: WriteState, body: unknown, allowsConflicts = false): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun, force: isForced } = request;
-  if (!dryRun) await state.admitChange({ tried: `${action} the pool`, force: isForced });
+  const change = state.openChange({ tried: `${action} the pool`, force: isForced });
+  if (!dryRun) await change.admit();
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   if (request.action === "delete") {
     const name = wrapShapeErrors("delete a pool", "see `dcos-net pool list`", () => poolName(request.name, "name"));
     const difference = diffDocuments(readPrevious(state, action, name), undefined);
-    const receipt = dryRun ? undefined : await state.writePool(name, undefined, undefined, isForced);
+    const receipt = dryRun ? undefined : await state.writePool(name, undefined, undefined, change);
     return { name, did, ...difference, nodes: [], warnings: [], notes: [], ...(receipt && { receipt }) };
   }
   const { document, warnings, notes } = review(state, request.pool);
@@ -112,7 +113,7 @@ export async function writePool(state: WriteState, body: unknown, allowsConflict
   const text = serializePool(request.pool);
   const plan = wrapShapeErrors(tried, PLACEMENT_REMEDY, () => planPool(state, name, text));
   if (!isForced && !allowsConflicts) rejectConflicts(tried, plan);
-  const receipt = dryRun ? undefined : await state.writePool(name, text, plan.selected, isForced);
+  const receipt = dryRun ? undefined : await state.writePool(name, text, plan.selected, change);
   const allWarnings = [...warnings, ...plan.conflicts, ...plan.warnings];
   return { name, did, ...difference, nodes: plan.nodes, warnings: allWarnings, notes, ...(receipt && { receipt }) };
 }

@@ -136,7 +136,7 @@ async function openStream({ url, signal, ...request }: HttpRequest, tls?: Bun.TL
 
 async function* emptyBody(): AsyncGenerator<Uint8Array> {}
 
-async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }: TlsOptions, remedy: string) {
+export async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }: TlsOptions, remedy: string) {
   const read = async (path: string | undefined): Promise<string | undefined> => {
     try {
       return path === undefined ? undefined : await Bun.file(path).text();

@@ -3,11 +3,11 @@ import type { Cancel, Clock } from "../clock.ts";
 import { type ErrorCode, messageOf, NetError } from "../error.ts";
 import { Subscribers } from "../scheduling/subscribers.ts";
 import { waitAtMost } from "../scheduling/time-limit.ts";
+import type { EnsembleUrl } from "./ensemble-url.ts";
 import { guardConnection } from "./zookeeper-connection.ts";
-import type { ZooKeeperUrl } from "./zookeeper-url.ts";
 
 export interface SessionOptions {
-  readonly url: ZooKeeperUrl;
+  readonly url: EnsembleUrl;
   readonly clock: Clock;
   /**
    * The session timeout, after which ZooKeeper expires a silent session and removes its ephemeral znodes. Also used as

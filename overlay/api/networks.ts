@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { MAX_STATIC_ADDRESSES } from "../../cluster/networks/flat.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { NetworkObservation } from "../agent/networks/rules.ts";

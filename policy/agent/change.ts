@@ -42,8 +42,8 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
   const deadline = clock.monotonic() + REVIEW_LIMIT_MS;
   const applied = await runSliced(parseAll(request.apply), clock);
   requireAllPolicies(source);
-  const gate = { tried: TRIED, force: request.force };
-  if (!request.dryRun) await source.definition.changes.admit(gate);
+  const operation = source.definition.changes.open({ tried: TRIED, force: request.force });
+  if (!request.dryRun) await operation.admit();
   for (;;) {
     const before = store.current();
     const { change, changes, after } = planChange(store, applied, request);
@@ -56,16 +56,20 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
       return { dryRun: true, revision: store.current().revision, changes, ...review };
     }
     requirePassed(review.tests);
-    if (change.put.length + change.remove.length > 0) {
-      store.write(change);
-      const names = changes.flatMap(({ name, action }) => (action === "none" ? [] : `${action} ${name}`));
-      log.info("network policies changed", { changes: truncateList(names, MAX_NAMES_LOGGED) });
-    }
-    // Deployment tools apply the same policies again and again, which needs no records in an undisturbed cluster.
-    const keys = changes.flatMap(({ name, action }) =>
-      action !== "none" || source.definition.changes.mayBeContested("policy", name) ? name : [],
-    );
-    const receipt = await source.definition.changes.commit(gate, "policy", keys);
+    let isOutdated = false;
+    await operation.store("policy", () => {
+      isOutdated = store.current() !== before;
+      if (isOutdated) return [];
+      if (change.put.length + change.remove.length > 0) store.write(change);
+      // Deployment tools apply the same policies again and again, which needs no records in an undisturbed cluster.
+      return changes.flatMap(({ name, action }) =>
+        action !== "none" || source.definition.changes.mayBeContested("policy", name) ? name : [],
+      );
+    });
+    if (isOutdated) continue;
+    const names = changes.flatMap(({ name, action }) => (action === "none" ? [] : `${action} ${name}`));
+    if (names.length > 0) log.info("network policies changed", { changes: truncateList(names, MAX_NAMES_LOGGED) });
+    const receipt = await operation.confirm();
     return { dryRun: false, revision: store.current().revision, changes, ...review, receipt };
   }
 }

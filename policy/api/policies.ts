@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { ExtensionPoint } from "../../agent/extension-point.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { Receipt } from "../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { PolicyObservation } from "../agent/rules/policy.ts";
 import type { Denial } from "../denials/denial.ts";

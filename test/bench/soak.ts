@@ -1,4 +1,4 @@
-import { readdirSync, readlinkSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { parseArgs } from "node:util";
 import {
   declareTask,
@@ -9,16 +9,17 @@ import {
   waitForBackends,
 } from "../support/l4lb/vip-lab.ts";
 import { ClusterLab } from "../support/lab/cluster.ts";
-import { memoryOfNode } from "./single-agent.ts";
+import { median } from "./measurement.ts";
+import { listNodeProcesses, memoryOf } from "./single-agent.ts";
 
 // A soak test. Containers start and stop while clients use a virtual IP, DNS and the API. With --kill, one agent is
-// killed every minute. Prints the resource usage of the agents on hosts 1 and 2, which are never killed. Exits with
-// status 1 if a request is lost, or if an agent reports a finding in a run without --kill.
+// killed every minute. Prints the anonymous RSS of each process on hosts 1 and 2, which are never killed. Exits with
+// status 1 if a request is lost, if a process still grows at the end, or if a run without --kill has a finding.
 
 const { values } = parseArgs({
   options: {
     nodes: { type: "string", default: "5" },
-    minutes: { type: "string", default: "30" },
+    minutes: { type: "string", default: process.env["SOAK_MINUTES"] ?? "120" },
     kill: { type: "boolean", default: false },
   },
 });
@@ -30,9 +31,15 @@ const LOAD = {
   timeoutMs: 3000,
 };
 const PAUSE_MS = 1500;
+/** In the order of {@link listNodeProcesses}. */
+const PROCESSES = ["agent", "DNS process", "DNS broker"];
+/** The permitted growth from the third quarter of the run to the fourth. */
+const MAX_GROWTH = 1.03;
 
 const lab = new ClusterLab();
 const findings = new Set<string>();
+const memory = new Map<string, number[]>();
+const pids = new Map<string, Set<number>>();
 let containers = 0;
 
 /** Runs a short-lived container with its own name, virtual IP and host port. */
@@ -49,19 +56,27 @@ async function churn(): Promise<void> {
   await lab.labs.ok("lab", "stop", "--name", name);
 }
 
-async function usageOf(host: number): Promise<string> {
-  const { pid } = lab.agentStatus(host).process;
-  const procDirectory = `/proc/${pid}`;
-  const megabytes = (key: "VmRSS" | "RssAnon") => Math.round(memoryOfNode(key, lab.path(host, "run")) / 2 ** 20);
-  const open = readdirSync(`${procDirectory}/fd`).flatMap((name) => {
-    try {
-      return readlinkSync(`${procDirectory}/fd/${name}`);
-    } catch {
-      return [];
-    }
+/** Records the memory of a host's processes, and returns a line of the report. */
+function sampleUsage(host: number): string {
+  const usages = listNodeProcesses(lab.path(host, "run")).map((pid, index) => {
+    const name = `n${host} ${PROCESSES[index]}`;
+    const megabytes = memoryOf(pid, "RssAnon") / 2 ** 20;
+    memory.getOrInsert(name, []).push(megabytes);
+    pids.getOrInsert(name, new Set()).add(pid);
+    return `${name} ${megabytes.toFixed(1)} MiB, ${readdirSync(`/proc/${pid}/fd`).length} descriptors`;
   });
-  const sockets = open.filter((target) => target.startsWith("socket:")).length;
-  return `n${host} ${megabytes("VmRSS")} MiB (${megabytes("RssAnon")} anonymous), ${open.length} descriptors, ${sockets} sockets`;
+  return usages.join("; ");
+}
+
+/** Prints a process's median memory in each quarter of the run. Returns false if the process grew or was replaced. */
+function reportPlateau(name: string, samples: readonly number[]): boolean {
+  const quarters = [0, 1, 2, 3].map((index) =>
+    median(samples.slice(Math.floor((index * samples.length) / 4), Math.ceil(((index + 1) * samples.length) / 4))),
+  );
+  const [third = 0, fourth = 0] = quarters.slice(2);
+  const restarts = (pids.get(name)?.size ?? 1) - 1;
+  console.log(`${name}: ${quarters.map((each) => each.toFixed(1)).join(", ")} MiB by quarter, ${restarts} restarts`);
+  return restarts === 0 && fourth <= third * MAX_GROWTH;
 }
 
 try {
@@ -77,7 +92,7 @@ try {
   for (let minute = 1; minute <= minutes; minute++) {
     if (values.kill) await lab.restart(3 + (minute % (nodes - 2)), {}, "SIGKILL");
     while (performance.now() - start < minute * 60_000) await churn();
-    console.log(`minute ${minute}, ${containers} containers: ${await usageOf(1)}; ${await usageOf(2)}`);
+    console.log(`minute ${minute}, ${containers} containers: ${sampleUsage(1)}; ${sampleUsage(2)}`);
   }
   const reports = await Promise.all(loads.map((load) => load.end()));
   const requests = reports.flatMap(({ connects, datagrams }) => [...connects, ...datagrams]);
@@ -85,7 +100,8 @@ try {
   console.log(`${lost.length} of ${requests.length} requests lost, ${findings.size} findings`);
   for (const each of lost.slice(0, 20)) console.log(`  ${new Date(each.at).toISOString()} ${JSON.stringify(each)}`);
   for (const finding of findings) console.log(`  ${finding}`);
-  if (lost.length > 0 || (!values.kill && findings.size > 0)) process.exitCode = 1;
+  const growing = [...memory].filter(([name, samples]) => !reportPlateau(name, samples));
+  if (lost.length > 0 || growing.length > 0 || (!values.kill && findings.size > 0)) process.exitCode = 1;
 } finally {
   await lab.close();
 }

@@ -1,13 +1,12 @@
-// A test master that runs for leader on the given ZooKeeper. It reads new nodes from standard input as `<id> <address>`
+// A test master that runs for leader in the given engine. It reads new nodes from standard input as `<id> <address>`
 // lines and prints everything that it publishes as JSON lines.
 import { createInterface } from "node:readline";
 import { Campaign } from "../../cluster/allocation/campaign.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../cluster/allocation/types.ts";
-import { createZooKeeperStore } from "../../cluster/allocation/zookeeper-store.ts";
-import { parseZooKeeperUrl } from "../../cluster/allocation/zookeeper-url.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { openEngineStore } from "../support/cluster/engine-stores.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 
@@ -17,12 +16,7 @@ const emit = (value: object) => console.log(JSON.stringify(value));
 const note = (event: string, fields: object = {}) => emit({ event, ...fields });
 
 const campaign = new Campaign({
-  store: createZooKeeperStore({
-    url: parseZooKeeperUrl(url),
-    clock: systemClock,
-    sessionMs: Number(sessionMs),
-    name,
-  }),
+  store: openEngineStore(url, name, Number(sessionMs)),
   network: () => parseOverlayNetwork(DEFAULT_NETWORK),
   live: (id) => nodes.get(id),
   containers: () => 0,

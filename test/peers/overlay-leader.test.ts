@@ -5,27 +5,25 @@ import { Campaign } from "../../cluster/allocation/campaign.ts";
 import { parseDcosState } from "../../cluster/allocation/dcos-state.ts";
 import type { Publication } from "../../cluster/allocation/leader.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
-import type { Change, NodeRecord } from "../../cluster/allocation/registry.ts";
+import type { EngineName } from "../../cluster/allocation/open-store.ts";
 import type { Term } from "../../cluster/allocation/store.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../cluster/allocation/types.ts";
-import { createZooKeeperStore } from "../../cluster/allocation/zookeeper-store.ts";
 import { parseZooKeeperUrl } from "../../cluster/allocation/zookeeper-url.ts";
 import { storeAllocation } from "../../cluster/masters/records.ts";
-import { prepareZooKeeper } from "../../cluster/masters/store-probe.ts";
+import { prepareEngine } from "../../cluster/masters/store-probe.ts";
 import { checkMasters, importAllocations } from "../../dcos/migrate/allocations.ts";
 import { FactView } from "../../facts/view.ts";
 import { parseIp } from "../../lib/address.ts";
 import { ZooKeeperSession } from "../../lib/clients/zookeeper-session.ts";
-import type { ZooKeeperUrl } from "../../lib/clients/zookeeper-url.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { readConfigFromEnv } from "../support/agent/settings.ts";
 import { memoryDefinition } from "../support/cluster/definition.ts";
-import { ZooKeeperServer, zooKeeperProblem } from "../support/cluster/zookeeper-server.ts";
+import { codeOf, openEngineStore, put, record } from "../support/cluster/engine-stores.ts";
+import { ENGINES, Ensemble, engineProblem, onLoopback } from "../support/cluster/ensemble.ts";
 import { overlayState } from "../support/dcos/overlay-state.ts";
-import { restAtFullLevel } from "../support/level.ts";
+import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -34,8 +32,6 @@ import { REPLY_MS, until } from "../support/wait.ts";
 
 const random = seededRandom(SEED);
 
-/** Long enough that sessions do not expire on a busy machine. */
-const SESSION_MS = REPLY_MS;
 /** For tests that wait for a session to expire. */
 const EXPIRING_SESSION_MS = 10_000;
 /** For candidates that rejoin the election automatically. */
@@ -45,92 +41,97 @@ const CANDIDATE = fileURLToPath(new URL("./overlay-leader-candidate.ts", import.
 const never = new AbortController().signal;
 const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
-function record(id: string, low: number): NodeRecord {
-  const mac = `70:b3:d5:80:${(low >> 8).toString(16).padStart(2, "0")}:${(low & 255).toString(16).padStart(2, "0")}`;
-  const address = parseIp(`10.0.${low >> 8}.${low & 255}`);
-  const ip = parseIp(`44.128.${low >> 8}.${low & 255}`);
-  const vtep = { ip, ip6: undefined, mac };
-  return {
-    id,
-    address,
-    address6: undefined,
-    superseded: false,
-    allocationRequest: defaultAllocationRequest("agent"),
-    vtep,
-    subnets: new Map(),
-  };
-}
-
-function put(id: string, low: number): Change {
-  return { do: "put", record: record(id, low) };
-}
-
 function fact(id: string, address: string): NodeRequest {
   return { id, address: parseIp(address), address6: undefined, allocationRequest: defaultAllocationRequest("agent") };
 }
 
-async function codeOf(promise: Promise<unknown>): Promise<string> {
-  const outcome = await promise.then(
-    () => "accepted",
-    (error: unknown) => error,
-  );
-  return outcome instanceof NetError ? outcome.code : String(outcome);
+/** Reads and edits an engine's entries behind the store's back. */
+interface Admin {
+  /** Returns the paths in a directory, the oldest first. */
+  list(directory: string): Promise<string[]>;
+  read(path: string): Promise<string>;
+  write(path: string, text: string): Promise<unknown>;
+  remove(path: string): Promise<unknown>;
 }
 
-describe("leader election with a real ZooKeeper", () => {
-  let server: ZooKeeperServer;
-  let url: ZooKeeperUrl;
+function administerEtcd(ensemble: Ensemble): Admin {
+  return {
+    list: async (directory) =>
+      (await ensemble.etcdctl("get", "--prefix", "--keys-only", "--sort-by=CREATE", `${directory}/`)).match(/.+/g) ??
+      [],
+    read: async (path) => (await ensemble.etcdctl("get", "--print-value-only", path)).trim(),
+    write: (path, text) => ensemble.etcdctl("put", path, text),
+    remove: (path) => ensemble.etcdctl("del", path),
+  };
+}
+
+function administerZooKeeper(ensemble: Ensemble): Admin {
+  async function use<T>(work: (session: ZooKeeperSession, version: number) => Promise<T>): Promise<T> {
+    const options = { url: parseZooKeeperUrl(ensemble.url("/admin")), clock: systemClock, sessionMs: REPLY_MS };
+    const session = await ZooKeeperSession.open(options, never);
+    try {
+      // After a write, the session's server has every earlier write.
+      await session.makePath("/admin");
+      return await work(session, await session.set("/admin", new Uint8Array()));
+    } finally {
+      await session.close();
+    }
+  }
+  return {
+    list: (directory) =>
+      use(async (session) => (await session.children(directory)).sort().map((name) => `${directory}/${name}`)),
+    read: (path) => use(async (session) => Buffer.from((await session.read(path))?.data ?? []).toString()),
+    write: (path, text) => use((session) => session.makePath(path).then(() => session.set(path, Buffer.from(text)))),
+    remove: (path) => use((session, version) => session.commit("/admin", version, [{ do: "remove", path }])),
+  };
+}
+
+for (const engine of ENGINES) describe(`a store in a real ${engine} ensemble`, () => declareConformanceTests(engine));
+
+function declareConformanceTests(engine: EngineName): void {
+  let ensemble: Ensemble;
+  let admin: Admin;
+  let path = "";
+  let url = "";
   /** Run in reverse order after each test, even if it failed. */
   const cleanups: (() => unknown)[] = [];
   let count = 0;
 
   before(async function () {
-    const problem = zooKeeperProblem();
+    const problem = engineProblem(engine);
     if (problem !== undefined) skipBecause(this, problem);
-    server = await ZooKeeperServer.create(250, SESSION_MS);
+    ensemble = await Ensemble.create(engine, onLoopback(byLevel(1, 3)));
+    admin = engine === "etcd" ? administerEtcd(ensemble) : administerZooKeeper(ensemble);
   });
-  after(async () => await server?.remove());
+  after(async () => await ensemble?.remove());
   beforeEach(() => {
-    count += 1;
-    url = parseZooKeeperUrl(`zk://127.0.0.1:${server.port}/test-${count}/overlay`);
+    path = `/test-${++count}/overlay`;
+    url = ensemble.url(path);
   });
   afterEach(async () => {
+    await ensemble.recover();
     for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
   });
 
-  async function lead(name: string, at = url, signal = never, sessionMs = SESSION_MS): Promise<Term> {
-    const store = createZooKeeperStore({ url: at, clock: systemClock, sessionMs, name });
-    const term = await store.lead(signal);
+  async function lead(name: string, at = url, signal = never, sessionMs = REPLY_MS): Promise<Term> {
+    const term = await openEngineStore(at, name, sessionMs).lead(signal);
     cleanups.push(() => term.resign());
     return term;
   }
 
-  async function session(at = url): Promise<ZooKeeperSession> {
-    const opened = await ZooKeeperSession.open({ url: at, clock: systemClock, sessionMs: SESSION_MS }, never);
-    cleanups.push(() => opened.close());
-    return opened;
+  async function awaitCandidates(count: number): Promise<void> {
+    await until(async () => (await admin.list(`${path}/election`)).length === count, `${count} candidates`);
   }
 
-  /** Waits until `count` candidates are registered in ZooKeeper. */
-  async function awaitCandidates(count: number, admin: ZooKeeperSession): Promise<void> {
-    const election = `${url.path}/election`;
-    await until(async () => (await admin.children(election)).length === count, `${count} candidates`);
-  }
-
-  /** Deletes the leader's candidate znode, so that a successor is elected without the leader noticing. */
+  /** Deletes the leader's candidacy, so that a successor is elected without the leader noticing. */
   async function forceFailover(): Promise<void> {
-    const admin = await session();
-    const election = `${url.path}/election`;
-    const [lowest] = (await admin.children(election)).sort();
-    await admin.makePath(`${url.path}/admin`);
-    const version = await admin.set(`${url.path}/admin`, new Uint8Array());
-    await admin.commit(`${url.path}/admin`, version, [{ do: "remove", path: `${election}/${lowest}` }]);
+    await admin.remove((await admin.list(`${path}/election`))[0] ?? "");
   }
 
   function campaign(name: string, nodes: Map<string, NodeRequest>, at = url) {
     const publications: Publication[] = [];
     const running: Campaign = new Campaign({
-      store: createZooKeeperStore({ url: at, clock: systemClock, sessionMs: SHORT_SESSION_MS, name }),
+      store: openEngineStore(at, name, SHORT_SESSION_MS),
       network: () => NETWORK,
       live: (id) => nodes.get(id),
       containers: () => 0,
@@ -144,21 +145,6 @@ describe("leader election with a real ZooKeeper", () => {
     return { running, publications };
   }
 
-  it("imports DC/OS allocations through zk-1.zk, and distinguishes a missing leader from a new host", async () => {
-    const settings = { overlay_store: `zk://zk-1.zk:${server.port}${url.path}`, dcos_masters: "127.0.0.1" };
-    const config = { ...readConfigFromEnv({}), ...settings };
-    const importHosts = (hosts: Record<string, number>) =>
-      importAllocations(config, new FakeDisk().files(), parseDcosState(overlayState(hosts), "state"));
-    expect((await checkMasters(config, "dcos-10.0.0.1"))?.what).to.equal("no migrated master is running");
-    expect(await importHosts({ "10.0.0.1": 0, "10.0.0.2": 1 })).to.equal(2);
-    // The leader resolves the reuse of a subnet.
-    expect(await importHosts({ "10.0.0.1": 0, "10.0.0.3": 1, "10.0.0.4": 2 })).to.equal(1);
-    const term = await lead("a");
-    const checked = checkMasters(config, "dcos-10.0.0.9");
-    await term.commit([put("dcos-10.0.0.9", 9)]);
-    expect(await checked).to.equal(undefined);
-  });
-
   it("refuses to move a store to a path that another cluster uses or has used", async () => {
     const definition = memoryDefinition("m1");
     const member = { id: "m1", view: new FactView() };
@@ -169,7 +155,7 @@ describe("leader election with a real ZooKeeper", () => {
       files: new FakeDisk().files(),
       clock: systemClock,
     };
-    const move = () => codeOf(prepareZooKeeper(context, `zk://${url.servers.join()}${url.path}`, "file"));
+    const move = () => codeOf(prepareEngine(context, url, "file"));
     const other = await lead("other");
     expect(await move()).to.equal("conflict");
     await other.commit([{ do: "network", network: NETWORK }, put("a", 1)]);
@@ -182,7 +168,6 @@ describe("leader election with a real ZooKeeper", () => {
 
   it("elects one candidate at a time, in arrival order, with increasing epochs", async () => {
     const first = await lead("first");
-    const admin = await session();
     const order: string[] = [];
     const join = async (name: string) => {
       const term = await lead(name);
@@ -190,9 +175,9 @@ describe("leader election with a real ZooKeeper", () => {
       return term;
     };
     const second = join("second");
-    await awaitCandidates(2, admin);
+    await awaitCandidates(2);
     const third = join("third");
-    await awaitCandidates(3, admin);
+    await awaitCandidates(3);
     await pause(500);
     expect(order).to.deep.equal([]);
     await first.resign();
@@ -246,17 +231,93 @@ describe("leader election with a real ZooKeeper", () => {
     expect((await lead("third")).stored.records).to.deep.equal([]);
   });
 
+  it("starts above the cluster's epoch, and accepts several changes to one node in a commit", async () => {
+    const first = await openEngineStore(url, "first").lead(never, undefined, () => 100);
+    await first.commit([put("a", 1), { do: "remove", id: "a" }, put("b", 2), put("b", 3)]);
+    await first.resign();
+    const second = await lead("second");
+    expect([first.epoch, second.epoch]).to.deep.equal([101, 102]);
+    expect(second.stored.records).to.deep.equal([record("b", 3)]);
+  });
+
+  it("keeps a log of large entries, which a former leader can neither extend nor vouch for", async () => {
+    const data = Uint8Array.from({ length: 900_000 }, () => random() * 256);
+    const first = await lead("first");
+    expect(await first.log?.read()).to.have.property("size", 0);
+    await first.log?.write(["1", "2", "3"].map((name) => ({ name, data })));
+    await first.log?.write([
+      { name: "2", data: undefined },
+      { name: "3", data: Uint8Array.of(3) },
+    ]);
+    await first.log?.write([]);
+    await forceFailover();
+    const second = await lead("second");
+    expect(await codeOf(Promise.resolve(first.log?.write([])))).to.equal("conflict");
+    await forceFailover();
+    const third = await lead("third");
+    expect(await codeOf(Promise.resolve(second.log?.write([{ name: "4", data }])))).to.equal("conflict");
+    const entries = [...((await third.log?.read()) ?? [])].map(([name, stored]) => [name, Bun.hash(stored)]);
+    expect(entries).to.deep.equal([
+      ["1", Bun.hash(data)],
+      ["3", Bun.hash(Uint8Array.of(3))],
+    ]);
+  });
+
+  // The tests of etcd's authentication need a server of their own; see etcd-security.test.ts.
+  if (engine === "ZooKeeper") {
+    it("imports DC/OS allocations through zk-1.zk, and distinguishes a missing leader from a new host", async () => {
+      const settings = { overlay_store: url.replaceAll("127.0.0.1", "zk-1.zk"), dcos_masters: "127.0.0.1" };
+      const config = { ...readConfigFromEnv({}), ...settings };
+      const importHosts = (hosts: Record<string, number>) =>
+        importAllocations(config, new FakeDisk().files(), parseDcosState(overlayState(hosts), "state"));
+      expect((await checkMasters(config, "dcos-10.0.0.1"))?.what).to.equal("no migrated master is running");
+      expect(await importHosts({ "10.0.0.1": 0, "10.0.0.2": 1 })).to.equal(2);
+      // The leader resolves the reuse of a subnet.
+      expect(await importHosts({ "10.0.0.1": 0, "10.0.0.3": 1, "10.0.0.4": 2 })).to.equal(1);
+      const term = await lead("a");
+      const checked = checkMasters(config, "dcos-10.0.0.9");
+      await term.commit([put("dcos-10.0.0.9", 9)]);
+      expect(await checked).to.equal(undefined);
+    });
+
+    it("restricts access with a username and password", async () => {
+      await (await lead("first", ensemble.url(path, "us:secret"))).commit([put("a", 1)]);
+      expect(await codeOf(admin.read(`${path}/nodes/a`))).to.equal("permission");
+      expect(await codeOf(admin.write(`${path}/epoch`, ""))).to.equal("permission");
+    });
+  }
+
   restAtFullLevel();
 
+  for (const fault of ["kill", "freeze"] as const) {
+    it(`elects a leader and keeps the data after a ${fault} of any one member`, async () => {
+      const nodes = new Map<string, NodeRequest>();
+      for (const number of ensemble.numbers) {
+        await ensemble[fault](number);
+        nodes.set(`n${number}`, fact(`n${number}`, `10.0.0.${number + 1}`));
+        const { running } = campaign("only", new Map([...nodes].slice(-1)));
+        await until(() => running.leader()?.registry.records.size === nodes.size, `${nodes.size} nodes`);
+        await running.stop();
+        await ensemble.recover();
+      }
+      expect((await lead("reader")).stored.records.map(({ id }) => id)).to.deep.equal([...nodes.keys()]);
+    });
+  }
+
+  it("confirms nothing without a quorum", async () => {
+    const term = await lead("first", url, never, EXPIRING_SESSION_MS);
+    await ensemble.kill(1, 2);
+    expect(await codeOf(Promise.resolve(term.log?.write([])))).to.be.oneOf(["unavailable", "conflict"]);
+  });
+
   it("notifies a leader when its session expires", async () => {
-    const cable = await InterruptibleProxy.to(server.port);
+    const cable = await InterruptibleProxy.to(Number(ensemble.servers[0]?.split(":")[1]));
     cleanups.push(() => cable.remove());
-    const far = parseZooKeeperUrl(`zk://127.0.0.1:${cable.port}${url.path}`);
+    const far = ensemble.url(path, undefined, [`127.0.0.1:${cable.port}`]);
     const first = await lead("first", far, never, EXPIRING_SESSION_MS);
     const waiting = lead("second");
     // Make sure that the server has registered this candidate before cutting the connection.
-    const admin = await session();
-    await awaitCandidates(2, admin);
+    await awaitCandidates(2);
     cable.cut();
     const second = await waiting;
     expect(second.epoch).to.equal(first.epoch + 1);
@@ -269,46 +330,33 @@ describe("leader election with a real ZooKeeper", () => {
     await lead("first");
     const controller = new AbortController();
     const outcome = codeOf(lead("second", url, controller.signal));
-    const admin = await session();
-    await awaitCandidates(2, admin);
+    await awaitCandidates(2);
     controller.abort();
     expect(await outcome).to.equal("conflict");
-    await awaitCandidates(1, admin);
+    await awaitCandidates(1);
   });
 
   it("does not modify a store written by a newer release", async () => {
-    const admin = await session();
-    await admin.makePath(`${url.path}/epoch`);
-    await admin.set(`${url.path}/epoch`, Buffer.from(JSON.stringify({ format: 2 })));
+    await admin.write(`${path}/epoch`, '{"format":2}');
     expect(await codeOf(lead("old"))).to.equal("unsupported");
-    expect((await admin.read(`${url.path}/epoch`))?.version).to.equal(1);
-  });
-
-  it("restricts access with a username and password", async () => {
-    const secret = parseZooKeeperUrl(`zk://us:secret@127.0.0.1:${server.port}${url.path}`);
-    const first = await lead("first", secret);
-    await first.commit([put("a", 1)]);
-    const otherSession = await session();
-    expect(await codeOf(otherSession.read(`${url.path}/nodes/a`))).to.equal("permission");
-    expect(await codeOf(otherSession.set(`${url.path}/epoch`, new Uint8Array()))).to.equal("permission");
+    expect(await admin.read(`${path}/epoch`)).to.equal('{"format":2}');
   });
 
   it("reports that no server is reachable", async () => {
-    const nowhere = parseZooKeeperUrl("zk://127.0.0.1:1/x");
-    const store = createZooKeeperStore({ url: nowhere, clock: systemClock, sessionMs: 500, name: "x" });
+    const store = openEngineStore(ensemble.url(path, undefined, ["127.0.0.1:1"]), "x", 500);
     expect(await codeOf(store.lead(never))).to.equal("unavailable");
   });
 
-  it("keeps its allocations after ZooKeeper is killed and restarted", async () => {
+  it("keeps its allocations after all members are killed and restarted", async () => {
     const nodes = new Map([fact("a", "10.0.0.1"), fact("b", "10.0.0.2")].map((node) => [node.id, node]));
     const { running, publications } = campaign("only", nodes);
     await until(() => running.leader()?.registry.records.size === 2, "two nodes");
     const before = new Map(running.leader()?.registry.records);
     const epoch = running.leader()?.epoch ?? 0;
-    await server.kill();
+    await ensemble.kill(...ensemble.numbers);
     await until(() => running.leader() === undefined, "no leader");
     nodes.set("c", fact("c", "10.0.0.3"));
-    await server.start();
+    await ensemble.recover();
     await until(() => running.leader()?.registry.records.size === 3, "three nodes");
     expect(running.leader()?.epoch).to.be.greaterThan(epoch);
     for (const [id, held] of before) expect(running.leader()?.registry.records.get(id)).to.deep.equal(held);
@@ -316,26 +364,22 @@ describe("leader election with a real ZooKeeper", () => {
     expect(last.at(-1)?.epoch).to.equal(running.leader()?.epoch);
   });
 
-  it("gives up leadership while ZooKeeper hangs and regains it afterward", async () => {
+  it("gives up leadership while the ensemble hangs and regains it afterward", async () => {
     const nodes = new Map([["a", fact("a", "10.0.0.1")]]);
     const { running } = campaign("only", nodes);
     await until(() => running.leader()?.registry.records.size === 1, "one node");
     const epoch = running.leader()?.epoch ?? 0;
-    server.freeze();
-    try {
-      await until(() => running.leader() === undefined, "no leader");
-    } finally {
-      server.thaw();
-    }
+    ensemble.freeze(...ensemble.numbers);
+    await until(() => running.leader() === undefined, "no leader");
+    await ensemble.recover();
     await until(() => (running.leader()?.epoch ?? 0) > epoch, "leader again");
     expect(running.leader()?.registry.records.size).to.equal(1);
   });
 
   it("allocates no duplicate addresses if a suspended leader resumes after being replaced", async () => {
     const lines: { event: string; node?: string; epoch?: number; mac?: string }[] = [];
-    const target = `zk://127.0.0.1:${server.port}${url.path}`;
     const child = Bun.spawn({
-      cmd: [process.execPath, "--bun", CANDIDATE, target, "paused", String(SHORT_SESSION_MS)],
+      cmd: [process.execPath, "--bun", CANDIDATE, url, "paused", String(SHORT_SESSION_MS)],
       stdin: "pipe",
       stdout: "pipe",
       stderr: "inherit",
@@ -378,7 +422,7 @@ describe("leader election with a real ZooKeeper", () => {
     const childEpoch = published().at(-1)?.epoch ?? 0;
     expect(running.leader()?.epoch).to.be.greaterThan(childEpoch);
   });
-});
+}
 
 async function collect(stream: ReadableStream<Uint8Array>, take: (line: string) => void): Promise<void> {
   const decoder = new TextDecoder();

@@ -10,6 +10,7 @@ import { DNS_NODE } from "../bench/dns-node.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
+import { ENGINE_FAILOVER } from "../bench/engine-failover.ts";
 import { FAILOVER } from "../bench/failover.ts";
 import { GROWTH, LOAD } from "../bench/growth.ts";
 import { IDLE } from "../bench/idle.ts";
@@ -75,6 +76,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   VIP_EVENT,
   VIP_ROUNDS,
   FAILOVER,
+  ENGINE_FAILOVER,
   L7,
   L7_ROLLING,
   L7_THROUGHPUT,

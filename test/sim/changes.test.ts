@@ -39,13 +39,16 @@ describe("operators' changes", () => {
 
     /** Returns the receipt or the error message. */
     async function set({ definition }: Replica, value: string, force = false, onAdmitted = () => {}): Promise<unknown> {
-      const request = { tried: "set the key", force };
-      const result = definition.changes
-        .admit(request)
-        .then(() => {
+      const change = definition.changes.open({ tried: "set the key", force });
+      const result = change
+        .admit()
+        .then(async () => {
           onAdmitted();
-          definition.put(settingKind, "key", { value });
-          return definition.changes.commit(request, "setting", ["key"]);
+          await change.store("setting", () => {
+            definition.put(settingKind, "key", { value });
+            return ["key"];
+          });
+          return change.confirm();
         })
         .catch(messageOf);
       await network.time.run(60_000);

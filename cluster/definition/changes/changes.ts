@@ -1,47 +1,26 @@
 import type { Cancel, Clock } from "../../../lib/clock.ts";
-import { NetError } from "../../../lib/error.ts";
 import { type Change, changeKind } from "../kinds/change.ts";
-import { compareRanks, type DefinitionRecord, type RecordKind } from "../record.ts";
-import type { DefinitionReader } from "../record-set.ts";
+import { compareRanks, type RecordKind } from "../record.ts";
+import type { ChangeEngine } from "./engine.ts";
 import { deriveOutcome, identifyObject, listHistories, mergeSeen } from "./history.ts";
-import { isMajority, listVoters } from "./majority.ts";
+import { listVoters } from "./majority.ts";
+import { type ChangeRequest, OperatorChange, type ReplicatedRecords } from "./operator-change.ts";
 import { SUBJECTS, type SubjectName } from "./subjects.ts";
 
-/** Tells the operator how far a change has spread. */
-export interface Receipt {
-  /** The IDs of the nodes that have the change on disk. */
-  readonly storedOn: readonly string[];
-  /** The number of nodes in the cluster. */
-  readonly nodes: number;
-  readonly hasMajority: boolean;
-}
-
-export interface ChangeRequest {
-  readonly tried: string;
-  /** Undefined if the client has no way to force the change. */
-  readonly force: boolean | undefined;
-}
-
-/** The parts of the cluster definition that an operator's change needs. */
-export interface ChangeTarget extends DefinitionReader {
-  readonly self: string;
+/** The parts of the cluster definition that operators' changes need. */
+export interface ChangeTarget extends ReplicatedRecords {
   put<T>(kind: RecordKind<T>, key: string, value: T): void;
   delete(kind: { readonly name: string }, key: string): void;
-  merge(records: readonly DefinitionRecord[]): void;
   subscribe(kind: { readonly name: string }, notify: (keys: readonly string[]) => void): Cancel;
-  replicate(): Promise<{ readonly stored: readonly string[] }>;
-  consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>>;
-  listLivePeers(): { readonly direct: readonly string[]; readonly separated: readonly string[] };
 }
 
-/**
- * The path of an operator's change: call {@link admit}, validate and write the object's own record, and call
- * {@link commit}. Each confirmed change is then in effect, replaced by a change that knew of it, or a conflict.
- */
+/** Keeps the history by which each confirmed change is in effect, replaced by a change that knew of it, or a conflict. */
 export class OperatorChanges {
   readonly #definition: ChangeTarget;
   readonly #clock: Pick<Clock, "now">;
   readonly #needsMajority: () => boolean;
+  #findEngine: (needsMajority: boolean) => ChangeEngine | undefined = () => undefined;
+  #lastProposal: Promise<unknown> = Promise.resolve();
 
   /** Must be the first subscriber, so that no feature acts on the earlier of two concurrent changes. */
   constructor(definition: ChangeTarget, clock: Pick<Clock, "now">, needsMajority: () => boolean) {
@@ -51,44 +30,34 @@ export class OperatorChanges {
     definition.subscribe(changeKind, (keys) => this.#resolve(keys));
   }
 
-  /** If changes need a majority, fetches the records of one. Throws a NetError `unavailable` if there is none. */
-  async admit({ tried, force }: ChangeRequest): Promise<void> {
-    if (force === true || !this.#needsMajority()) return;
-    const definition = this.#definition;
-    const voters = listVoters(definition, definition.self);
-    const reached = await definition.consult((side) => isMajority(definition, voters, side));
-    if (isMajority(definition, voters, reached)) return;
-    const override = force === undefined ? "set change_majority to warn on this node" : "pass --force";
-    throw new NetError("unavailable", {
-      tried,
-      said: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, including itself`,
-      remedy: `nothing was changed; start the other nodes, use a node that reaches them, or ${override}`,
-    });
+  /** `find` returns the engine that must order a change that starts now, if any. */
+  attachEngine(find: (needsMajority: boolean) => ChangeEngine | undefined): void {
+    this.#findEngine = find;
   }
 
-  /** Records and replicates the objects' current values. Throws a NetError unless the change is confirmed. */
-  async commit(request: ChangeRequest, subject: SubjectName, keys: readonly string[]): Promise<Receipt> {
-    const readAll = () => keys.map((key) => SUBJECTS[subject].read(this.#definition, key).value);
-    const written = readAll();
-    this.record(subject, keys);
-    const receipt = await this.confirm(request);
-    const index = readAll().findIndex((value, at) => !Bun.deepEquals(value, written[at]));
-    if (index < 0) return receipt;
-    const said = `a concurrent change has replaced the ${subject} ${keys[index]}`;
-    throw new NetError("conflict", {
-      tried: request.tried,
-      said,
-      remedy: "check its value, and run the command again",
+  open(request: ChangeRequest): OperatorChange {
+    const needsMajority = this.#needsMajority();
+    return new OperatorChange(request, {
+      definition: this.#definition,
+      needsMajority,
+      engine: this.#findEngine(needsMajority),
+      record: (subject, keys) => this.record(subject, keys),
+      enqueue: (work) => {
+        const result = this.#lastProposal.then(work);
+        this.#lastProposal = result.catch(() => undefined);
+        return result;
+      },
     });
   }
 
   /** Records the objects' current values as changes that replace all changes that this node knows. */
-  record(subject: SubjectName, keys: readonly string[]): void {
+  record(subject: SubjectName, keys: readonly string[]): Change[] {
     const definition = this.#definition;
     const { self } = definition;
     const { read, toRecord } = SUBJECTS[subject];
     const [histories, at] = [listHistories(definition), Math.max(0, Math.floor(this.#clock.now()))];
-    for (const { key, stored } of keys.map((key) => ({ key, stored: read(definition, key) }))) {
+    const objects = keys.map((key) => ({ key, stored: read(definition, key) }));
+    return objects.map(({ key, stored }) => {
       const id = identifyObject(subject, key);
       const { all = [], open = [] } = histories.get(id) ?? {};
       const replaced = deriveOutcome(open);
@@ -103,7 +72,8 @@ export class OperatorChanges {
       const change: Change = { subject, key, author: self, at, seen: Object.fromEntries(seen), ...position };
       definition.put(changeKind, `${id}/${self}`, change);
       for (const { author } of all) if (author !== self) definition.delete(changeKind, `${id}/${author}`);
-    }
+      return change;
+    });
   }
 
   /** Returns true if confirming the object's current value could override another node's change. */
@@ -112,22 +82,6 @@ export class OperatorChanges {
     const { direct, separated } = definition.listLivePeers();
     const isConcurrent = (listHistories(definition).get(identifyObject(subject, key))?.open.length ?? 0) > 1;
     return isConcurrent || direct.length + separated.length + 1 < listVoters(definition, definition.self).size;
-  }
-
-  /** Replicates the recorded changes. Throws a NetError `unavailable` if they need a majority and have none. */
-  async confirm({ tried, force }: ChangeRequest): Promise<Receipt> {
-    const definition = this.#definition;
-    const { stored } = await definition.replicate();
-    const voters = listVoters(definition, definition.self).union(new Set(stored));
-    const side = new Set([...stored, ...definition.listLivePeers().separated]);
-    const receipt = { storedOn: stored, nodes: voters.size, hasMajority: isMajority(definition, voters, side) };
-    if (receipt.hasMajority || force === true || !this.#needsMajority()) return receipt;
-    throw new NetError("unavailable", {
-      tried,
-      said: `only ${stored.length} of ${receipt.nodes} nodes have stored the change`,
-      remedy:
-        "it is in effect on these nodes, and is lost if they fail; check `dcos-net status`, and run the command again",
-    });
   }
 
   /** Gives the latest of concurrent changes the winning record. Every node derives the same record. */

@@ -68,6 +68,14 @@ export function deriveOutcome(open: readonly Change[]): Stored {
   return { rank, version: Math.max(0, ...open.map(({ version }) => version)) + lead, value: open[0]?.value };
 }
 
+/** Returns true if the change is not in effect, although no later change knew of it. */
+export function isDiscarded(definition: DefinitionReader, change: Change): boolean {
+  const history = listHistories(definition).get(identifyObject(change.subject, change.key));
+  if (history === undefined || history.open.some((other) => replaces(other, change) && !replaces(change, other)))
+    return false;
+  return !Bun.deepEquals(SUBJECTS[history.subject].read(definition, change.key).value, change.value);
+}
+
 export function listConflicts(definition: DefinitionReader): Conflict[] {
   return [...listHistories(definition).values()].flatMap(({ subject, key, open }) => {
     if (open.length < 2) return [];

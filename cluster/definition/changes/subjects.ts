@@ -4,6 +4,7 @@ import { readString } from "../../../lib/formats/lenient-json.ts";
 import { asRecord } from "../../../lib/formats/object.ts";
 import { bindingKind } from "../kinds/binding.ts";
 import type { Change } from "../kinds/change.ts";
+import { drainKind } from "../kinds/drain.ts";
 import { encryptionKind } from "../kinds/encryption.ts";
 import { overlayKind } from "../kinds/overlay.ts";
 import { policyKind, type StoredPolicies } from "../kinds/policy.ts";
@@ -68,6 +69,7 @@ const pool: Subject = {
 
 export const SUBJECTS = {
   binding: defineRecordSubject(bindingKind, (value) => asRecord(value)["frameworks"]),
+  drain: defineRecordSubject(drainKind, (value) => asRecord(value)["drains"]),
   encryption: defineRecordSubject(encryptionKind, (value) => value),
   network: defineRecordSubject(overlayKind, (value) => asRecord(value)["spec"]),
   policy,

@@ -19,6 +19,8 @@ export interface ActiveNetworkValue {
   /** The overlay configuration, in the format of the allocation store. */
   readonly network: object;
   readonly tunnel: { readonly vni: number; readonly port: number };
+  /** Absent if the leader has a file store or an older release. */
+  readonly engine?: "etcd" | "ZooKeeper" | undefined;
 }
 
 export const ACTIVE_NETWORK_KEY = "active";
@@ -50,6 +52,7 @@ export const activeNetworkKind: RecordKind<ActiveNetworkValue> = {
     leader: v.string(),
     network: readableBy(readNetwork),
     tunnel: v.object({ vni: integer(0xff_ff_ff), port: integer(0xff_ff) }),
+    engine: v.optional(v.fallback(v.optional(v.picklist(["etcd", "ZooKeeper"])), undefined)),
   }),
   rank: (value) => [value.epoch],
 };

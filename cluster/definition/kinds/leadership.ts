@@ -11,9 +11,9 @@ export interface Appointment {
    * in effect.
    */
   readonly epoch: number;
-  /** `file`, or a ZooKeeper URL with its password redacted. */
+  /** `file`, or an engine's URL with its password redacted. */
   readonly store: string;
-  /** The only master of a file store, or the master that selected ZooKeeper. */
+  /** The only master of a file store, or the master that selected the engine. */
   readonly master: string;
   /**
    * The redacted `overlay_store` setting of `master` when the appointment was made. The master compares this value with
@@ -39,7 +39,7 @@ export const appointmentKind: RecordKind<Appointment> = {
   rank: ({ epoch }) => [epoch],
 };
 
-/** Overrides a node's `role` setting while the store is in ZooKeeper. Key: the node ID. */
+/** Overrides a node's `role` setting while the store is in an engine. Key: the node ID. */
 export const roleKind: RecordKind<{ readonly role: Role }> = {
   name: "role",
   schema: v.object({ role: v.picklist(["master", "agent"]) }),

@@ -1,13 +1,14 @@
 import { tryParseIp } from "../../../lib/address.ts";
-import { parseZooKeeperUrl as parse, type ZooKeeperUrl } from "../../../lib/clients/zookeeper-url.ts";
+import { type EnsembleUrl, parseEnsembleUrl } from "../../../lib/clients/ensemble-url.ts";
 import { integerInRange, readMember, stringOrUndefined } from "../../../lib/formats/lenient-json.ts";
 
 /**
  * Parses a Mesos `--zk` or `--master` URL: `zk://[user:password@]host[:port],…/path`. Throws a NetError `invalid` that
  * omits the password.
  */
-export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
-  return parse(text, {
+export function parseZooKeeperUrl(text: string): EnsembleUrl {
+  return parseEnsembleUrl(text, {
+    scheme: "zk",
     tried: "read the ZooKeeper address of the Mesos masters",
     remedy: "use the value of the masters' --zk flag, such as zk://host1:2181,host2:2181/mesos",
     segment: /./,

@@ -1,12 +1,12 @@
+import type { EnsembleUrl } from "../../../lib/clients/ensemble-url.ts";
 import type { ZooKeeperSession } from "../../../lib/clients/zookeeper-session.ts";
-import type { ZooKeeperUrl } from "../../../lib/clients/zookeeper-url.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { asNetError, NetError } from "../../../lib/error.ts";
 import type { LeaderFinder } from "./leader.ts";
 import { candidatesAmong, leadingCandidate, masterBase, onlyOldCandidates } from "./zookeeper-url.ts";
 
 export interface ZooKeeperLeaderOptions {
-  readonly url: ZooKeeperUrl;
+  readonly url: EnsembleUrl;
   /** URL scheme of the masters' API. */
   readonly scheme: "http" | "https";
   readonly clock: Clock;

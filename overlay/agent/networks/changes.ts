@@ -9,6 +9,7 @@ import {
 import { requireNoObstacles } from "../../../cluster/allocation/reconfigure.ts";
 import type { Registry } from "../../../cluster/allocation/registry.ts";
 import { type ChangeSource, nodeName, noLeaderError, queryLiveNodes } from "../../../cluster/change-support.ts";
+import type { OperatorChange } from "../../../cluster/definition/changes/operator-change.ts";
 import { isDcosOverlay } from "../../../cluster/definition/kinds/dcos.ts";
 import { type OverlaySpec, overlayKind } from "../../../cluster/definition/kinds/overlay.ts";
 import type { UsedRange } from "../../../cluster/networks/free-range.ts";
@@ -81,11 +82,11 @@ export class NetworkChanges {
     const { source, log } = this.#options;
     const { action, name, dryRun = false } = request;
     const tried = describeRequest(request);
-    const gate = { tried, force: request.force ?? false };
-    if (!dryRun) await source.definition.changes.admit(gate);
+    const change = source.definition.changes.open({ tried, force: request.force ?? false });
+    if (!dryRun) await change.admit();
     const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
     const spec = await this.#enqueue(tried, () =>
-      request.action === "delete" ? this.#remove(request, tried) : this.#write(request, hostRanges, tried),
+      request.action === "delete" ? this.#remove(request, change) : this.#write(request, hostRanges, change),
     );
     const network = { name, ...spec };
     if (dryRun) return { network, dryRun, pendingOn: [] };
@@ -95,7 +96,7 @@ export class NetworkChanges {
       return view.nodes.get(id)?.liveness === "alive" && !ignoresOverlay(view, id, name);
     };
     const [receipt] = await Promise.all([
-      source.definition.changes.confirm(gate),
+      change.confirm(),
       this.#waitFor(() => !this.#listPending(request).some(isAwaited)),
     ]);
     const unready = action === "delete" ? [] : await this.#waitUntilReady(name, spec);
@@ -121,7 +122,8 @@ export class NetworkChanges {
     const { name, dryRun = false } = request;
     const tried = describeRequest(request);
     const isNew = source.definition.get(overlayKind, name)?.spec === undefined;
-    if (isNew && !dryRun) await source.definition.changes.admit({ tried, force: undefined });
+    const change = source.definition.changes.open({ tried, force: undefined });
+    if (isNew && !dryRun) await change.admit();
     const hostRanges = await this.#listHostRanges();
     return this.#enqueue(tried, async () => {
       const { network: inEffect } = this.#registry(tried);
@@ -130,7 +132,7 @@ export class NetworkChanges {
       if (existing !== undefined) requireMatchingNetwork({ name, ...existing }, request);
       const network = {
         name,
-        ...(existing ?? (await this.#write({ ...request, action: "create" }, hostRanges, tried))),
+        ...(existing ?? (await this.#write({ ...request, action: "create" }, hostRanges, change))),
       };
       const created = existing === undefined;
       if (created && !dryRun) log.info("network changed", { action: "create", ...network });
@@ -152,7 +154,8 @@ export class NetworkChanges {
     return result;
   }
 
-  async #write(request: WriteRequest, hostRanges: readonly UsedRange[], tried: string): Promise<OverlaySpec> {
+  async #write(request: WriteRequest, hostRanges: readonly UsedRange[], change: OperatorChange): Promise<OverlaySpec> {
+    const { tried } = change;
     const { source, config } = this.#options;
     const { action, name } = request;
     if (action === "create" && config.migration_mode === "dcos") {
@@ -197,11 +200,12 @@ export class NetworkChanges {
     const addsFamily =
       applied !== undefined && listFamilies(spec).some((each) => !listFamilies(applied).includes(each));
     if (addsFamily && request.force !== true) await this.#requireNoDockerContainers(name, tried);
-    if (request.dryRun !== true) await this.#apply(name, spec, tried);
+    if (request.dryRun !== true) await this.#apply(name, spec, change);
     return spec;
   }
 
-  async #remove(request: NetworkChange, tried: string): Promise<OverlaySpec> {
+  async #remove(request: NetworkChange, change: OperatorChange): Promise<OverlaySpec> {
+    const { tried } = change;
     const { source } = this.#options;
     const { name, dryRun } = request;
     const { network } = this.#registry(tried);
@@ -216,12 +220,12 @@ export class NetworkChanges {
     const respondingNodes = await this.#requireUnused(request, tried);
     if (dryRun) return spec;
     if (applied === undefined) {
-      await this.#apply(name, undefined, tried);
+      await this.#apply(name, undefined, change);
       return spec;
     }
     try {
       // The leader removes only a disabled overlay. Disabling it also makes each node publish its container count.
-      await this.#apply(name, { ...applied, enabled: false }, tried);
+      await this.#apply(name, { ...applied, enabled: false }, change);
       const holders = this.#listHolders(name, tried);
       // A node with an older release does not answer container count requests, and its published count may be stale. If
       // such a node is alive, wait for the full timeout so that it can publish a current count. It has no
@@ -233,10 +237,10 @@ export class NetworkChanges {
       await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
       await this.#requireUnused(request, tried);
     } catch (error) {
-      if (!this.#isStopped) this.#store(name, applied);
+      if (!this.#isStopped) await this.#store(name, applied, change);
       throw error;
     }
-    await this.#apply(name, undefined, tried);
+    await this.#apply(name, undefined, change);
     return spec;
   }
 
@@ -297,10 +301,11 @@ export class NetworkChanges {
   }
 
   /** Stores the overlay in the cluster definition, and waits until the leader has committed the change. */
-  async #apply(name: string, spec: OverlaySpec | undefined, tried: string): Promise<void> {
+  async #apply(name: string, spec: OverlaySpec | undefined, change: OperatorChange): Promise<void> {
     const { source } = this.#options;
+    const { tried } = change;
     this.#registry(tried);
-    this.#store(name, spec);
+    await this.#store(name, spec, change);
     const isApplied = (): boolean => {
       const network = source.master()?.leading?.registry.network;
       return network !== undefined && Bun.deepEquals(toSpecs(network).overlays.get(name), spec);
@@ -313,10 +318,11 @@ export class NetworkChanges {
     });
   }
 
-  #store(name: string, spec: OverlaySpec | undefined): void {
-    const { definition } = this.#options.source;
-    storeNetworkChange(definition, { overlays: new Map([[name, spec]]) });
-    definition.changes.record("network", [name]);
+  #store(name: string, spec: OverlaySpec | undefined, change: OperatorChange): Promise<void> {
+    return change.store("network", () => {
+      storeNetworkChange(this.#options.source.definition, { overlays: new Map([[name, spec]]) });
+      return [name];
+    });
   }
 
   #registry(tried: string): Registry {

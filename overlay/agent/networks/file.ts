@@ -44,6 +44,7 @@ export class NetworkFile {
   readonly #edits: LocalEdits;
   readonly #stopPolling: Cancel;
   #isMaster = false;
+  #isImporting = false;
   /** The file's content. Reset to undefined once all entries of the file have taken effect. */
   #pending: OverlayNetwork | undefined;
   #unapplied: NetworkObservation["file"];
@@ -59,8 +60,8 @@ export class NetworkFile {
       path: `${config.state_dir}/local-overlays.json`,
     });
     this.#stopPolling = startTimer(clock, "overlays-file", [POLL_MS, REST_MS], () => {
-      if (this.#isMaster === (source.self.role === "master")) this.#reconcile();
-      else this.load();
+      if (this.#isMaster === (source.self.role === "master")) return this.#reconcile();
+      return this.load();
     });
     this.load();
   }
@@ -80,7 +81,7 @@ export class NetworkFile {
       // Discard the edit history, so that removing the overlay_network_file setting does not remove the overlays.
       if (!isUsed) this.#edits.forget();
       this.#edits.observe(this.#pending === undefined ? new Map() : toEntries(this.#pending), this.#isMaster);
-      this.#reconcile();
+      return this.#reconcile();
     });
   }
 
@@ -89,15 +90,14 @@ export class NetworkFile {
     return this.#edits.flush();
   }
 
-  #reconcile(): void {
+  async #reconcile(): Promise<void> {
     const { config, source, log } = this.#options;
-    if (this.#pending === undefined || !isSynced(source) || this.#isBusy()) return;
+    if (this.#pending === undefined || !isSynced(source) || this.#isBusy() || this.#isImporting) return;
     const inEffect = networkInEffect(source);
     if (inEffect === undefined) return;
-    const registry = source.master()?.leading?.registry;
     let problem: string | undefined;
     try {
-      if (registry !== undefined) this.#import(this.#pending, registry);
+      if (source.master()?.leading !== undefined) await this.#import();
     } catch (error) {
       problem = messageOf(error);
       if (problem !== this.#unapplied?.problem) log.error("overlay configuration refused", { problem });
@@ -118,9 +118,28 @@ export class NetworkFile {
   }
 
   /** Imports the file's edits together. If any edit is rejected, none is imported. */
-  #import(content: OverlayNetwork, registry: Registry): void {
+  async #import(): Promise<void> {
     const { source, log } = this.#options;
+    const change = source.definition.changes.open({ tried: "import the overlay configuration", force: undefined });
+    let entries: string[] = [];
+    this.#isImporting = true;
+    try {
+      await change.store("network", () => {
+        entries = this.#writeEdits();
+        return entries.filter((name) => name !== VTEP_ENTRY);
+      });
+    } finally {
+      this.#isImporting = false;
+    }
+    if (entries.length > 0) log.info("overlay configuration imported", { entries });
+  }
+
+  /** Returns the names of the written entries. */
+  #writeEdits(): string[] {
+    const { source } = this.#options;
     const { definition } = source;
+    const [content, registry] = [this.#pending, source.master()?.leading?.registry];
+    if (content === undefined || registry === undefined) return [];
     const desired = desiredNetwork(definition, registry.network);
     const current = toEntries(desired);
     // It is safe to add an overlay that the cluster has never had, even if the edit history does not list it as edited.
@@ -128,7 +147,7 @@ export class NetworkFile {
     const entries = [...this.#edits.compare(current)].flatMap(([name, { state }]) =>
       (state === "edited" || isNew(name)) && !this.#isDcosEntry(name) ? name : [],
     );
-    if (entries.length === 0) return;
+    if (entries.length === 0) return [];
     const { vtep, overlays } = toSpecs(content);
     const change = {
       vtep: entries.includes(VTEP_ENTRY) ? vtep : undefined,
@@ -139,8 +158,7 @@ export class NetworkFile {
       publishedCount(source, node, overlay),
     );
     storeNetworkChange(definition, change);
-    definition.changes.record("network", [...change.overlays.keys()]);
-    log.info("overlay configuration imported", { entries });
+    return entries;
   }
 
   /** Applies the rules of the `network` commands for closed networks. */

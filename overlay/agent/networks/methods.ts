@@ -20,7 +20,12 @@ export const CHANGE_NETWORK = defineMethod({
     unsupportedOn: v.exactOptional(v.pipe(v.array(text), v.readonly())),
     created: v.exactOptional(v.boolean()),
     receipt: v.exactOptional(
-      v.object({ storedOn: v.pipe(v.array(text), v.readonly()), nodes: v.number(), hasMajority: v.boolean() }),
+      v.object({
+        storedOn: v.pipe(v.array(text), v.readonly()),
+        nodes: v.number(),
+        hasMajority: v.boolean(),
+        engine: v.exactOptional(text),
+      }),
     ),
   }),
   timeoutMs: 28_000,

@@ -36,13 +36,17 @@ export async function changeMode(context: EncryptionContext, status: EncryptionS
   const { mode, port = status.port, force = false } = request;
   const tried = `set the encryption mode to ${mode}`;
   requireManageable(context, tried);
-  await source.definition.changes.admit({ tried, force });
+  const change = source.definition.changes.open({ tried, force });
+  await change.admit();
   if (mode !== "off" || port !== status.port) validatePort(context, status, port, tried);
   if (mode !== "required" && status.mode === "required") requireNoNat(status, tried);
   if (mode === "required" && status.mode !== "required") requireReadyForRequired(status, tried);
-  source.definition.put(encryptionKind, ENCRYPTION_KEY, { mode, port });
+  await change.store("encryption", () => {
+    source.definition.put(encryptionKind, ENCRYPTION_KEY, { mode, port });
+    return [ENCRYPTION_KEY];
+  });
   if (mode !== status.mode) log.info("encryption mode changed", { mode, port });
-  return source.definition.changes.commit({ tried, force }, "encryption", [ENCRYPTION_KEY]);
+  return change.confirm();
 }
 
 function validatePort({ config }: EncryptionContext, status: EncryptionStatus, port: number, tried: string): void {

@@ -1,4 +1,4 @@
-import type { Receipt } from "../../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../../cluster/definition/changes/operator-change.ts";
 import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
 import { identityKind } from "../../../cluster/definition/kinds/identity.ts";
 import { PeerKeys, type VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";

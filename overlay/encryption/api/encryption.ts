@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import { StateSlot } from "../../../agent/http/state-slot.ts";
-import type { Receipt } from "../../../cluster/definition/changes/changes.ts";
+import type { Receipt } from "../../../cluster/definition/changes/operator-change.ts";
 import { strictObject } from "../../../lib/formats/schema.ts";
 import type { EncryptionStatus, SettledPeers } from "../status.ts";
 

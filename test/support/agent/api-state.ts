@@ -11,6 +11,7 @@ import { BINDINGS_STATE } from "../../../bindings/api/bindings.ts";
 import type { KnownMember } from "../../../cluster/membership/member.ts";
 import type { MasterReport } from "../../../cluster/source.ts";
 import type { SourceReport } from "../../../cluster/tasks/sources.ts";
+import { Drains } from "../../../cluster/view/drains.ts";
 import { CNI_SERVER_STATE } from "../../../containers/cni-server/feature.ts";
 import { PROJECTS } from "../../../containers/compose/agent/feature.ts";
 import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../../../dcos/agent/state.ts";
@@ -21,6 +22,8 @@ import { DNS_STATE } from "../../../dns/agent/state.ts";
 import type { DnsState } from "../../../dns/report.ts";
 import { DRAIN_STATE } from "../../../drain/api/progress.ts";
 import type { Fact } from "../../../facts/fact.ts";
+import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
+import { Publisher } from "../../../facts/publisher.ts";
 import { FactView } from "../../../facts/view.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { VipState } from "../../../l4lb/report.ts";
@@ -33,7 +36,8 @@ import { ENCRYPTION_STATE } from "../../../overlay/encryption/api/encryption.ts"
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
 import { POLICY_STATE } from "../../../policy/api/policies.ts";
 import { HISTORY_STATE, History } from "../../../web/agent/history.ts";
-import { drainFact, nodeFact } from "../cluster/facts.ts";
+import { memoryDefinition, SILENT_LOG } from "../cluster/definition.ts";
+import { nodeFact } from "../cluster/facts.ts";
 import { NO_TRAFFIC } from "../diagnosis/traffic-pairs.ts";
 import { SAMPLE_POLICY_STATE } from "../policy/state.ts";
 import { observeState, RULES } from "./features.ts";
@@ -83,6 +87,15 @@ export interface SampleState {
 export function sampleState(): SampleState {
   const view = new FactView();
   const learn = (...facts: readonly Fact[]) => view.apply(facts.map((fact) => ({ type: "put", fact })));
+  const write = (values: readonly GossipedValue[]) => view.apply(changesFromGossip("m1", values, () => {}));
+  const facts = {
+    id: "m1",
+    view,
+    publisher: new Publisher({ owner: "m1", now: () => NOW, write }),
+    withdrawStale() {},
+  };
+  const definition = memoryDefinition("m1");
+  const drains = new Drains({ definition, facts, now: () => NOW, log: SILENT_LOG });
   const sample: SampleState = {
     settled: true,
     members: [member("m1")],
@@ -208,7 +221,7 @@ export function sampleState(): SampleState {
         backUp: async () => ({ format: 1 }),
         restore: async () => ({ nodes: 0, records: 0, skipped: [] }),
       })),
-      admitChange: async () => {},
+      openChange: (request) => definition.changes.open(request),
       writePool: async () => RECEIPT,
       rpc: () => ({ call: async () => ({}) as never }),
       ...DEFINITION_STATE.provide(() => ({
@@ -221,15 +234,7 @@ export function sampleState(): SampleState {
         unrecoveredFile: undefined,
         unreadableRecords: [],
       })),
-      drain(target, id) {
-        const fact = drainFact("m1", target, id, NOW);
-        learn(fact);
-        return fact;
-      },
-      undrain(target, id) {
-        const key = `${target}/${id}`;
-        view.apply([{ type: "remove", owner: "m1", name: `drain/${key}` }]);
-      },
+      drains: () => drains,
       ...HISTORY_STATE.provide(() => sample.history),
       unfinished: () => sample.unfinished,
       sources: () => sample.sources,

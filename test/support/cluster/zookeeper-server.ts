@@ -20,6 +20,8 @@ export interface ZooKeeperSettings {
   readonly port: number;
   readonly tickMs: number;
   readonly maxSessionMs: number;
+  /** Further lines of the configuration file. */
+  readonly more?: readonly string[];
 }
 
 /** Writes a server's configuration into its data directory, and returns the command that starts the server. */
@@ -32,6 +34,7 @@ export function configureZooKeeper(directory: string, settings: ZooKeeperSetting
     `clientPort=${settings.port}`,
     "admin.enableServer=false",
     "4lw.commands.whitelist=srvr",
+    ...(settings.more ?? []),
   ];
   writeFileSync(join(directory, "zoo.cfg"), `${lines.join("\n")}\n`);
   return [

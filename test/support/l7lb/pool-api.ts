@@ -21,7 +21,7 @@ export function createPoolState(source: ClusterSource, l7: () => L7State | undef
     self: { ...state.self, id: source.self.id },
     facts: () => source.facts.view.snapshot(),
     pools: () => source.pools.latest(),
-    admitChange: async () => {},
+    openChange: (request) => source.definition.changes.open(request),
     writePool: (...change) => source.pools.write(...change),
   };
 }

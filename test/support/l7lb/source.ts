@@ -2,7 +2,7 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { LocalFacts } from "../../../cluster/view/local-facts.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import type { Log } from "../../../lib/log.ts";
-import { memoryPools } from "../cluster/definition.ts";
+import { memoryDefinition, memoryPools } from "../cluster/definition.ts";
 
 /** Returns the facts of a standalone node. Tests add further facts to its view. */
 export function localFacts(id: string, log: Log): LocalFacts {
@@ -11,7 +11,8 @@ export function localFacts(id: string, log: Log): LocalFacts {
 
 /** Returns a minimal settled cluster source for the load balancer. */
 export function sourceOf(facts: LocalFacts, addresses: readonly string[]): ClusterSource {
-  const pools = memoryPools(facts, () => systemClock.now());
-  const some: Partial<ClusterSource> = { facts, pools, isSettled: true };
+  const definition = memoryDefinition(facts.id);
+  const pools = memoryPools(facts, () => systemClock.now(), definition);
+  const some: Partial<ClusterSource> = { facts, definition, pools, isSettled: true };
   return { ...some, self: { id: facts.id, addresses } } as ClusterSource;
 }

@@ -8,7 +8,7 @@ import { captureRequest } from "../../../../diagnosis/evidence/agent/protocol.ts
 import { writePool } from "../../../../l7lb/api/pools.ts";
 import { deleteAgents } from "../../../../overlay/api/overlay.ts";
 import { member, sampleState } from "../../../support/agent/api-state.ts";
-import { memoryPools } from "../../../support/cluster/definition.ts";
+import { memoryDefinition, memoryPools } from "../../../support/cluster/definition.ts";
 import { network, rejectionOf } from "../../cluster/allocation/fixture.ts";
 
 const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
@@ -23,9 +23,15 @@ function setUp() {
     problem: undefined,
   };
   sample.members.push(member("n9", "left"));
-  const pools = memoryPools(new LocalFacts({ id: "m1", clock: { now: () => 1 }, log: QUIET }), () => 1);
+  const definition = memoryDefinition("m1");
+  const pools = memoryPools(new LocalFacts({ id: "m1", clock: { now: () => 1 }, log: QUIET }), () => 1, definition);
   void pools.write("web", JSON.stringify(POOL));
-  const state = { ...sample.state, pools: () => pools.latest(), writePool: pools.write.bind(pools) };
+  const state = {
+    ...sample.state,
+    pools: () => pools.latest(),
+    writePool: pools.write.bind(pools),
+    openChange: definition.changes.open.bind(definition.changes),
+  };
   return { state, effects: () => [[...pools.latest()], sample.forgotten.length, state.facts().drains.size] };
 }
 

@@ -19,7 +19,10 @@ describe("drain routes", () => {
     learn(taskFact("m1", sampleTask()));
     const since = "2027-01-15T08:00:00.000Z";
     const one = { target: "task", id: "F-0000/app.1", since, owner: "m1" };
-    expect(await changeDrain(state, { target: "task", id: "F-0000/app.1", drain: true })).to.deep.equal(one);
+    expect(await changeDrain(state, { target: "task", id: "F-0000/app.1", drain: true })).to.deep.equal({
+      ...one,
+      receipt: { storedOn: ["m1"], nodes: 1, hasMajority: true },
+    });
     expect(await changeDrain(state, { target: "node", id: "m1", drain: true })).to.include({
       target: "node",
       id: "m1",

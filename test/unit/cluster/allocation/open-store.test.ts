@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { validateStore } from "../../../../cluster/allocation/open-store.ts";
-import { redactPasswords } from "../../../../lib/clients/zookeeper-url.ts";
+import { redactPasswords } from "../../../../lib/clients/ensemble-url.ts";
 
 describe("the overlay_store setting", () => {
   it("never reveals a password that contains URL delimiters", () => {

@@ -1,17 +1,18 @@
 import { NetError } from "../error.ts";
 
-/** The address of a ZooKeeper ensemble and a path within it. */
-export interface ZooKeeperUrl {
+/** The address of a ZooKeeper or etcd ensemble and a path within it. */
+export interface EnsembleUrl {
   /** Servers in `host:port` form. */
   readonly servers: readonly string[];
   /** An absolute path without a trailing slash, such as `/dcos-net/overlay`. */
   readonly path: string;
-  /** `user:password` for digest authentication, if any. */
+  /** `user:password` for authentication, if any. */
   readonly credentials: string | undefined;
 }
 
 /** Caller-specific validation rules and error text. */
-export interface ZooKeeperUrlRules {
+export interface EnsembleUrlRules {
+  readonly scheme: keyof typeof DEFAULT_PORTS;
   /** The operation to name in errors, such as `use the ZooKeeper URL`. */
   readonly tried: string;
   readonly remedy: string;
@@ -20,7 +21,7 @@ export interface ZooKeeperUrlRules {
   readonly host: RegExp;
 }
 
-const DEFAULT_PORT = 2181;
+const DEFAULT_PORTS = { zk: 2181, etcd: 2379 } as const;
 const MAX_SERVERS = 32;
 
 /**
@@ -32,34 +33,33 @@ export function redactPasswords(text: string): string {
 }
 
 /**
- * Parses `zk://[user:password@]host[:port],…/path`, the format of the Mesos `--zk` flag. The last `@` ends the
- * password. The client library supports only hostnames and IPv4 addresses. Throws an `invalid` NetError that does not
- * include the password.
+ * Parses `scheme://[user:password@]host[:port],…/path`, the format of the Mesos `--zk` flag. The last `@` ends the
+ * password. Throws an `invalid` NetError that does not include the password.
  */
-export function parseZooKeeperUrl(text: string, rules: ZooKeeperUrlRules): ZooKeeperUrl {
+export function parseEnsembleUrl(text: string, rules: EnsembleUrlRules): EnsembleUrl {
   const urlError = (reason: string) =>
     new NetError("invalid", { tried: rules.tried, said: reason, remedy: rules.remedy });
-  const parts = /^zk:\/\/(?:([^/]*)@)?([^/@]+)(\/[^?#]*)?$/.exec(text.trim());
-  if (parts === null) throw urlError("the URL must have the form zk://host:port,host:port/path");
-  const [, credentials, hosts = "", path = ""] = parts;
+  const parts = /^(\w+):\/\/(?:([^/]*)@)?([^/@]+)(\/[^?#]*)?$/.exec(text.trim());
+  if (parts?.[1] !== rules.scheme)
+    throw urlError(`the URL must have the form ${rules.scheme}://host:port,host:port/path`);
+  const [, , credentials, hosts = "", path = ""] = parts;
   if (credentials !== undefined && !/^[^:]+:./.test(credentials)) {
     throw urlError("the credentials before the @ must have the form user:password");
   }
   // If a password contains a slash, part of the password would be parsed as a server name and then quoted in an error.
-  if (path.includes("@") && hosts.split(",").some((name) => parseServer(name.trim(), rules.host) === undefined)) {
+  if (path.includes("@") && hosts.split(",").some((name) => parseServer(name.trim(), rules) === undefined)) {
     throw urlError("the credentials must not contain a slash");
   }
   const names = hosts.split(",");
   if (names.length > MAX_SERVERS)
     throw urlError(`the URL lists ${names.length} servers, but at most ${MAX_SERVERS} are allowed`);
   const servers = names.map((name) => {
-    const server = parseServer(name.trim(), rules.host);
+    const server = parseServer(name.trim(), rules);
     if (server !== undefined) return server;
     // In this case, the invalid name is part of the credentials.
     if (path.includes("@")) throw urlError("the password must not contain a slash");
-    throw urlError(
-      `${JSON.stringify(name.slice(0, 60))} must have the form host:port, with a hostname or an IPv4 address`,
-    );
+    const address = rules.host.test("[::1]") ? "an IP address" : "an IPv4 address";
+    throw urlError(`${JSON.stringify(name.slice(0, 60))} must have the form host:port, with a hostname or ${address}`);
   });
   const [root, ...segments] = path.replace(/\/+$/, "").split("/");
   const isPath = root === "" && segments.length > 0 && segments.every((segment) => isSegment(segment, rules.segment));
@@ -71,8 +71,9 @@ function isSegment(text: string, rule: RegExp): boolean {
   return text !== "" && text !== "." && text !== ".." && rule.test(text);
 }
 
-function parseServer(text: string, rule: RegExp): string | undefined {
-  const [, host = "", digits = String(DEFAULT_PORT)] = /^([^:]+)(?::(\d{1,5}))?$/.exec(text) ?? [];
+function parseServer(text: string, rules: EnsembleUrlRules): string | undefined {
+  const [, host = "", digits = String(DEFAULT_PORTS[rules.scheme])] =
+    /^(\[.*\]|[^:]+)(?::(\d{1,5}))?$/.exec(text) ?? [];
   const port = Number(digits);
-  return rule.test(host) && port >= 1 && port <= 65_535 ? `${host}:${port}` : undefined;
+  return rules.host.test(host) && port >= 1 && port <= 65_535 ? `${host}:${port}` : undefined;
 }

@@ -1,0 +1,28 @@
+import { type Change, changeKind } from "../kinds/change.ts";
+import { type DefinitionRecord, hashText } from "../record.ts";
+import type { DefinitionReader } from "../record-set.ts";
+import { listHistories } from "./history.ts";
+
+/** The records of one change, which take effect only if the changed objects still have the versions in `basis`. */
+export interface Proposal {
+  readonly records: readonly DefinitionRecord[];
+  readonly basis: string;
+}
+
+/** Orders changes in etcd or ZooKeeper. The methods reject with a NetError, whose `tried` is the given text. */
+export interface ChangeEngine {
+  /** The product's name, for messages. */
+  readonly name: string;
+  /** Merges every change that the engine has stored so far into this node's definition. */
+  sync(tried: string): Promise<void>;
+  /** Resolves to false if the basis is outdated and nothing was stored. */
+  propose(tried: string, proposal: Proposal): Promise<boolean>;
+}
+
+/** Identifies the versions that `definition` has of the objects that `records` change. */
+export function computeBasis(definition: DefinitionReader, records: readonly DefinitionRecord[]): string {
+  const histories = listHistories(definition);
+  const ids = new Set(records.flatMap(({ kind, key }) => (kind === changeKind.name ? key.split("/", 1) : [])));
+  const identify = ({ author, seen }: Change) => [author, seen[author]];
+  return hashText(JSON.stringify([...ids].sort().map((id) => histories.get(id)?.open.map(identify) ?? [])));
+}

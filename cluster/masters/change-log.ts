@@ -1,0 +1,119 @@
+import { gunzipSync, gzipSync } from "node:zlib";
+import * as v from "valibot";
+import { messageOf } from "../../lib/error.ts";
+import { validate } from "../../lib/formats/schema.ts";
+import type { EntryWrite, TermLog } from "../allocation/store.ts";
+import { parseStored, STORED_FORMAT, unreadableDataError } from "../allocation/stored.ts";
+import { computeBasis, type Proposal } from "../definition/changes/engine.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
+import { type DefinitionRecord, encodeRecord, recordSchema, supersedes } from "../definition/record.ts";
+
+const MAX_DECODED_BYTES = 16 << 20;
+
+/** Encodes the records of one change as gzipped JSON. */
+export function encodeLogEntry(records: readonly DefinitionRecord[]): Uint8Array {
+  return gzipSync(JSON.stringify({ format: STORED_FORMAT, records }));
+}
+
+/** Throws a NetError `invalid`, or `unsupported` for a newer format. */
+export function decodeLogEntry(data: Uint8Array, source: string): DefinitionRecord[] {
+  let json: Uint8Array;
+  try {
+    json = gunzipSync(data, { maxOutputLength: MAX_DECODED_BYTES });
+  } catch (error) {
+    throw unreadableDataError(source, messageOf(error));
+  }
+  const { records } = parseStored(json, source);
+  return validate(v.array(recordSchema), records, (reason) => unreadableDataError(source, reason));
+}
+
+/**
+ * The operators' changes in the engine, for one leadership term. Each change is one numbered entry, so it is atomic. A
+ * record leaves its entry when a later one supersedes it, so the log is never larger than the cluster definition.
+ */
+export class ChangeLog {
+  readonly #log: TermLog;
+  readonly #definition: ClusterDefinition;
+  /** The current records of each entry, by record ID. */
+  readonly #entries = new Map<number, Map<string, DefinitionRecord>>();
+  readonly #entryOfRecord = new Map<string, number>();
+  /** The entries whose stored copies still have superseded records. */
+  readonly #outdated = new Set<number>();
+  #last = 0;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  private constructor(log: TermLog, definition: ClusterDefinition) {
+    this.#log = log;
+    this.#definition = definition;
+  }
+
+  /** Merges the log into the definition, which may lack changes that only failed nodes had received. */
+  static async load(log: TermLog, definition: ClusterDefinition): Promise<ChangeLog> {
+    const loaded = new ChangeLog(log, definition);
+    const records: DefinitionRecord[][] = [];
+    for (const [name, data] of await log.read()) {
+      const source = `the stored change ${JSON.stringify(name.slice(0, 40))}`;
+      if (!/^[1-9]\d{0,14}$/.test(name)) throw unreadableDataError(source, "the name is not a number");
+      records.push(decodeLogEntry(data, source));
+      loaded.#index(Number(name), records.at(-1) ?? []);
+    }
+    definition.merge(records.flat());
+    return loaded;
+  }
+
+  /** Resolves once the engine has confirmed that this node still leads, and so has every stored change. */
+  verify(): Promise<void> {
+    return this.#enqueue(() => this.#log.write([]));
+  }
+
+  /** Stores and merges a change, or resolves to false if its basis is outdated. A repeated call stores nothing twice. */
+  append({ records, basis }: Proposal): Promise<boolean> {
+    return this.#enqueue(async () => {
+      const isRepeated = records.map(encodeRecord).every(({ id, record }) => Bun.deepEquals(this.#find(id), record));
+      if (isRepeated) return true;
+      if (computeBasis(this.#definition, records) !== basis) return false;
+      const number = this.#last + 1;
+      // A failed write ends the term, so the index can run ahead of the engine.
+      this.#index(number, records);
+      this.#outdated.delete(number);
+      const cleanups = [...this.#outdated].map((each) => this.#compact(each));
+      this.#outdated.clear();
+      await this.#log.write([{ name: String(number), data: encodeLogEntry(records) }, ...cleanups]);
+      this.#definition.merge(records);
+      return true;
+    });
+  }
+
+  #find(id: string): DefinitionRecord | undefined {
+    return this.#entries.get(this.#entryOfRecord.get(id) ?? 0)?.get(id);
+  }
+
+  #index(number: number, records: readonly DefinitionRecord[]): void {
+    const entry = this.#entries.getOrInsert(number, new Map());
+    this.#last = Math.max(this.#last, number);
+    for (const encoded of records.map(encodeRecord)) {
+      const [previous, holder] = [this.#find(encoded.id), this.#entryOfRecord.get(encoded.id) ?? 0];
+      if (previous !== undefined) {
+        const isNewer = supersedes(encoded, encodeRecord(previous));
+        this.#outdated.add(isNewer ? holder : number);
+        if (!isNewer) continue;
+        this.#entries.get(holder)?.delete(encoded.id);
+      }
+      entry.set(encoded.id, encoded.record);
+      this.#entryOfRecord.set(encoded.id, number);
+    }
+  }
+
+  #compact(number: number): EntryWrite {
+    const records = [...(this.#entries.get(number)?.values() ?? [])];
+    if (records.length === 0) this.#entries.delete(number);
+    return { name: String(number), data: records.length === 0 ? undefined : encodeLogEntry(records) };
+  }
+
+  /** After one failure, every later call fails too, because the index may no longer match the engine. */
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work);
+    this.#queue = result;
+    return result;
+  }
+}

@@ -1,0 +1,168 @@
+import * as v from "valibot";
+import type { Cancel } from "../../lib/clock.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
+import { pollUntil, sleep } from "../../lib/scheduling/poll.ts";
+import { type EngineName, engineOf } from "../allocation/open-store.ts";
+import type { ChangeEngine, Proposal } from "../definition/changes/engine.ts";
+import { exchange } from "../definition/exchange.ts";
+import { APPOINTMENT_KEY, appointmentKind } from "../definition/kinds/leadership.ts";
+import { defineMethod } from "../rpc/rpc.ts";
+import { type ChangeLog, decodeLogEntry, encodeLogEntry } from "./change-log.ts";
+import { type MastersContext, nodeName } from "./context.ts";
+import { activeNetwork } from "./records.ts";
+
+/** Longer than a failover, and short enough that both steps of a change end before its HTTP request does. */
+const WAIT_MS = 12_000;
+const POLL_MS = 100;
+/** An entry must fit into one ZooKeeper request. */
+const MAX_ENTRY_BYTES = 900_000;
+
+const verdict = v.object({ verdict: v.picklist(["accepted", "outdated", "not-leader"]) });
+type Verdict = v.InferOutput<typeof verdict>["verdict"];
+
+const VERIFY = defineMethod({ name: "changes.verify", request: v.object({}), response: verdict });
+
+const PROPOSE = defineMethod({
+  name: "changes.propose",
+  request: v.object({
+    entry: v.pipe(v.string(), v.maxLength((MAX_ENTRY_BYTES / 3) * 4)),
+    basis: v.pipe(v.string(), v.maxLength(64)),
+  }),
+  response: verdict,
+});
+
+export interface OrderingLeader {
+  /** The ID of the leader, which may be this node. */
+  leaderId(): string | undefined;
+  /** Undefined unless this node leads with an engine. */
+  changeLog(): ChangeLog | undefined;
+}
+
+type OrderContext = Pick<MastersContext, "config" | "member" | "definition" | "rpc" | "clock">;
+
+/** Sends this node's changes to the leader, which alone writes to the engine, and serves them while this node leads. */
+export class ChangeOrder {
+  readonly #context: OrderContext;
+  readonly #leader: OrderingLeader;
+  readonly #cancels: readonly Cancel[];
+  #isStopped = false;
+
+  constructor(context: OrderContext, leader: OrderingLeader) {
+    const { rpc, definition } = context;
+    this.#context = context;
+    this.#leader = leader;
+    this.#cancels = [
+      rpc.handle(VERIFY, () => this.#serve((log) => log.verify().then(() => true))),
+      rpc.handle(PROPOSE, ({ entry, basis }) => {
+        const records = decodeLogEntry(Buffer.from(entry, "base64"), "the proposed change");
+        return this.#serve((log) => log.append({ records, basis }));
+      }),
+    ];
+    definition.changes.attachEngine((needsMajority) => this.#findEngine(needsMajority));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const cancel of this.#cancels) cancel();
+  }
+
+  async #serve(work: (log: ChangeLog) => Promise<boolean>): Promise<{ verdict: Verdict }> {
+    const log = this.#leader.changeLog();
+    if (log === undefined) return { verdict: "not-leader" };
+    return { verdict: (await work(log)) ? "accepted" : "outdated" };
+  }
+
+  /** Released ZooKeeper clusters make changes without a leader, so they opt in with `change_majority`. */
+  #findEngine(needsMajority: boolean): ChangeEngine | undefined {
+    const { definition, config } = this.#context;
+    const appointment = definition.get(appointmentKind, APPOINTMENT_KEY);
+    const active = activeNetwork(definition);
+    // Until the first appointment, only the masters' settings name the store.
+    const name = appointment || !active ? engineOf(appointment?.store ?? config.overlay_store) : active.engine;
+    if (name === undefined || (name === "ZooKeeper" && !needsMajority)) return undefined;
+    return {
+      name,
+      sync: (tried) => this.#sync(name, tried),
+      propose: (tried, proposal) => this.#propose(name, tried, proposal),
+    };
+  }
+
+  async #sync(engine: EngineName, tried: string): Promise<void> {
+    const { definition, rpc, member } = this.#context;
+    const outcome = await this.#askLeader(tried, async (peer) => {
+      const { verdict } = await rpc.call(peer, VERIFY, {});
+      if (verdict === "accepted" && peer !== member.id)
+        await exchange(definition, rpc, { peer, recent: [], flush: false });
+      return verdict;
+    });
+    if (outcome.verdict !== "accepted") throw noLeaderError(engine, tried, outcome.failure);
+  }
+
+  async #propose(engine: EngineName, tried: string, { records, basis }: Proposal): Promise<boolean> {
+    const entry = encodeLogEntry(records);
+    if (entry.length > MAX_ENTRY_BYTES) {
+      const said = `the change is too large for ${engine}`;
+      throw new NetError("exhausted", { tried, said, remedy: "nothing was changed; make several smaller changes" });
+    }
+    const request = { entry: entry.toBase64(), basis };
+    const { verdict, failure } = await this.#askLeader(
+      tried,
+      async (leader) => (await this.#context.rpc.call(leader, PROPOSE, request)).verdict,
+    );
+    if (verdict === "accepted") return true;
+    if (failure === undefined && verdict === "outdated") return false;
+    if (failure === undefined) throw noLeaderError(engine, tried, undefined);
+    // The failed call may have stored the change, and a later change may have replaced it.
+    throw new NetError("timeout", {
+      tried,
+      said: `${engine} has not confirmed the change (${failure})`,
+      remedy: "it may still take effect; check `dcos-net status`, and run the command again",
+    });
+  }
+
+  /** Repeats a call until a leader gives its verdict. `failure` describes the last call that had no response. */
+  async #askLeader(
+    tried: string,
+    call: (leader: string) => Promise<Verdict>,
+  ): Promise<{ readonly verdict: Verdict; readonly failure: string | undefined }> {
+    const { clock, member } = this.#context;
+    const deadline = clock.monotonic() + WAIT_MS;
+    let failure: string | undefined;
+    for (; !this.#isStopped && clock.monotonic() < deadline; await sleep(clock, POLL_MS)) {
+      const leader = this.#leader.leaderId();
+      if (leader === undefined) continue;
+      try {
+        const verdict = await this.#whileLeading(leader, deadline, call(leader));
+        if (verdict === undefined) failure = `${nodeName(member, leader)} did not respond`;
+        else if (verdict !== "not-leader") return { verdict, failure };
+      } catch (error) {
+        const { code, said, message } = asNetError(error);
+        if (code === "unsupported") {
+          const remedy = "nothing was changed; upgrade the masters, or pass --force";
+          throw new NetError(code, { tried, said: "the leader runs an older release", remedy });
+        }
+        failure = `${nodeName(member, leader)}: ${said ?? message}`;
+      }
+    }
+    return { verdict: "not-leader", failure };
+  }
+
+  /** Gives up on a call when another node takes over, because a call to a failed host would only time out. */
+  async #whileLeading(leader: string, deadline: number, call: Promise<Verdict>): Promise<Verdict | undefined> {
+    const { clock } = this.#context;
+    let isSettled = false;
+    const isOver = () => isSettled || this.#isStopped || this.#leader.leaderId() !== leader;
+    const replaced = pollUntil(clock, deadline - clock.monotonic(), isOver, POLL_MS).then(() => undefined);
+    return Promise.race([call, replaced]).finally(() => {
+      isSettled = true;
+    });
+  }
+}
+
+function noLeaderError(engine: EngineName, tried: string, failure: string | undefined): NetError {
+  return new NetError("unavailable", {
+    tried,
+    said: `this node reaches no master that leads in ${engine}${failure === undefined ? "" : ` (${failure})`}`,
+    remedy: `nothing was changed; start the masters and ${engine}, use a node that reaches them, or pass --force`,
+  });
+}
