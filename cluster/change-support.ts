@@ -43,7 +43,7 @@ export function requireLeader(source: ChangeSource, tried: string): string {
   throw noLeaderError(tried);
 }
 
-export const NO_LEADER_REMEDY = "start a master, or replace a lost one with `dcos-net node promote NODE`";
+export const NO_LEADER_REMEDY = "start or reconnect a master, or replace a lost one with `dcos-net node promote NODE`";
 
 export function noLeaderError(tried: string): NetError {
   return new NetError("unavailable", { tried, said: "no overlay leader is reachable", remedy: NO_LEADER_REMEDY });

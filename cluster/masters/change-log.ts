@@ -6,6 +6,7 @@ import type { EntryWrite, TermLog } from "../allocation/store.ts";
 import { parseStored, STORED_FORMAT, unreadableDataError } from "../allocation/stored.ts";
 import { computeBasis, type Proposal } from "../definition/changes/engine.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
+import { identityKind } from "../definition/kinds/identity.ts";
 import { type DefinitionRecord, encodeRecord, recordSchema, supersedes } from "../definition/record.ts";
 
 const MAX_DECODED_BYTES = 16 << 20;
@@ -29,7 +30,8 @@ export function decodeLogEntry(data: Uint8Array, source: string): DefinitionReco
 
 /**
  * The operators' changes in the engine, for one leadership term. Each change is one numbered entry, so it is atomic. A
- * record leaves its entry when a later one supersedes it, so the log is never larger than the cluster definition.
+ * record leaves its entry when a later one supersedes it, so the log is never larger than the cluster definition. The
+ * first call reads the log.
  */
 export class ChangeLog {
   readonly #log: TermLog;
@@ -40,25 +42,14 @@ export class ChangeLog {
   /** The entries whose stored copies still have superseded records. */
   readonly #outdated = new Set<number>();
   #last = 0;
+  #isLoaded = false;
+  /** After a failed write, the index no longer matches the engine. The term has ended too. */
+  #failure: unknown;
   #queue: Promise<unknown> = Promise.resolve();
 
-  private constructor(log: TermLog, definition: ClusterDefinition) {
+  constructor(log: TermLog, definition: ClusterDefinition) {
     this.#log = log;
     this.#definition = definition;
-  }
-
-  /** Merges the log into the definition, which may lack changes that only failed nodes had received. */
-  static async load(log: TermLog, definition: ClusterDefinition): Promise<ChangeLog> {
-    const loaded = new ChangeLog(log, definition);
-    const records: DefinitionRecord[][] = [];
-    for (const [name, data] of await log.read()) {
-      const source = `the stored change ${JSON.stringify(name.slice(0, 40))}`;
-      if (!/^[1-9]\d{0,14}$/.test(name)) throw unreadableDataError(source, "the name is not a number");
-      records.push(decodeLogEntry(data, source));
-      loaded.#index(Number(name), records.at(-1) ?? []);
-    }
-    definition.merge(records.flat());
-    return loaded;
   }
 
   /** Resolves once the engine has confirmed that this node still leads, and so has every stored change. */
@@ -66,19 +57,23 @@ export class ChangeLog {
     return this.#enqueue(() => this.#log.write([]));
   }
 
-  /** Stores and merges a change, or resolves to false if its basis is outdated. A repeated call stores nothing twice. */
+  /** Stores and merges a change, or resolves to false if its basis is outdated. A repeated call is harmless. */
   append({ records, basis }: Proposal): Promise<boolean> {
     return this.#enqueue(async () => {
       const isRepeated = records.map(encodeRecord).every(({ id, record }) => Bun.deepEquals(this.#find(id), record));
       if (isRepeated) return true;
       if (computeBasis(this.#definition, records) !== basis) return false;
       const number = this.#last + 1;
-      // A failed write ends the term, so the index can run ahead of the engine.
       this.#index(number, records);
       this.#outdated.delete(number);
       const cleanups = [...this.#outdated].map((each) => this.#compact(each));
       this.#outdated.clear();
-      await this.#log.write([{ name: String(number), data: encodeLogEntry(records) }, ...cleanups]);
+      await this.#log
+        .write([{ name: String(number), data: encodeLogEntry(records) }, ...cleanups])
+        .catch((error: unknown) => {
+          this.#failure = error;
+          throw error;
+        });
       this.#definition.merge(records);
       return true;
     });
@@ -110,10 +105,26 @@ export class ChangeLog {
     return { name: String(number), data: records.length === 0 ? undefined : encodeLogEntry(records) };
   }
 
-  /** After one failure, every later call fails too, because the index may no longer match the engine. */
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#queue.then(work);
-    this.#queue = result;
+    const result = this.#queue.then(async () => {
+      if (this.#failure !== undefined) throw this.#failure;
+      if (!this.#isLoaded) await this.#load();
+      return work();
+    });
+    this.#queue = result.catch(() => undefined);
     return result;
+  }
+
+  /** Merges the log into the definition, which may lack changes that only failed nodes had received. */
+  async #load(): Promise<void> {
+    const entries = [...(await this.#log.read())].map(([name, data]) => {
+      const source = `the stored change ${JSON.stringify(name.slice(0, 40))}`;
+      if (!/^[1-9]\d{0,14}$/.test(name)) throw unreadableDataError(source, "the name is not a number");
+      return { number: Number(name), records: decodeLogEntry(data, source) };
+    });
+    // Write access to the engine must not suffice to admit a node.
+    this.#definition.merge(entries.flatMap(({ records }) => records).filter(({ kind }) => kind !== identityKind.name));
+    for (const { number, records } of entries) this.#index(number, records);
+    this.#isLoaded = true;
   }
 }

@@ -76,9 +76,9 @@ export class ChangeOrder {
   #findEngine(needsMajority: boolean): ChangeEngine | undefined {
     const { definition, config } = this.#context;
     const appointment = definition.get(appointmentKind, APPOINTMENT_KEY);
-    const active = activeNetwork(definition);
     // Until the first appointment, only the masters' settings name the store.
-    const name = appointment || !active ? engineOf(appointment?.store ?? config.overlay_store) : active.engine;
+    const configured = config.role === "master" ? engineOf(config.overlay_store) : activeNetwork(definition)?.engine;
+    const name = appointment === undefined ? configured : engineOf(appointment.store);
     if (name === undefined || (name === "ZooKeeper" && !needsMajority)) return undefined;
     return {
       name,

@@ -45,7 +45,10 @@ export function openCheckedStore(
       const term = await openStoreAt(context, store).lead(signal, onWaiting, () => appointments.highestEpoch());
       try {
         const prepared = await prepareTerm(context, appointments, term);
-        onLog(term.log && (await ChangeLog.load(term.log, context.definition)));
+        const log = term.log && new ChangeLog(term.log, context.definition);
+        // A cluster that has not opted in may share an unprotected ZooKeeper, whose content must not change it.
+        if (context.definition.changes.isOrdered) await log?.verify();
+        onLog(log);
         return prepared;
       } catch (error) {
         await term.resign();
@@ -144,7 +147,7 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
       tried: "become the overlay leader using a file store",
       said: `a file store supports only one master, but the cluster has other masters: ${others.slice(0, MAX_NAMES_SHOWN).join(", ")}`,
       remedy: others.some((id) => member.isAlive(id))
-        ? "select one master with `dcos-net node promote NODE`, or share a ZooKeeper store with `dcos-net store move URL`"
+        ? "select one master with `dcos-net node promote NODE`, or share etcd or ZooKeeper with `dcos-net store move URL`"
         : "restart those masters; if they are lost, run `dcos-net node promote` on this node",
     });
   }

@@ -9,7 +9,7 @@ import { allocationsFromDefinition } from "./records.ts";
 const PROBE_TIMEOUT_MS = 10_000;
 
 /**
- * Checks that this master can use a store in an engine, and copies the allocations into it. Rejects if the store belongs
+ * Checks that this master can use an engine, and copies the allocations into it. Rejects if the store belongs
  * to another cluster. During the check, the cluster continues to use the store at `current`.
  */
 export async function prepareEngine(context: StoreContext, url: string, current: string): Promise<void> {

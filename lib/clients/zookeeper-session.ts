@@ -71,7 +71,7 @@ export class ZooKeeperSession {
     const identity = url.credentials === undefined ? new Id("world", "anyone") : new Id("auth", "");
     this.#acl = [new ACL(Permission.ALL, identity)];
     this.#client = createClient(url.servers.join(","), { sessionTimeout: sessionMs, spinDelay: SPIN_MS, retries: 0 });
-    this.#disconnect = guardConnection(this.#client);
+    this.#disconnect = guardConnection(this.#client, options.clock);
     if (url.credentials !== undefined) this.#client.addAuthInfo("digest", Buffer.from(url.credentials));
   }
 

@@ -71,7 +71,7 @@ function declareTests(engine: EngineName) {
 
     it("survive if they have reached only the engine and a leader that fails", async () => {
       const leader = await findLeader(lab);
-      const gossip = "th sport 62501|th dport 62501".split("|");
+      const gossip = ["th sport 62501", "th dport 62501"];
       await dropOnUnderlay(
         lab,
         ...["iifname", "oifname"].flatMap((way) => gossip.map((port) => `${way} n${leader} ${port}`)),
@@ -138,8 +138,11 @@ function declareTests(engine: EngineName) {
       for (const host of HOSTS) {
         await retry(async () => {
           const bindings = await lab.api<{ frameworks: string[] }[]>(host, "/v1/bindings");
-          const { policies } = await lab.api<{ policies: { name: string }[] }>(host, "/v1/policies");
-          const words = [...bindings.flatMap(({ frameworks }) => frameworks), ...policies.map(({ name }) => name)];
+          const { policies } = await lab.api<{ policies: { document: { name: string } }[] }>(host, "/v1/policies");
+          const words = [
+            ...bindings.flatMap(({ frameworks }) => frameworks),
+            ...policies.map(({ document }) => document.name),
+          ];
           expect(findViolations(history.operations, new Set(words))).to.deep.equal([]);
           expect(await lab.api(host, "/v1/conflicts")).to.deep.equal([]);
         });

@@ -1,5 +1,6 @@
+import { dirname } from "node:path";
 import { expect } from "chai";
-import { zooKeeperProblem } from "../support/cluster/zookeeper-server.ts";
+import { engineProblem } from "../support/cluster/ensemble.ts";
 import { casesByLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { describeDocker } from "../support/machine/docker-engines.ts";
@@ -28,7 +29,7 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
   let probes = 0;
 
   before(async function () {
-    const reason = cniUnavailableReason() ?? zooKeeperProblem();
+    const reason = cniUnavailableReason() ?? engineProblem("etcd") ?? engineProblem("ZooKeeper");
     if (reason !== undefined) skipBecause(this, reason);
     hosts = await bareHosts();
     await Promise.all([hosts.a, hosts.b].map(prepareHost));
@@ -78,7 +79,7 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
 
   /** Replaces `scp -p`, because the hosts have no SSH server. */
   async function copyToNodeB(host: BareHost, file: string, directory: string): Promise<void> {
-    await Bun.$`cp -p ${host.machine.path(file)} ${hosts.b.machine.path(directory)}`;
+    await Bun.$`cp -rp ${host.machine.path(file)} ${hosts.b.machine.path(directory)}`;
   }
 
   async function runStep(host: BareHost, walk: Walk, step: Step): Promise<void> {
@@ -89,6 +90,8 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     const attempt = () => runCommand(host, walk, step, options);
     const isRetried = options.isRetried || QUERIES.some((query) => query.test(step.command));
     await (isRetried ? retry(attempt) : attempt());
+    if (options.copiesToNodeB !== undefined)
+      await copyToNodeB(host, options.copiesToNodeB, dirname(options.copiesToNodeB));
     if (options.verify !== undefined) await retry(() => host.must(`${STRICT}; ${options.verify}`));
     if (walk.staysConnected && step.command.includes("systemctl")) await expectGossipFrom(host);
   }

@@ -31,6 +31,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/tasks/mesos-sources.ts": ["node:dns/promises"],
   "cluster/definition/policy-documents.ts": ["node:zlib"],
+  "cluster/masters/change-log.ts": ["node:zlib"],
   "cluster/rpc/protocol.ts": ["node:crypto"],
   "cluster/rpc/tls-channel.ts": ["node:stream", "node:tls"],
   "cluster/trust/secret.ts": ["node:fs"],

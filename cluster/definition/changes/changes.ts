@@ -14,7 +14,7 @@ export interface ChangeTarget extends ReplicatedRecords {
   subscribe(kind: { readonly name: string }, notify: (keys: readonly string[]) => void): Cancel;
 }
 
-/** Keeps the history by which each confirmed change is in effect, replaced by a change that knew of it, or a conflict. */
+/** Keeps the history that shows whether a confirmed change is in effect, knowingly replaced, or a conflict. */
 export class OperatorChanges {
   readonly #definition: ChangeTarget;
   readonly #clock: Pick<Clock, "now">;
@@ -33,6 +33,10 @@ export class OperatorChanges {
   /** `find` returns the engine that must order a change that starts now, if any. */
   attachEngine(find: (needsMajority: boolean) => ChangeEngine | undefined): void {
     this.#findEngine = find;
+  }
+
+  get isOrdered(): boolean {
+    return this.#findEngine(this.#needsMajority()) !== undefined;
   }
 
   open(request: ChangeRequest): OperatorChange {

@@ -166,8 +166,8 @@ export class Ensemble {
         : ["bash", "-c", `exec 3<>/dev/tcp/${address}/${port} && echo srvr >&3 && cat <&3`];
     const text = await Bun.$`timeout 5 ${enter(member, command)}`.quiet().nothrow().text();
     const readField = (name: string) => new RegExp(`^"?${name}"? ?: (\\w+)`, "m").exec(text)?.[1];
-    if (this.engine === "ZooKeeper")
-      return readField("Mode") && (readField("Mode") === "follower" ? "follower" : "leader");
+    const mode = readField("Mode");
+    if (mode !== undefined) return mode === "follower" ? mode : "leader";
     if ((readField("Leader") ?? "0") === "0") return undefined;
     return readField("Leader") === readField("MemberID") ? "leader" : "follower";
   }

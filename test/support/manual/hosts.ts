@@ -11,6 +11,11 @@ const PODMAN_NETWORK = '[network]\nnetwork_backend = "cni"\ncni_plugin_dirs = ["
 
 /** These hosts have no init system, so this script starts and signals the real agent as the packaged unit does. */
 const SYSTEMCTL = `#!/bin/bash -e
+if [ "\${!#}" = etcd ]; then
+  mkdir -p /var/lib/etcd && chown etcd /var/lib/etcd
+  setsid setpriv --reuid etcd env $(cat /etc/default/etcd) etcd &>/dev/null </dev/null &
+  exit
+fi
 [ "\${!#}" = dcos-net-agent ]
 running() { agent=$(cat /run/dcos-net/agent.pid 2>/dev/null) && [ -e "/proc/$agent" ]; }
 stop() {

@@ -14,6 +14,8 @@ export interface StepOptions {
   readonly isRetried?: boolean;
   /** Checks the step's effect. It is retried until it succeeds. */
   readonly verify?: string;
+  /** A directory that the text tells the reader to copy after the step. */
+  readonly copiesToNodeB?: string;
 }
 
 /** Describes how to run one page of the manual on the two test hosts. */
@@ -348,20 +350,30 @@ const OPERATIONS: readonly Walk[] = [
     page: "docs/operations/nodes.md",
     on: ["a"],
     from: "## Replace the master",
-    until: "## Fail over automatically",
     steps: {
       "dcos-net node promote node-b": { verify: checkNodes('map(select(.leader).hostname) == ["node-b"]') },
       "dcos-net node promote node-a": { verify: MASTER_IS_A },
     },
   },
   {
-    page: "docs/operations/nodes.md",
+    page: "docs/operations/failover.md",
     on: ["a"],
-    from: "## Fail over automatically",
-    replace: { "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181": "192.168.7.11:2181" },
+    // Each ensemble has one member, on the first host.
+    replace: {
+      ",10.0.0.2:2181,10.0.0.3:2181": "",
+      ",10.0.0.2=https://10.0.0.2:2380,10.0.0.3=https://10.0.0.3:2380": "",
+      ",10.0.0.2,10.0.0.3": "",
+      "10.0.0.1": "192.168.7.11",
+    },
     steps: {
+      "mkdir -p /etc/etcd": { copiesToNodeB: "/etc/etcd" },
+      "dcos-net store move \\": { isRetried: true, verify: `${CLUSTER_INTACT}; dcos-net status` },
+      "dcos-net config set": { verify: "dcos-net config set change_majority required 2>&1 | grep 'in ZooKeeper'" },
       "dcos-net store move zk": { before: START_ZOOKEEPER, verify: `${CLUSTER_INTACT}; dcos-net status` },
-      "dcos-net store show": { verify: `${CLUSTER_INTACT}; ${checkNodes('all(.role == "master")')}` },
+      "dcos-net store show": {
+        prints: /etcd:.*\n.*node-a, node-b/,
+        verify: `${CLUSTER_INTACT}; ${checkNodes('all(.role == "master")')}`,
+      },
       "dcos-net node demote": { verify: MASTER_IS_A },
       "dcos-net store move file": { verify: `${MASTER_IS_A}; ! dcos-net store show | grep zk://` },
     },

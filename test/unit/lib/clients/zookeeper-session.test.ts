@@ -39,6 +39,17 @@ describe("ZooKeeper session with a faulty server", () => {
     expect(await outcome).to.equal("unavailable");
   });
 
+  it("reconnects before the session expires if the server falls silent", async () => {
+    const again = Promise.withResolvers<void>();
+    const session = await open((socket, number) => {
+      socket.write(ADMITTED);
+      if (number === 2) again.resolve();
+    });
+    await clock.advance(40_000);
+    await again.promise;
+    await close(session);
+  });
+
   it("discards a partial response when the connection closes", async () => {
     let requests = 0;
     const session = await open((socket, number) => {
