@@ -34,6 +34,8 @@ export class Campaign {
   readonly #finished: Promise<void>;
   #leader: OverlayLeader | undefined;
   #problem: string | undefined;
+  /** The failures since this process last led, or waited for its turn in a healthy store. */
+  #failures = 0;
 
   constructor(options: CampaignOptions) {
     this.#options = options;
@@ -82,17 +84,17 @@ export class Campaign {
   async #run(): Promise<void> {
     const { clock, random } = this.#options;
     const { signal } = this.#abort;
-    for (let failures = 0; !signal.aborted; ) {
+    while (!signal.aborted) {
       try {
         await this.#runTerm(signal);
-        failures = 0;
+        this.#failures = 0;
         this.#problem = undefined;
       } catch (error) {
-        failures += 1;
+        this.#failures += 1;
         if (!signal.aborted) this.#handleFailure(error);
       }
       this.#options.onChange?.();
-      if (!signal.aborted) await sleep(clock, backoffMs(BACKOFF_MS, failures, random), signal);
+      if (!signal.aborted) await sleep(clock, backoffMs(BACKOFF_MS, this.#failures, random), signal);
     }
   }
 
@@ -100,6 +102,7 @@ export class Campaign {
   async #runTerm(signal: AbortSignal): Promise<void> {
     const { store, log, nodes } = this.#options;
     const term = await store.lead(signal, () => {
+      this.#failures = 0;
       if (this.#problem === undefined) return;
       this.#problem = undefined;
       this.#options.onChange?.();

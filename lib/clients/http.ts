@@ -13,6 +13,8 @@ export interface FetchOptions extends Omit<BunFetchRequestInit, "proxy" | "redir
   readonly proxy: "never" | "environment" | "fallback";
 }
 
+const MAX_TLS_FILE_BYTES = 4 << 20;
+
 /** All clients share the routes, which depend only on the host and its environment. */
 const fallback = new ProxyFallback(systemClock);
 
@@ -139,7 +141,7 @@ async function* emptyBody(): AsyncGenerator<Uint8Array> {}
 export async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }: TlsOptions, remedy: string) {
   const read = async (path: string | undefined): Promise<string | undefined> => {
     try {
-      return path === undefined ? undefined : await Bun.file(path).text();
+      return path === undefined ? undefined : await Bun.file(path).slice(0, MAX_TLS_FILE_BYTES).text();
     } catch (cause) {
       throw new NetError("io", { tried: `read ${path} for TLS`, said: messageOf(cause), remedy, cause });
     }

@@ -25,13 +25,14 @@ class WatchedStore extends MemoryStore {
 
   /** Another process leads. */
   taken = false;
+  readonly waiting = Promise.withResolvers<never>();
 
   override async lead(_signal?: AbortSignal, onWaiting = () => {}): Promise<MemoryTerm> {
     this.tries += 1;
     if (this.away) throw failure("unavailable", "nobody answers");
     if (this.taken) {
       onWaiting();
-      return new Promise(() => {});
+      return this.waiting.promise;
     }
     const term = await super.lead();
     this.terms.push(term);
@@ -130,6 +131,21 @@ describe("a campaign", () => {
     await settle(clock, 20_000);
     expect(campaign.problem()).to.equal(undefined);
     expect(campaign.leader()).to.equal(undefined);
+  });
+
+  it("rejoins the election quickly after a new outage, however long the previous one was", async () => {
+    const store = new WatchedStore();
+    store.away = true;
+    const { campaign, clock } = await stage({ store });
+    for (let second = 0; second < 100; second++) await clock.advance(1000);
+    Object.assign(store, { away: false, taken: true });
+    await settle(clock, 20_000);
+    store.taken = false;
+    store.waiting.reject(failure("unavailable", "the session has expired"));
+    await settle(clock, 0);
+    await settle(clock, 500);
+    expect(campaign.leader()?.epoch).to.equal(1);
+    await campaign.stop();
   });
 
   it("resigns and leaves the election when stopped", async () => {
