@@ -21,7 +21,7 @@ import { SERVICE_MAP_STATE } from "../../../diagnosis/traffic/api/service-map.ts
 import { DNS_STATE } from "../../../dns/agent/state.ts";
 import type { DnsState } from "../../../dns/report.ts";
 import { DRAIN_STATE } from "../../../drain/api/progress.ts";
-import type { Fact } from "../../../facts/fact.ts";
+import { type Fact, factName } from "../../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import { FactView } from "../../../facts/view.ts";
@@ -81,6 +81,7 @@ export interface SampleState {
   forget: (ids: readonly string[]) => Promise<void>;
   /** Adds facts to the node's view. */
   readonly learn: (...facts: readonly Fact[]) => void;
+  readonly withdraw: (fact: Fact) => void;
   readonly state: ApiState;
 }
 
@@ -114,6 +115,7 @@ export function sampleState(): SampleState {
     tunnels: new Map(),
     forget: async () => {},
     learn,
+    withdraw: (fact) => view.apply([{ type: "remove", owner: fact.owner, name: factName(fact) }]),
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,

@@ -17,7 +17,7 @@ describe("a word that names both a task and other services", () => {
   });
 
   it("selects the task in drain task, with a warning", async () => {
-    const expected = { status: 0, output: "task F-0000/db is drained", notes: WARNING };
+    const expected = { status: 0, output: "task F-0000/db is drained", notes: `${WARNING}\nstored on 1 of 1 node` };
     expect(await run("drain", "task", "db")).to.deep.equal(expected);
   });
 });

@@ -8,9 +8,11 @@ describe("the overlay_store setting", () => {
     expect(() => validateStore("zk://me:secret/more@zk1/net")).to.throw(/^(?!.*secret).*must not contain a slash/);
   });
 
-  for (const text of ["", "zookeeper", "etcd://10.0.0.1/x", "zk://", "zk://10.0.0.1:2181"]) {
+  for (const text of ["", "zookeeper", "https://10.0.0.1/x", "etcd://10.0.0.1", "zk://", "zk://10.0.0.1:2181"]) {
     it(`rejects ${JSON.stringify(text)}`, () => {
-      expect(() => validateStore(text)).to.throw("zk://10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/dcos-net");
+      expect(() => validateStore(text)).to.throw(
+        text.startsWith("zk:") ? "such as zk://10.0.0.1:2181," : "such as etcd://10.0.0.1:2379,",
+      );
     });
   }
 });

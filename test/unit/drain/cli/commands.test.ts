@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../inventory/task.ts";
 import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { drainFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
   const { sample, run } = useSampleWorkloads();
@@ -16,7 +16,10 @@ describe("dcos-net drain task", () => {
     });
 
   it("cancels the drain of a task that has ended, and shows a drain in `ps`", async () => {
-    sample().learn(drainFact("m1", "task", `docker.n2.docker/${"ab".repeat(32)}`));
+    const ending = taskFact("n2", { ...API_TASK, id: "ab".repeat(32) });
+    sample().learn(ending);
+    expect((await run("drain", "task", ending.key)).status).to.equal(0);
+    sample().withdraw(ending);
     expect((await run("drain", "task", "docker.n2.docker/abababababab", "--off")).status).to.equal(0);
     expect(listDrained()).to.deep.equal([]);
     await run("drain", "task", "api.shop");
