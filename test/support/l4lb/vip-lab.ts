@@ -49,7 +49,7 @@ export async function startBackend(
   host: number,
   cgroup?: string,
 ): Promise<VipContainer> {
-  await lab.labs.ok("lab", "run", "--node", String(host), "--name", name, "--", "sleep", "1h");
+  await lab.labs.ok("lab", "run", "--node", String(host), "--name", name, "--", "sleep", "infinity");
   withdrawTask(lab, { name, node: host });
   const kernel = lab.openKernel(await lab.netnsOf(name));
   const address = await lab.addressOf(name);
