@@ -37,13 +37,19 @@ export function requireLeader(source: ChangeSource, tried: string): string {
   requireSupport({ nodes: new Map(nodes.filter(([, { fact }]) => fact.body.role === "master")) }, tried);
   if (source.master()?.leading !== undefined) return source.self.id;
   const [leader] = nodes
-    .map(([id, { fact, liveness }]) => ({ id, liveness, epoch: fact.body.speaks.overlayEpoch ?? 0 }))
+    .map(([id, { fact, liveness }]) => ({
+      id,
+      liveness,
+      standby: fact.body.standby,
+      epoch: fact.body.speaks.overlayEpoch ?? 0,
+    }))
     .sort((a, b) => b.epoch - a.epoch);
-  if (leader?.liveness === "alive" && leader.epoch > 0 && leader.id !== source.self.id) return leader.id;
+  if (leader?.liveness === "alive" && leader.epoch > 0 && !leader.standby && leader.id !== source.self.id)
+    return leader.id;
   throw noLeaderError(tried);
 }
 
-export const NO_LEADER_REMEDY = "start or reconnect a master, or replace a lost one with `dcos-net node promote NODE`";
+export const NO_LEADER_REMEDY = "start or reconnect a master; `dcos-net status` shows how to replace a lost one";
 
 export function noLeaderError(tried: string): NetError {
   return new NetError("unavailable", { tried, said: "no overlay leader is reachable", remedy: NO_LEADER_REMEDY });

@@ -97,7 +97,7 @@ export const CLUSTER_SETTINGS = {
   }),
   ...since("0.5.0", {
     change_majority: choice(["warn", "required"], "warn", {
-      doc: "Whether this node refuses an operator's change unless a majority of the nodes, or ZooKeeper, stores it.",
+      doc: "Whether this node refuses an operator's change unless a majority of the nodes, or ZooKeeper, stores it. A cluster with etcd always needs etcd.",
       reload: "live",
       scope: "cluster-default",
     }),

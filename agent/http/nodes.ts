@@ -140,7 +140,7 @@ function findHighestEpochNode({ nodes }: Snapshot): NodeFact | undefined {
   for (const { fact } of nodes.values()) {
     if ((fact.body.speaks.overlayEpoch ?? 0) > (best?.body.speaks.overlayEpoch ?? 0)) best = fact;
   }
-  return best;
+  return best?.body.standby ? undefined : best;
 }
 
 /** Returns the fields from the node's fact. Without a fact, uses the address `known`, which may include a port. */

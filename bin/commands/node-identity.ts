@@ -57,7 +57,7 @@ async function remove(app: App, selector: string, options: RemoveOptions): Promi
       ? `The earlier removal of ${node} is complete.`
       : `Removed ${node}${isDcosNodeId(node) ? "" : ", released its subnets"} and revoked all join tokens.`,
     ...(isDcosNodeId(node) ? ["Mesos manages the host's subnets. A new host can reuse its address."] : []),
-    `The cluster secret is ${report.newest}. Update your backup of the secret file.`,
+    `The cluster secret's fingerprint is ${report.newest}. Update your backup of the secret file.`,
     ...describeKeyReplacement(certificates),
     ...describeAbsentNodes(report),
     ...describeMissingMaster(nodes, node),

@@ -63,11 +63,15 @@ async function requestStore(app: App, options: ApiOptions, body?: object): Promi
   show(app.out, options.json === true, status, () => [heading, ...formatStoreStatus(status, nodes)]);
 }
 
-export function formatStoreStatus({ store, masters, leader }: StoreStatus, nodes: readonly NodeEntry[]): string[] {
+export function formatStoreStatus(
+  { store, masters, leader, problem }: StoreStatus,
+  nodes: readonly NodeEntry[],
+): string[] {
   const displayName = (id: string): string => nodes.find((node) => node.id === id)?.hostname || id;
   return fields({
     store,
     masters: masters.map(displayName).sort().join(", ") || "none reachable",
     leader: leader === undefined ? "none" : displayName(leader),
+    ...(problem && { problem }),
   });
 }

@@ -4,11 +4,11 @@ import { adopt } from "./adopt.ts";
 import { buildAssignment } from "./assignment.ts";
 import { forget } from "./forget.ts";
 import type { OverlayNetwork } from "./network.ts";
-import { type ContainerCount, reconfigure } from "./reconfigure.ts";
+import { type ContainerCount, dropDiscardedSubnets, reconfigure } from "./reconfigure.ts";
 import { type LiveNodes, type RegisterRules, register } from "./register.ts";
 import { buildRegistry, type Change, createDraft, type Draft, type NodeRecord, type Registry } from "./registry.ts";
 import type { Term } from "./store.ts";
-import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest } from "./types.ts";
+import { type Assignment, isNodeId, type LeaderNetwork, type NodeRequest, type Refusal } from "./types.ts";
 
 /** An update for the cluster, published after its allocations are stored. */
 export interface Publication {
@@ -31,6 +31,8 @@ export interface LeaderOptions extends RegisterRules {
    * allocation instead of assigning new addresses to the node.
    */
   readonly existing?: { get(id: string): NodeRecord | undefined; values(): Iterable<NodeRecord> };
+  /** Returns the names of the overlays that both sides of a partition have changed. */
+  readonly contested?: () => ReadonlySet<string>;
   /** Must not throw. */
   readonly publish: (publication: Publication) => void;
   readonly log: Log;
@@ -165,7 +167,7 @@ export class OverlayLeader {
   async reconfigure(network: OverlayNetwork): Promise<void> {
     try {
       await this.#enqueue((draft) => {
-        reconfigure(draft, network, this.#options.containers);
+        reconfigure(draft, network, this.#options.containers, this.#options.contested?.());
         this.#adoptAll(draft);
         this.#registerLiveNodes(draft);
       });
@@ -275,13 +277,17 @@ export class OverlayLeader {
    */
   #register(draft: Draft, node: NodeRequest): void {
     const existing = this.#options.existing?.get(node.id);
-    const refusal = existing && adopt(draft, existing);
+    const refusal = existing && this.#adopt(draft, existing);
     if (refusal === undefined) register(draft, node, this.#options.live, this.#options);
     else draft.refusals.set(node.id, [refusal]);
   }
 
   #adoptAll(draft: Draft, exceptId?: string): void {
-    for (const record of this.#options.existing?.values() ?? []) if (record.id !== exceptId) adopt(draft, record);
+    for (const record of this.#options.existing?.values() ?? []) if (record.id !== exceptId) this.#adopt(draft, record);
+  }
+
+  #adopt(draft: Draft, record: NodeRecord): Refusal | undefined {
+    return adopt(draft, dropDiscardedSubnets(draft.pools, record, this.#options.contested?.() ?? new Set()));
   }
 
   #end(reason: NetError): void {

@@ -37,12 +37,12 @@ export interface UncheckedStoreOptions extends Pick<Services, "files" | "clock">
 }
 
 /** Throws a NetError `invalid` unless `store` is `file` or an engine's URL. */
-export function validateStore(store: string): void {
+export function validateStore(store: string, tried = "use overlay_store"): void {
   if (engineOf(store) !== undefined) parseEngineUrl(store);
   else if (store !== "file") {
     const remedy = "use file, or a URL such as etcd://10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379/dcos-net";
     throw new NetError("invalid", {
-      tried: "use overlay_store",
+      tried,
       said: "expected file, an etcd:// URL or a zk:// URL",
       remedy,
     });

@@ -1,8 +1,12 @@
+import type { EngineName } from "./open-store.ts";
 import type { NodeRecord } from "./registry.ts";
 
 /** The state of the masters, as seen from any node. */
 export interface MastersReport {
   readonly hasMaster: boolean;
+  readonly engine?: EngineName;
+  /** Set if masters are reachable, but the engine has elected none of them. */
+  readonly areAllWaiting?: boolean;
   /** Names of the replaced masters that run an older release. */
   readonly replacedMasters: readonly string[];
   /** Nodes whose addresses are routed to the node named `holder`. */
@@ -30,6 +34,8 @@ export interface StoreStatus {
   readonly masters: readonly string[];
   /** Omitted while the cluster has no leader. */
   readonly leader?: string | undefined;
+  /** Why the master that responded cannot lead or apply the configuration. */
+  readonly problem?: string | undefined;
 }
 
 /** Operator commands. Each command works on any node, takes node IDs, and rejects with a NetError. */

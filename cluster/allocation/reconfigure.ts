@@ -55,11 +55,20 @@ export function findObstacles(registry: Registry, next: OverlayNetwork, containe
  * nodes get subnets in new overlays when they reregister. The node records are stored before the configuration, so the
  * store stays consistent if the commit is interrupted.
  */
-export function reconfigure(draft: Draft, next: OverlayNetwork, containers: ContainerCount): void {
-  requireNoObstacles(draft, next, containers);
-  for (const record of draft.records.values()) {
+export function reconfigure(
+  draft: Draft,
+  next: OverlayNetwork,
+  containers: ContainerCount,
+  contested: ReadonlySet<string> = new Set(),
+): void {
+  const nextPools = createEmptyPools(next);
+  const records = new Map(
+    [...draft.records].map(([id, record]) => [id, dropDiscardedSubnets(nextPools, record, contested)]),
+  );
+  requireNoObstacles({ ...draft, records }, next, containers);
+  for (const record of records.values()) {
     const retained = dropObsoleteAllocations(record, next);
-    if (retained !== record) putRecord(draft, retained);
+    if (retained !== draft.records.get(record.id)) putRecord(draft, retained);
   }
   const { pools } = buildRegistry(next, draft.records.values());
   draft.pools.clear();
@@ -173,6 +182,26 @@ export function dropObsoleteAllocations(record: NodeRecord, next: OverlayNetwork
   }
   if (!dropped) return record;
   return { ...record, subnets, vtep: dropsIp6 ? { ...record.vtep, ip6: undefined } : record.vtep };
+}
+
+/**
+ * Drops the subnets that a node has from a discarded definition of one of the `contested` overlays. They lie outside
+ * the overlay's pool, and would otherwise block the node's other addresses and every change of the configuration.
+ */
+export function dropDiscardedSubnets(
+  pools: ReadonlyMap<string, Pool>,
+  record: NodeRecord,
+  contested: ReadonlySet<string>,
+): NodeRecord {
+  if (contested.size === 0) return record;
+  const isOutside = (name: string, block: Prefix | undefined): boolean => {
+    const pool = block && pools.get(poolKey(block.ip.family, name));
+    return block !== undefined && pool !== undefined && blockProblem(pool, block) !== undefined;
+  };
+  const kept = [...record.subnets].filter(
+    ([name, { v4, v6 }]) => !contested.has(name) || !(isOutside(name, v4) || isOutside(name, v6)),
+  );
+  return kept.length === record.subnets.size ? record : { ...record, subnets: new Map(kept) };
 }
 
 function rangeAfter(next: OverlayNetwork, name: string, family: Family): OverlayRange | undefined {

@@ -185,6 +185,8 @@ function allocateBlocks(
   if (families.length === 0) return blocks;
   const from = rules.lane?.() ?? (rules.isDcosOverlay === undefined ? "bottom" : "top");
   const released = rules.released?.();
+  // A new overlay can have the range of a removed one.
+  const orphaned = [...(released ?? [])].flatMap(([key, blocks]) => (draft.pools.has(key) ? [] : [...blocks.values()]));
   const updatedPools = new Map<string, Pool>();
   for (const family of families) {
     const key = poolKey(family, overlay);
@@ -192,7 +194,7 @@ function allocateBlocks(
     const blocksOfPool = released?.get(key);
     const order: BlockOrder = {
       from,
-      released: blocksOfPool && [...blocksOfPool.values()],
+      released: [...orphaned, ...(blocksOfPool?.values() ?? [])],
       previous: blocksOfPool?.get(id),
     };
     const allocation = pool === undefined ? undefined : allocateBlock(pool, order);

@@ -1,13 +1,22 @@
 import { type EnsembleUrl, parseEnsembleUrl } from "../../lib/clients/ensemble-url.ts";
+import { NetError } from "../../lib/error.ts";
+
+const TRIED = "use the ZooKeeper URL";
 
 /**
  * Parses the store URL, `zk://[user:password@]host[:port],…/path`. If the URL is malformed, throws a NetError `invalid`
  * whose message omits the password.
  */
 export function parseZooKeeperUrl(text: string): EnsembleUrl {
+  if (/\?(?:ca|cert|key)=[^@]*$/.test(text))
+    throw new NetError("invalid", {
+      tried: TRIED,
+      said: "the ZooKeeper client has no TLS",
+      remedy: "use etcd instead",
+    });
   return parseEnsembleUrl(text, {
     scheme: "zk",
-    tried: "use the ZooKeeper URL",
+    tried: TRIED,
     remedy:
       "use a URL such as zk://10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181/dcos-net, with letters, digits, '_', '.' and '-' " +
       "in the path",

@@ -5,7 +5,7 @@ import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
 import { readStoredEpoch } from "../allocation/file-store.ts";
-import { engineOf, restoreMarkerPath, storePath } from "../allocation/open-store.ts";
+import { type EngineName, engineOf, restoreMarkerPath, storePath } from "../allocation/open-store.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import {
   APPOINTMENT_KEY,
@@ -97,7 +97,8 @@ export class Appointments {
   otherLeader(): string | undefined {
     const { member } = this.#context;
     const [latest] = liveMasters(member);
-    return nodeEpoch(latest) >= Math.max(1, this.highestEpoch()) && latest?.key !== member.id ? latest?.key : undefined;
+    const isLeading = nodeEpoch(latest) >= Math.max(1, this.highestEpoch()) && latest?.body.standby !== true;
+    return isLeading && latest?.key !== member.id ? latest?.key : undefined;
   }
 
   /** Makes this node a master of `store`. All other masters switch to that store, or step down if it is a file. */
@@ -198,6 +199,16 @@ export class Appointments {
     );
     await new StateFile(files, storeUrlPath(config.state_dir), URL_FORMAT).writeDurably([{ epoch, url }, ...current]);
   }
+}
+
+/** Works on every node, although only the masters' settings name the store until the first appointment. */
+export function findEngine({
+  definition,
+  config,
+}: Pick<MastersContext, "definition" | "config">): EngineName | undefined {
+  const appointment = definition.get(appointmentKind, APPOINTMENT_KEY);
+  if (appointment !== undefined) return engineOf(appointment.store);
+  return config.role === "master" ? engineOf(config.overlay_store) : activeNetwork(definition)?.engine;
 }
 
 export function findRole(definition: DefinitionReader, node: string, configured: Role): Role {

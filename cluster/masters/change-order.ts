@@ -2,17 +2,20 @@ import * as v from "valibot";
 import type { Cancel } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { pollUntil, sleep } from "../../lib/scheduling/poll.ts";
-import { type EngineName, engineOf } from "../allocation/open-store.ts";
-import type { ChangeEngine, Proposal } from "../definition/changes/engine.ts";
+import { withTimeLimit } from "../../lib/scheduling/time-limit.ts";
+import type { EngineName } from "../allocation/open-store.ts";
+import type { ChangeEngine, EngineRequest, Proposal } from "../definition/changes/engine.ts";
 import { exchange } from "../definition/exchange.ts";
-import { APPOINTMENT_KEY, appointmentKind } from "../definition/kinds/leadership.ts";
 import { defineMethod } from "../rpc/rpc.ts";
+import { findEngine } from "./appointments.ts";
 import { type ChangeLog, decodeLogEntry, encodeLogEntry } from "./change-log.ts";
-import { type MastersContext, nodeName } from "./context.ts";
-import { activeNetwork } from "./records.ts";
+import { liveMasters, type MastersContext, nodeName } from "./context.ts";
+import { STATUS } from "./methods.ts";
 
 /** Longer than a failover, and short enough that both steps of a change end before its HTTP request does. */
 const WAIT_MS = 12_000;
+const FORCED_WAIT_MS = 3000;
+const STATUS_MS = 2000;
 const POLL_MS = 100;
 /** An entry must fit into one ZooKeeper request. */
 const MAX_ENTRY_BYTES = 900_000;
@@ -74,44 +77,41 @@ export class ChangeOrder {
 
   /** Released ZooKeeper clusters make changes without a leader, so they opt in with `change_majority`. */
   #findEngine(needsMajority: boolean): ChangeEngine | undefined {
-    const { definition, config } = this.#context;
-    const appointment = definition.get(appointmentKind, APPOINTMENT_KEY);
-    // Until the first appointment, only the masters' settings name the store.
-    const configured = config.role === "master" ? engineOf(config.overlay_store) : activeNetwork(definition)?.engine;
-    const name = appointment === undefined ? configured : engineOf(appointment.store);
+    const name = findEngine(this.#context);
     if (name === undefined || (name === "ZooKeeper" && !needsMajority)) return undefined;
     return {
       name,
-      sync: (tried) => this.#sync(name, tried),
-      propose: (tried, proposal) => this.#propose(name, tried, proposal),
+      sync: (request) => this.#sync(name, request),
+      propose: (request, proposal) => this.#propose(name, request, proposal),
     };
   }
 
-  async #sync(engine: EngineName, tried: string): Promise<void> {
+  async #sync(engine: EngineName, request: EngineRequest): Promise<void> {
     const { definition, rpc, member } = this.#context;
-    const outcome = await this.#askLeader(tried, async (peer) => {
+    const outcome = await this.#askLeader(request, async (peer) => {
       const { verdict } = await rpc.call(peer, VERIFY, {});
       if (verdict === "accepted" && peer !== member.id)
         await exchange(definition, rpc, { peer, recent: [], flush: false });
       return verdict;
     });
-    if (outcome.verdict !== "accepted") throw noLeaderError(engine, tried, outcome.failure);
+    if (outcome.verdict !== "accepted") throw await this.#explainNoLeader(engine, request, outcome.failure);
   }
 
-  async #propose(engine: EngineName, tried: string, { records, basis }: Proposal): Promise<boolean> {
+  async #propose(engine: EngineName, request: EngineRequest, { records, basis }: Proposal): Promise<boolean> {
+    const { tried } = request;
     const entry = encodeLogEntry(records);
     if (entry.length > MAX_ENTRY_BYTES) {
       const said = `the change is too large for ${engine}`;
       throw new NetError("exhausted", { tried, said, remedy: "nothing was changed; make several smaller changes" });
     }
-    const request = { entry: entry.toBase64(), basis };
+    const proposal = { entry: entry.toBase64(), basis };
     const { verdict, failure } = await this.#askLeader(
-      tried,
-      async (leader) => (await this.#context.rpc.call(leader, PROPOSE, request)).verdict,
+      request,
+      async (leader) => (await this.#context.rpc.call(leader, PROPOSE, proposal)).verdict,
     );
     if (verdict === "accepted") return true;
     if (failure === undefined && verdict === "outdated") return false;
-    if (failure === undefined) throw noLeaderError(engine, tried, undefined);
+    if (failure === undefined) throw await this.#explainNoLeader(engine, request);
     // The failed call may have stored the change, and a later change may have replaced it.
     throw new NetError("timeout", {
       tried,
@@ -122,11 +122,11 @@ export class ChangeOrder {
 
   /** Repeats a call until a leader gives its verdict. `failure` describes the last call that had no response. */
   async #askLeader(
-    tried: string,
+    { tried, force }: EngineRequest,
     call: (leader: string) => Promise<Verdict>,
   ): Promise<{ readonly verdict: Verdict; readonly failure: string | undefined }> {
     const { clock, member } = this.#context;
-    const deadline = clock.monotonic() + WAIT_MS;
+    const deadline = clock.monotonic() + (force ? FORCED_WAIT_MS : WAIT_MS);
     let failure: string | undefined;
     for (; !this.#isStopped && clock.monotonic() < deadline; await sleep(clock, POLL_MS)) {
       const leader = this.#leader.leaderId();
@@ -157,12 +157,18 @@ export class ChangeOrder {
       isSettled = true;
     });
   }
-}
 
-function noLeaderError(engine: EngineName, tried: string, failure: string | undefined): NetError {
-  return new NetError("unavailable", {
-    tried,
-    said: `this node reaches no master that leads in ${engine}${failure === undefined ? "" : ` (${failure})`}`,
-    remedy: `nothing was changed; start the masters and ${engine}, use a node that reaches them, or pass --force`,
-  });
+  /** A waiting master knows why it does not lead. */
+  async #explainNoLeader(engine: EngineName, { tried, force }: EngineRequest, failure?: string): Promise<NetError> {
+    const { member, rpc, clock } = this.#context;
+    const master = force ? undefined : liveMasters(member).find(({ body }) => body.standby);
+    const status = master && rpc.call(master.key, STATUS, {}).catch(() => undefined);
+    const problem = status && (await withTimeLimit(STATUS_MS, status, clock, async () => undefined))?.problem;
+    const detail = problem === undefined ? failure : `${master?.body.name}: ${problem}`;
+    return new NetError("unavailable", {
+      tried,
+      said: `this node reaches no master that leads in ${engine}${detail === undefined ? "" : ` (${detail})`}`,
+      remedy: `nothing was changed; check \`dcos-net status\` and try again${force === undefined ? "" : ", or pass --force"}`,
+    });
+  }
 }

@@ -116,7 +116,7 @@ export class MasterCommands implements MasterOperations {
 
   async moveStore(store: string): Promise<StoreStatus> {
     const tried = "move the allocation store";
-    validateStore(store);
+    validateStore(store, tried);
     await this.#awaitReady(tried);
     return this.#context.rpc.call(this.#coordinator(tried), MOVE_STORE, { store });
   }
@@ -279,10 +279,16 @@ export class MasterCommands implements MasterOperations {
     return { subnets };
   }
 
-  #localStatus(): { store: string; masters: string[]; leader: string | undefined } {
+  #localStatus(): StoreStatus & { masters: string[] } {
     const appointment = this.#appointments.current();
     const masters = this.#masterIds().filter((id) => appointment?.store !== "file" || id === appointment.master);
-    return { store: this.#appointments.store(), masters, leader: this.#candidacy.leaderId() };
+    const problem = this.#candidacy.problem();
+    return {
+      store: this.#appointments.store(),
+      masters,
+      leader: this.#candidacy.leaderId(),
+      ...(problem && { problem }),
+    };
   }
 
   #masterIds(): string[] {

@@ -14,6 +14,7 @@ import { serializeNetwork } from "../allocation/stored.ts";
 import type { NodeRequest } from "../allocation/types.ts";
 import { disableDcosOverlays } from "../dcos/disabled-overlay.ts";
 import type { AllocationFollower } from "../dcos/follower.ts";
+import { type History, listHistories } from "../definition/changes/history.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { isDcosOverlay } from "../definition/kinds/dcos.ts";
 import { underlayAddresses } from "../view/facts-cluster.ts";
@@ -59,6 +60,14 @@ export class Leadership {
     this.#options = options;
     const follower = options.dcos?.follower;
     const listReleased = memoLast((_stored: unknown) => listReleasedBlocks(definition));
+    const listContested = memoLast(
+      (histories: ReadonlyMap<string, History>) =>
+        new Set(
+          [...histories.values()].flatMap(({ subject, key, open }) =>
+            subject === "network" && open.length > 1 ? key : [],
+          ),
+        ),
+    );
     this.#following = follower?.watch(() => this.leader(), onChange);
     this.#campaign = new Campaign({
       store,
@@ -70,6 +79,7 @@ export class Leadership {
       released: () => listReleased(definition.list(allocationKind)),
       containers: (node, overlay) => publishedContainers(member.view.snapshot(), node, overlay),
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
+      contested: () => listContested(listHistories(definition)),
       nodes: () => {
         this.#registered.clear();
         this.#following?.request();

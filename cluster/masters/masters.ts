@@ -20,7 +20,7 @@ import { allocationRequestFor } from "../prepare.ts";
 import type { MasterReport } from "../source.ts";
 import { claimedEpoch, hasCompleteAssignments } from "../view/facts-cluster.ts";
 import { findLane } from "./allocation-order.ts";
-import { Appointments, storeUrlPath } from "./appointments.ts";
+import { Appointments, findEngine, storeUrlPath } from "./appointments.ts";
 import { AssignmentPublisher } from "./assignment-publisher.ts";
 import type { ChangeLog } from "./change-log.ts";
 import { ChangeOrder } from "./change-order.ts";
@@ -143,7 +143,8 @@ export class Masters implements MasterControl {
 
   report(): MastersReport {
     const conflicts = this.#conflicts(this.allocatedNodes());
-    return buildReport(this.#context.member, this.#appointments.current(), conflicts);
+    const engine = findEngine(this.#context);
+    return { ...buildReport(this.#context.member, this.#appointments.current(), conflicts), ...(engine && { engine }) };
   }
 
   allocatedNodes(): ReadonlyMap<string, NodeRecord> {
@@ -287,7 +288,8 @@ export class Masters implements MasterControl {
     const { member, definition, ownFacts } = this.#context;
     showStoredAssignments(member.view, definition);
     const allocated = definition.get(allocationKind, member.id) !== undefined;
-    ownFacts.publishRole({ role: this.role, wish: this.#allocationRequest(), allocated });
+    const isStandby = this.role === "master" && this.#appointments.store() !== "file" && this.leader() === undefined;
+    ownFacts.publishRole({ role: this.role, wish: this.#allocationRequest(), allocated }, isStandby);
   }
 
   /** A host that has had subnets continues to request them after its `role` setting is changed to `master`. */

@@ -7,7 +7,12 @@ import { defineMethod } from "../rpc/rpc.ts";
 const timeoutMs = 28_000;
 const empty = v.object({});
 const node = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));
-const status = v.object({ store: storeSchema, masters: v.array(node), leader: v.optional(node) });
+const status = v.object({
+  store: storeSchema,
+  masters: v.array(node),
+  leader: v.optional(node),
+  problem: v.optional(v.string()),
+});
 
 export const STATUS = defineMethod({ name: "masters.status", request: empty, response: status });
 

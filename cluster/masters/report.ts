@@ -15,6 +15,7 @@ export function buildReport(
   const view = member.view.snapshot();
   return {
     hasMaster: masters.length > replaced.length,
+    ...(masters.length > 0 && masters.every(({ body }) => body.standby) && { areAllWaiting: true }),
     replacedMasters: replaced.map(({ body }) => body.name),
     conflicts: conflicts.map(({ nodes: [first, second], addresses }) => {
       const [holder, node] = isRouted(view, second) && !isRouted(view, first) ? [second, first] : [first, second];

@@ -199,6 +199,6 @@ function notOwnedError({ drains, nodes }: Snapshot, drained: Target, tried: stri
     const remedy = "see `dcos-net drain ls`";
     return new NetError("not-found", { tried, said: `the ${drained.target} is not drained`, remedy });
   }
-  const remedy = `cancel the drain on ${owners.join(", ")}`;
+  const remedy = `cancel the drain on ${owners.join(", ")}, or first forget a node that is lost`;
   return new NetError("conflict", { tried, said: "the drain was created on another node", remedy });
 }

@@ -13,6 +13,7 @@ export type NodeInfo = Pick<
   | "addresses"
   | "wish"
   | "allocated"
+  | "standby"
   | "versions"
   | "bootId"
   | "keys"
@@ -69,8 +70,9 @@ export class OwnFacts {
   }
 
   /** Publishes a change of the node's role or allocation request. */
-  publishRole(fields: Pick<NodeInfo, "role" | "wish" | "allocated">): void {
-    const info = { ...this.#info, ...fields };
+  publishRole(fields: Pick<NodeInfo, "role" | "wish" | "allocated">, isStandby = false): void {
+    const { standby: _previous, ...rest } = this.#info;
+    const info = { ...rest, ...fields, ...(isStandby && { standby: true }) };
     if (Bun.deepEquals(this.#info, info)) return;
     this.#info = info;
     this.#publishNode();

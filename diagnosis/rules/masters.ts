@@ -8,7 +8,20 @@ export const MASTER_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "no-master",
     severity: "degraded",
     *find({ cluster }) {
-      if (cluster?.masters?.hasMaster !== false || !cluster.isSettled || !cluster.hasAssignment) return;
+      if (cluster?.masters === undefined || !cluster.isSettled || !cluster.hasAssignment) return;
+      const { hasMaster, engine, areAllWaiting } = cluster.masters;
+      if (engine !== undefined && (!hasMaster || areAllWaiting)) {
+        yield {
+          object: "overlay leadership",
+          cause: `no reachable master leads in ${engine}; existing nodes keep working, but new nodes get no subnets, and changes that need ${engine} are refused`,
+          remedy: hasMaster
+            ? "see the cause with `dcos-net store show`"
+            : "start or reconnect a master; if the masters are lost, and not merely cut off from this node, run `dcos-net store move URL` on one node",
+          ...(hasMaster && { isSymptom: true }),
+        };
+        return;
+      }
+      if (hasMaster) return;
       yield {
         object: "overlay leadership",
         cause: "no master is reachable; existing nodes keep their subnets, but new nodes and overlays get no subnets",

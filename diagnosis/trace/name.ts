@@ -1,8 +1,10 @@
 import type { QueryBody, ZonesBody } from "../../dns/api/dns.ts";
 import { formatRcode } from "../../dns/codes.ts";
 import { type Endpoint, tryParseUpstream } from "../../dns/endpoint.ts";
+import { DOCKER_RESOLVER } from "../../dns/sandbox/access.ts";
+import { NO_ANSWER } from "../../kernel/sockets/client.ts";
 import { isOwnTable } from "../../kernel/trace/events.ts";
-import { type Family, formatIp, type Ip, isLoopback } from "../../lib/address.ts";
+import { equalIp, type Family, formatIp, type Ip, isLoopback } from "../../lib/address.ts";
 import { formatEndpoint } from "../../lib/net/endpoint.ts";
 import { readText } from "../../lib/storage/text-file.ts";
 import { isConclusive } from "../canary/report.ts";
@@ -153,18 +155,20 @@ export class NameTracer {
 
   /** The node's server waits for its upstreams as long as the host would, which is longer than a trace waits. */
   async #explainWait(prefix: string, attempt: DnsAttempt): Promise<Hop | undefined> {
-    if (!this.#isOwn(attempt) || isPathFault(this.#captures.get(keyOf(attempt))?.explanation)) return undefined;
+    const isDocker = attempt.result === NO_ANSWER && equalIp(attempt.server.ip, DOCKER_RESOLVER.ip);
+    if (!(isDocker || this.#isOwn(attempt)) || isPathFault(this.#captures.get(keyOf(attempt))?.explanation))
+      return undefined;
     const body = await this.queryAgent(attempt.question.name);
     if (body?.forwarded === undefined) return undefined;
     const { faults, hasWorking } = await traceUpstreams(this.#context, attempt.question, body);
-    const [fault] = faults;
-    if (fault === undefined || hasWorking) return undefined;
-    return buildFailedHop(
-      "name",
-      `${prefix}${this.#describeServer(attempt)} did not answer in time`,
-      fault,
-      fault.capture,
-    );
+    const fault = hasWorking ? undefined : faults[0];
+    const symptom = `${prefix}${this.#describeServer(attempt)} did not answer in time`;
+    if (!isDocker) return fault && buildFailedHop("name", symptom, fault, fault.capture);
+    const cause = "Docker's resolver waits for the container's --dns servers, or else those in the host's resolv.conf";
+    return buildFailedHop("name", symptom, {
+      cause: fault === undefined ? cause : `${cause}; ${fault.cause}`,
+      remedy: "repair those servers, or replace them and restart the container",
+    });
   }
 
   /** Such a query never leaves the container, so the node's capture shows nothing. */

@@ -77,7 +77,7 @@ export function explainFailure(context: TraceContext, { address, refused, captur
   );
   if (reported !== undefined) return { cause: formatFinding(reported), remedy: reported.remedy };
   if (explanation?.kind === "drop" || refused !== undefined) return explanation;
-  const related = findPathFinding(context, address);
+  const related = findPathFinding(context, address) ?? findAbsentAgent(context, address);
   if (related === undefined) return explanation;
   const cause = [explanation?.cause ?? [], `the agent reports: ${formatFinding(related)}`].flat().join("; ");
   // The remedy for a symptom is to run this trace.
@@ -131,6 +131,15 @@ function findPathFinding({ nodes, findings }: TraceContext, address: string): Fi
       (kind !== "traffic-fails" || blocks !== undefined) &&
       area === "network" &&
       (subjects.some(({ type, id }) => type === "node" && id === node.id) || subnetContains(object, address)),
+  );
+}
+
+/** A host without an agent keeps serving, but its policies admit no new clients, and it provides no evidence. */
+function findAbsentAgent({ nodes, findings }: TraceContext, address: string): Finding | undefined {
+  const node = findNodeByAddress(nodes, address);
+  return findings.find(
+    ({ kind, subjects }) =>
+      kind === "node-missing" && subjects.some(({ type, id }) => type === "node" && id === node?.id),
   );
 }
 

@@ -195,7 +195,7 @@ function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {
 function suggestUpstreamFix(zone: string): string {
   const reload = "run `systemctl reload dcos-net-agent`";
   return zone === ""
-    ? `set dns_upstreams to a working resolver in this node's configuration file and ${reload}, or set the cluster-wide default: \`dcos-net config set dns_upstreams ADDRESS\``
+    ? `repair the resolver, or replace it in the host's /etc/resolv.conf, which Docker containers also use; for other clients, you can set dns_upstreams to a working resolver in this node's configuration file and ${reload}, or set the cluster-wide default: \`dcos-net config set dns_upstreams ADDRESS\``
     : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, correct the setting and ${reload}`;
 }
 

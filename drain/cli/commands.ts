@@ -92,7 +92,14 @@ async function drainNode(app: App, selector: string, options: Options): Promise<
   if (timeout !== undefined && !wait)
     throw new UsageError("invalid", { tried: "drain the node", said: "--timeout requires --wait" });
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  const id = resolveNodeId(selector, nodes);
+  const drains = options.off ? ((await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[]) : [];
+  // A drain outlives its node, whose ID starts with its name.
+  const former = drains.flatMap(({ target, id }) =>
+    target === "node" ? { id, hostname: id.replace(/-[0-9a-f]+$/, "") } : [],
+  );
+  const isCurrent = nodes.some(({ id, hostname }) => [id, hostname].includes(selector));
+  const listed = former.find(({ id, hostname }) => !isCurrent && [id, hostname].includes(selector));
+  const id = listed?.id ?? resolveNodeId(selector, nodes);
   const body = { target: "node", id, drain: options.off !== true };
   if (!wait) return setDrain(app, body, options);
   const entry = await requestChange(app, body, options);

@@ -46,6 +46,8 @@ export interface NodeBody extends NodeMetadata {
   readonly wish: OverlayRequest;
   /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
   readonly allocated?: boolean;
+  /** Set on a master that uses an engine and does not lead now, whichever epoch it has published. */
+  readonly standby?: boolean;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
   /** The kernel's boot ID, with which the node's next run detects a reboot. Older releases omit this field. */
@@ -228,6 +230,7 @@ const nodeBody = object<NodeBody>({
   uplinkObstacles: maybe(list(text(LIMIT.word), LIMIT.features)),
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   allocated: maybe(flag),
+  standby: maybe(flag),
   versions: textRecord(label, LIMIT.versions),
   bootId: maybe(label),
   publicAddresses: maybe(list(ipText, LIMIT.addresses)),

@@ -15,11 +15,13 @@ const FILE_PATH = /^\/[\w.+/-]+$/;
 
 /**
  * Parses `etcd://[user:password@]host[:port],…/path[?ca=FILE[&cert=FILE&key=FILE]]`. `ca` turns on TLS, and
- * `ca=system` trusts the system's CAs. Throws a NetError `invalid` whose message omits the password.
+ * `ca=system` trusts the system's CAs. The credentials are percent-decoded.
+ * Throws a NetError `invalid` whose message omits the password.
  */
 export function parseEtcdUrl(text: string): EtcdUrl {
-  // A password may contain a question mark, but no slash.
-  const [, base = text, query] = /^(etcd:\/\/[^/]*\/[^?@]*)\?([^@]*)$/.exec(text.trim()) ?? [];
+  if (/^etcd:\/\/[^/]*\/[^@]*@/.test(text.trim())) throw urlError("write a slash in the credentials as %2F");
+  // A password may contain a question mark.
+  const [, base = text, query] = /^(etcd:\/\/(?:.*@)?[^?@]*)\?([^@]*)$/.exec(text.trim()) ?? [];
   const url = parseEnsembleUrl(base, {
     scheme: "etcd",
     tried: TRIED,
@@ -28,7 +30,19 @@ export function parseEtcdUrl(text: string): EtcdUrl {
     host: /^(?:[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])$/,
   });
   if (!url.servers.every((server) => URL.canParse(`http://${server}`))) throw urlError("a server's address is invalid");
-  return { ...url, tls: query === undefined ? undefined : parseTls(query) };
+  return {
+    ...url,
+    credentials: url.credentials && decodeCredentials(url.credentials),
+    tls: query === undefined ? undefined : parseTls(query),
+  };
+}
+
+function decodeCredentials(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw urlError("write a percent sign in the credentials as %25");
+  }
 }
 
 function parseTls(query: string): TlsOptions {

@@ -43,7 +43,16 @@ export class EtcdClient {
 
   /** Reads the TLS files. */
   static async open(url: EtcdUrl): Promise<EtcdClient> {
-    const tls = url.tls && (await loadTlsFiles(url.tls, "copy the files in the etcd URL to every master"));
+    const remedy = "copy the files in the etcd URL to every master, and to each node before you promote it";
+    const tls = url.tls && (await loadTlsFiles(url.tls, remedy));
+    for (const name of ["ca", "cert", "key"] as const) {
+      const label = name === "key" ? "PRIVATE KEY" : "CERTIFICATE";
+      if (tls?.[name]?.includes(`${label}-----`) === false)
+        throw new NetError("invalid", {
+          tried: "use TLS with etcd",
+          said: `the file ${name}= has no ${label.toLowerCase()} in PEM format`,
+        });
+    }
     return new EtcdClient(url, tls);
   }
 

@@ -2,6 +2,7 @@ import { dirname } from "node:path";
 import { expect } from "chai";
 import type { EngineName } from "../../cluster/allocation/open-store.ts";
 import { ENGINES, type Ensemble, engineProblem } from "../support/cluster/ensemble.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { ChangeHistory, findViolations } from "../support/lab/change-history.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { findLeader, MASTERS, moveToEngine } from "../support/lab/engine.ts";
@@ -154,6 +155,12 @@ function declareTests(engine: EngineName) {
     it("are refused without the engine unless they are forced, and nodes restart without it", async () => {
       await ensemble.kill(...ensemble.numbers);
       expect(await lab.refused(4, "binding add refused.example.com shop")).to.include("nothing was changed");
+      const remedies = Remedies.inLab(lab, 4);
+      expect(await remedies.run("no-master", "dcos-net store show")).to.match(
+        new RegExp(`problem +cannot .*${engine}`),
+      );
+      expect(await lab.run(4, "node ls")).to.not.include("leader");
+      expect(await lab.refused(4, "network create green --force")).to.not.include("--force");
       const forced = await lab.tryRun(4, "binding add forced.example.com shop --force");
       expect(forced.stderr).to.include("stored on 5 of 5 nodes");
       const targets = await listTargets(4);
@@ -163,6 +170,16 @@ function declareTests(engine: EngineName) {
       await ensemble.recover();
       await retry(() => lab.run(5, "binding rm forced.example.com"));
       expect(await lab.api(4, "/v1/conflicts")).to.deep.equal([]);
+    });
+
+    it("continue after the loss of all masters", async () => {
+      for (const host of MASTERS) await lab.signal(host, "SIGKILL");
+      await Remedies.inLab(lab, 4).apply("no-master", "dcos-net store move", { URL: ensemble.url("/dcos-net") });
+      expect((await lab.tryRun(5, "binding rm last.example.com")).stderr).to.include(
+        `in ${engine} and on 2 of 5 nodes`,
+      );
+      for (const host of MASTERS) await lab.start(host);
+      await lab.agree();
     });
 
     it("reach a node with an older release, and outlast the return to a file", async function () {

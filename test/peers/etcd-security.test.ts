@@ -67,6 +67,7 @@ describe("a store in etcd with TLS, client certificates and users", () => {
       [buildUrl({ ca: "other" }), /certificate/],
       [buildUrl({ ca: "system" }), /certificate/],
       [buildUrl({ ca: "missing" }), /missing\.pem.*every master/],
+      [buildUrl().replace("client.key", "client.pem"), /key= has no private key/],
       [buildUrl({ client: "" }), /cannot reach etcd.*client certificate/],
       [buildUrl({ client: "named" }), /common name/],
       [ensemble.url("/net", `net:${PASSWORD}`), /ca=FILE/],

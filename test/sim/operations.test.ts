@@ -1,4 +1,6 @@
 import { expect } from "chai";
+import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
+import { formatPrefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
@@ -48,6 +50,39 @@ describe("promotions, partitions, secret rotations and long absences", () => {
     expect(scenario.agent("n1").masters.role).to.equal("agent");
     expect(scenario.agent("n1").keyring.primary).not.to.equal(FIRST_SECRET);
   });
+
+  for (const creators of [
+    ["n1", "n2"],
+    ["n2", "n1"],
+  ]) {
+    it(`keep a new node's other subnets if ${creators.join(" and then ")} create a network of the same name`, async () => {
+      const scenario = await startCluster(SEED);
+      const { time } = scenario.network;
+      await scenario.partition(["n1"]);
+      await scenario.promote("n2");
+      for (const id of ["n1", "n2"]) await scenario.join(id);
+      const create = async (id: string, name: string, subnet: string): Promise<void> => {
+        const { definition, host } = scenario.agent(id);
+        Object.assign(host, { clockSkewMs: 0 });
+        await definition.changes.open({ tried: "create", force: false }).store("network", () => {
+          definition.put(overlayKind, name, { spec: { subnet, prefix: 24, enabled: true } });
+          return [name];
+        });
+        await time.run(10_000);
+      };
+      for (const id of creators) await create(id, "same", `10.${id === "n1" ? 201 : 202}.0.0/16`);
+      await create("n1", "left", "10.203.0.0/16");
+      const readSubnet = (holder: string, id: string) =>
+        scenario.agent(holder).masters.leader()?.registry.records.get(id)?.subnets.get("left");
+      const before = readSubnet("n1", "n4");
+      expect(await scenario.recoverAndVerify()).to.equal(0);
+      expect(scenario.agent("n2").masters.report().conflicts).to.deep.equal([]);
+      const winner = creators[1] === "n1" ? "10.201." : "10.202.";
+      for (const { subnets } of scenario.agent("n3").masters.allocatedNodes().values())
+        expect(formatPrefix(subnets.get("same")?.v4 ?? expect.fail("no subnet"))).to.include(winner);
+      expect(readSubnet("n2", "n4")).to.deep.equal(before).and.not.equal(undefined);
+    });
+  }
 
   it("make a removed master step down, and keep it out after a reboot and 30 days", async () => {
     const scenario = await startCluster(SEED);

@@ -9,14 +9,20 @@ export interface Proposal {
   readonly basis: string;
 }
 
-/** Orders changes in etcd or ZooKeeper. The methods reject with a NetError, whose `tried` is the given text. */
+export interface EngineRequest {
+  readonly tried: string;
+  /** Whether the operator has forced the change. Undefined if it cannot succeed without the engine. */
+  readonly force: boolean | undefined;
+}
+
+/** Orders changes in etcd or ZooKeeper. The methods reject with a NetError. */
 export interface ChangeEngine {
   /** The product's name, for messages. */
   readonly name: string;
   /** Merges every change that the engine has stored so far into this node's definition. */
-  sync(tried: string): Promise<void>;
+  sync(request: EngineRequest): Promise<void>;
   /** Resolves to false if the basis is outdated and nothing was stored. */
-  propose(tried: string, proposal: Proposal): Promise<boolean>;
+  propose(request: EngineRequest, proposal: Proposal): Promise<boolean>;
 }
 
 /** Identifies the versions that `definition` has of the objects that `records` change. */

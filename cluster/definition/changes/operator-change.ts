@@ -2,7 +2,7 @@ import { NetError } from "../../../lib/error.ts";
 import type { Change } from "../kinds/change.ts";
 import type { DefinitionRecord } from "../record.ts";
 import type { DefinitionReader } from "../record-set.ts";
-import { type ChangeEngine, computeBasis } from "./engine.ts";
+import { type ChangeEngine, computeBasis, type EngineRequest } from "./engine.ts";
 import { isDiscarded } from "./history.ts";
 import { isMajority, listVoters } from "./majority.ts";
 import type { SubjectName } from "./subjects.ts";
@@ -25,6 +25,8 @@ export interface ChangeRequest {
   readonly tried: string;
   /** Undefined if the client has no way to force the change. */
   readonly force: boolean | undefined;
+  /** Set if only the leader can apply the change. Without its engine there is no leader, so `force` does not help. */
+  readonly needsLeader?: boolean;
 }
 
 export interface ReplicatedRecords extends DefinitionReader {
@@ -48,6 +50,7 @@ interface ChangeContext {
 /** The path of one operator's change: call {@link admit}, validate the request, {@link store} and {@link confirm}. */
 export class OperatorChange {
   readonly #request: ChangeRequest;
+  readonly #engineRequest: EngineRequest;
   readonly #context: ChangeContext;
   /** Undefined once a forced change has given up on the engine. */
   #engine: ChangeEngine | undefined;
@@ -57,6 +60,7 @@ export class OperatorChange {
 
   constructor(request: ChangeRequest, context: ChangeContext) {
     this.#request = request;
+    this.#engineRequest = request.needsLeader ? { ...request, force: undefined } : request;
     this.#context = context;
     this.#engine = context.engine;
   }
@@ -69,7 +73,8 @@ export class OperatorChange {
   async admit(): Promise<void> {
     const { definition, needsMajority } = this.#context;
     const { tried, force } = this.#request;
-    if (this.#engine !== undefined) return this.#engine.sync(tried).catch((error) => this.#abandonEngine(error));
+    if (this.#engine !== undefined)
+      return this.#engine.sync(this.#engineRequest).catch((error) => this.#abandonEngine(error));
     if (force === true || !needsMajority) return;
     const voters = listVoters(definition, definition.self);
     const reached = await definition.consult((side) => isMajority(definition, voters, side));
@@ -124,9 +129,9 @@ export class OperatorChange {
       try {
         if (
           records.length > 0 &&
-          !(await engine.propose(tried, { records, basis: computeBasis(definition, records) }))
+          !(await engine.propose(this.#engineRequest, { records, basis: computeBasis(definition, records) }))
         ) {
-          await engine.sync(tried);
+          await engine.sync(this.#engineRequest);
           continue;
         }
       } catch (error) {
@@ -141,7 +146,7 @@ export class OperatorChange {
 
   /** A forced change continues as it would without an engine. */
   #abandonEngine(error: unknown): void {
-    if (this.#request.force !== true) throw error;
+    if (this.#engineRequest.force !== true) throw error;
     this.#engine = undefined;
   }
 }

@@ -82,7 +82,7 @@ export class NetworkChanges {
     const { source, log } = this.#options;
     const { action, name, dryRun = false } = request;
     const tried = describeRequest(request);
-    const change = source.definition.changes.open({ tried, force: request.force ?? false });
+    const change = source.definition.changes.open({ tried, force: request.force ?? false, needsLeader: true });
     if (!dryRun) await change.admit();
     const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
     const spec = await this.#enqueue(tried, () =>

@@ -47,6 +47,7 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
 /** Commands that another test takes from the finding with `Remedies`, by test file. */
 export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
   "test/cluster/changes.test.ts": [["change-discarded", "dcos-net conflict accept"]],
+  "test/cluster/engines.test.ts": [["no-master", "dcos-net store move"]],
   "test/docker/compose-order.test.ts": [["compose-unplaced", "dcos-net compose prepare"]],
   "test/docker/compose-placement.test.ts": [
     ["compose-divided", "dcos-net compose prepare"],

@@ -235,7 +235,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { disconnectedContainers: [{ container: "web", address: "9.0.1.2", change: "its interface eth0 is down" }] },
   ],
   "address-outdated": [{ outdatedAddresses: [{ container: "web", address: "9.0.3.2" }] }],
-  "no-master": [{ cluster: { ...CLUSTER, masters: { hasMaster: false, replacedMasters: [], conflicts: [] } } }],
+  "no-master": [{}, { engine: "etcd" as const }, { engine: "etcd" as const, hasMaster: true, areAllWaiting: true }].map(
+    (state) => ({
+      cluster: { ...CLUSTER, masters: { hasMaster: false, replacedMasters: [], conflicts: [], ...state } },
+    }),
+  ),
   "master-replaced": [
     { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: ["node-a"], conflicts: [] } } },
   ],

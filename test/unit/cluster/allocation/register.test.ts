@@ -1,9 +1,10 @@
 import { expect } from "chai";
 import { forget } from "../../../../cluster/allocation/forget.ts";
+import { poolKey } from "../../../../cluster/allocation/pool.ts";
 import { type LiveNodes, register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft, type Draft, type NodeRecord } from "../../../../cluster/allocation/registry.ts";
 import { defaultAllocationRequest } from "../../../../cluster/allocation/types.ts";
-import { formatIp, formatPrefix } from "../../../../lib/address.ts";
+import { formatIp, formatPrefix, parsePrefix } from "../../../../lib/address.ts";
 import { network, node } from "./fixture.ts";
 
 const noLiveNodes: LiveNodes = () => undefined;
@@ -30,6 +31,13 @@ function reasons(state: Draft, id: string): string[] {
 }
 
 describe("registering a node", () => {
+  it("avoids the subnet that a forgotten node had in a removed overlay with the same range", () => {
+    const state = draft();
+    const released = new Map([[poolKey(4, "removed"), new Map([["forgotten", parsePrefix("9.0.0.0/24")]])]]);
+    register(state, node("a", "172.17.0.2"), noLiveNodes, { released: () => released });
+    expect(shown(state.records.get("a"))).to.deep.include({ dcos: ["9.0.1.0/24"] });
+  });
+
   it("allocates like DC/OS: lowest address first, MAC derived from the endpoint", () => {
     const state = draft();
     register(state, node("a", "172.17.0.2"), noLiveNodes);

@@ -32,6 +32,15 @@ describe("the reason for a failed probe", () => {
     expect(circular.map(({ kind }) => kind)).to.deep.equal([]);
   });
 
+  it("names a stopped agent on the destination's host, although that alone leaves the node healthy", () => {
+    const stopped =
+      FINDINGS.find(({ cause }) => cause.includes("its agent is not running")) ?? expect.fail("no example");
+    const findings = [{ ...stopped, severity: "degraded", subjects: subjectsOf("node", NODE.id) }];
+    const context = { findings, nodes: [NODE], missing: new Set(), kernel: { links: () => [] } };
+    const reason = explainFailure(context as unknown as TraceContext, { address: ADDRESS, capture: undefined });
+    expect(reason?.remedy).to.equal(stopped.remedy);
+  });
+
   for (const [symptom, cause] of [
     ["client-fails", "not-listening"],
     ["tunnel-lossy", "detour"],

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../inventory/task.ts";
 import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
   const { sample, run } = useSampleWorkloads();
@@ -24,6 +24,17 @@ describe("dcos-net drain task", () => {
     expect(listDrained()).to.deep.equal([]);
     await run("drain", "task", "api.shop");
     expect((await run("ps", "api.shop")).output).to.match(/shop-api-1 .* drained /);
+  });
+
+  it("cancels the drain of a forgotten node by its name or ID", async () => {
+    const node = nodeFact("old-host-0123456789ab");
+    for (const selector of ["old-host", node.key]) {
+      sample().learn(node);
+      await sample().state.drains().add({ target: "node", id: node.key }, { tried: "drain", force: false });
+      sample().withdraw(node);
+      expect((await run("drain", "node", selector, "--off")).output).to.include("is no longer drained");
+      expect(listDrained()).to.deep.equal([]);
+    }
   });
 
   it("drains a Podman container under all of its aliases", async () => {

@@ -17,6 +17,7 @@ describe("an etcd URL", () => {
     const tls = { caFile: "/ca.pem", certFile: "/c.pem", keyFile: "/k.pem" };
     expect(parseEtcdUrl(url)).to.deep.include({ credentials: "net:a?b&c@d", tls });
     expect(redactPasswords(url)).to.equal("etcd://net:***@h/x?ca=/ca.pem&cert=/c.pem&key=/k.pem");
+    expect(parseEtcdUrl("etcd://net:a%2Fb%25@h/x").credentials).to.equal("net:a/b%");
     expect(parseEtcdUrl("etcd://h/x?ca=system").tls).to.deep.equal({});
   });
 
@@ -28,7 +29,9 @@ describe("an etcd URL", () => {
       "h/x?ca=/a&ca=/b": "repeated",
       "h/x?cert=/c&key=/k": "needs the parameter ca",
       "h/x?ca=/a&cert=/c": "go together",
-      "h?ca=/a": "must have the form",
+      "h?ca=/a": "path is missing",
+      "a/b@h/x": "%2F",
+      "%@h/x": "%25",
       h: "path is missing",
       "[1]/x": "address is invalid",
       "https://h/x": "",
