@@ -55,10 +55,16 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
     container,
   };
   const flagged = isReachable(task ?? reports.containers[0] ?? workload) ? workload : markUnreachable(workload);
-  if (ranges.length === 0) return flagged;
-  // A published range can have thousands of ports, which a lookup by name or address does not read.
-  const get = memoLast(() => addHostPorts(declared, ranges));
-  return Object.defineProperty(flagged, "ports", { get });
+  return ranges.length === 0 ? flagged : deferHostPorts(flagged, ranges);
+}
+
+/**
+ * A published range can have thousands of ports, which a lookup by name or address does not read. The getter must not
+ * be a closure of {@link translate}, whose scope would keep the whole inventory alive as long as the workload.
+ */
+function deferHostPorts(workload: Workload, ranges: readonly HostPortRange[]): Workload {
+  const declared = workload.ports;
+  return Object.defineProperty(workload, "ports", { get: memoLast(() => addHostPorts(declared, ranges)) });
 }
 
 /** On a host that is not a node, the Mesos agent ID stands for the node ID. */

@@ -48,7 +48,7 @@ export class HolderFinder {
   }
 
   *find(edges: readonly (Edge & Target)[]): Generator<void, Holders> {
-    this.#ended = this.#ended.filter(({ at }) => this.#now() - at < ENDED_MEMORY_MS);
+    this.#expire();
     const ended = this.#ended.map(({ workload }) => workload);
     const snapshot = this.#view.snapshot();
     const addresses = new Set(edges.flatMap(({ client, backend }) => [client, backend]));
@@ -70,6 +70,12 @@ export class HolderFinder {
         this.#ended.push({ workload, at: this.#now() });
     }
     if (this.#ended.length > MAX_ENDED) this.#ended = this.#ended.slice(-MAX_ENDED / 2);
+    this.#expire();
+  }
+
+  #expire(): void {
+    const isRecent = ({ at }: { readonly at: number }): boolean => this.#now() - at < ENDED_MEMORY_MS;
+    if (this.#ended[0] !== undefined && !isRecent(this.#ended[0])) this.#ended = this.#ended.filter(isRecent);
   }
 
   /** A container's task can end before the container does, and a running container can leave a network. */

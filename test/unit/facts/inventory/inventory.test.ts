@@ -263,4 +263,17 @@ describe("the inventory", () => {
       }),
     );
   });
+
+  it("is not kept alive by a workload with host ports", async () => {
+    const kept = Array.from({ length: 40 }, () => {
+      const { inventory } = viewWith(MESOS, HOST_PORTS).snapshot();
+      return { workload: inventory.at(FIRST), inventory: new WeakRef(inventory) };
+    });
+    // A weak reference holds its target until the current task ends.
+    await Bun.sleep(0);
+    Bun.gc(true);
+    // The collector scans the stack conservatively, so a few inventories can survive.
+    expect(kept.filter(({ inventory }) => inventory.deref() !== undefined).length).to.be.below(20);
+    expect(kept[0]?.workload?.ports.map(({ host }) => host)).to.include(8081);
+  });
 });
