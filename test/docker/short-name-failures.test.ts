@@ -60,6 +60,19 @@ atFullLevel(() => {
     });
     after(() => hosts?.stop());
 
+    it("lets trace tell a silent upstream server from a failure of Docker's resolver", async () => {
+      await a.must(
+        "nft 'table inet mute { chain in { type filter hook input priority -9; udp dport 53 iifname != lo drop; }; }'",
+      );
+      await b.must(`docker run -d --name lost --network shop --dns ${a.address} busybox sleep 9999`);
+      await retry(async () => {
+        const output = await b.must("dcos-net trace --from lost www.example.test:80 || true");
+        expect(output).to.match(/^first broken hop: .*Docker's resolver waits for the container's --dns servers/m);
+      });
+      await b.must("docker rm -f lost");
+      await a.must("nft delete table inet mute");
+    });
+
     it("answers while the local agent hangs, and learns new names when it recovers", async () => {
       for (const name of ["first", "second"]) {
         await b.must(`kill -STOP ${AGENT}`);
