@@ -88,13 +88,22 @@ export class OperatorChanges {
     return isConcurrent || direct.length + separated.length + 1 < listVoters(definition, definition.self).size;
   }
 
-  /** Gives the latest of concurrent changes the winning record. Every node derives the same record. */
+  /**
+   * Gives the latest of concurrent changes the winning record. Every node derives the same record. A single change gets
+   * one if its own record is still in transit, or the next change would replace a value that it has never read.
+   */
   #resolve(recordKeys: readonly string[]): void {
     const histories = listHistories(this.#definition);
     const records = recordKeys.flatMap((recordKey) => {
       const history = histories.get(recordKey.split("/")[0] ?? "");
-      if (history === undefined || history.open.length < 2) return [];
-      return SUBJECTS[history.subject].toRecord(history.key, deriveOutcome(history.open));
+      if (history === undefined) return [];
+      const { subject, key, open } = history;
+      const [outcome, { read, toRecord }] = [deriveOutcome(open), SUBJECTS[subject]];
+      if (open.length > 1) return toRecord(key, outcome);
+      // The policies of one change must take effect together, and a policy is always written as a whole.
+      if (subject === "policy") return [];
+      const { rank, version } = read(this.#definition, key);
+      return (compareRanks(rank, outcome.rank) || version - outcome.version) < 0 ? toRecord(key, outcome) : [];
     });
     this.#definition.merge(records);
   }

@@ -1,7 +1,8 @@
-import { type Change, changeKind } from "../kinds/change.ts";
+import { changeKind } from "../kinds/change.ts";
 import { type DefinitionRecord, hashText } from "../record.ts";
-import type { DefinitionReader } from "../record-set.ts";
-import { listHistories } from "./history.ts";
+import { type DefinitionReader, RecordSet } from "../record-set.ts";
+import { identifyObject, listHistories } from "./history.ts";
+import { isSubjectName, SUBJECTS } from "./subjects.ts";
 
 /** The records of one change, which take effect only if the changed objects still have the versions in `basis`. */
 export interface Proposal {
@@ -25,10 +26,18 @@ export interface ChangeEngine {
   propose(request: EngineRequest, proposal: Proposal): Promise<boolean>;
 }
 
-/** Identifies the versions that `definition` has of the objects that `records` change. */
+/**
+ * Identifies the versions that `definition` has of the objects that `records` change. It covers each object's history
+ * and its own record, because they replicate separately.
+ */
 export function computeBasis(definition: DefinitionReader, records: readonly DefinitionRecord[]): string {
   const histories = listHistories(definition);
-  const ids = new Set(records.flatMap(({ kind, key }) => (kind === changeKind.name ? key.split("/", 1) : [])));
-  const identify = ({ author, seen }: Change) => [author, seen[author]];
-  return hashText(JSON.stringify([...ids].sort().map((id) => histories.get(id)?.open.map(identify) ?? [])));
+  const versions = [...RecordSet.from(records).list(changeKind).values()].map(({ subject, key }) => {
+    const { rank, version } = isSubjectName(subject)
+      ? SUBJECTS[subject].read(definition, key)
+      : { rank: [], version: 0 };
+    const open = histories.get(identifyObject(subject, key))?.open ?? [];
+    return [rank, version, open.map(({ author, seen }) => [author, seen[author]])];
+  });
+  return hashText(JSON.stringify(versions));
 }

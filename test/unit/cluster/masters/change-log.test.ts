@@ -50,6 +50,16 @@ describe("changes that an engine orders", () => {
     expect(read(await recover())).to.deep.equal(read(nodes[0]));
   });
 
+  it("are outdated if their node has the history of the latest change, but not its value", async () => {
+    const history = (definition: ClusterDefinition) => definition.records().filter(({ kind }) => kind === "change");
+    await add(nodes[1], "a");
+    nodes[2].merge(history(nodes[1]));
+    const records = nodes[2].stage(() => nodes[2].changes.record("binding", append(nodes[2], "b")));
+    expect(await engine.elect(nodes[0]).append({ records, basis: computeBasis(nodes[2], records) })).to.equal(false);
+    // Without an engine, the value follows the history before any command can read it.
+    expect(read(nodes[2])).to.deep.equal(["a"]);
+  });
+
   it("leave no trace on their node if the engine fails, unless they are forced", async () => {
     await add(nodes[1], "a");
     const before = [nodes[1].report(), nodes[1].list(bindingKind)];
