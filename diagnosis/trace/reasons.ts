@@ -137,9 +137,10 @@ function findPathFinding({ nodes, findings }: TraceContext, address: string): Fi
 /** A host without an agent keeps serving, but its policies admit no new clients, and it provides no evidence. */
 function findAbsentAgent({ nodes, findings }: TraceContext, address: string): Finding | undefined {
   const node = findNodeByAddress(nodes, address);
+  if (node?.host !== "serving") return undefined;
   return findings.find(
     ({ kind, subjects }) =>
-      kind === "node-missing" && subjects.some(({ type, id }) => type === "node" && id === node?.id),
+      kind === "node-missing" && subjects.some(({ type, id }) => type === "node" && id === node.id),
   );
 }
 

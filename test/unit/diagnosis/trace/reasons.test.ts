@@ -36,7 +36,12 @@ describe("the reason for a failed probe", () => {
     const stopped =
       FINDINGS.find(({ cause }) => cause.includes("its agent is not running")) ?? expect.fail("no example");
     const findings = [{ ...stopped, severity: "degraded", subjects: subjectsOf("node", NODE.id) }];
-    const context = { findings, nodes: [NODE], missing: new Set(), kernel: { links: () => [] } };
+    const context = {
+      findings,
+      nodes: [{ ...NODE, host: "serving" }],
+      missing: new Set(),
+      kernel: { links: () => [] },
+    };
     const reason = explainFailure(context as unknown as TraceContext, { address: ADDRESS, capture: undefined });
     expect(reason?.remedy).to.equal(stopped.remedy);
   });
