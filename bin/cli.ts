@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import type { App } from "../agent/feature.ts";
 import { addLab } from "../lab/cli/lab.ts";
 import { addAgent } from "./commands/agent.ts";
-import { addBackupCommands } from "./commands/backup.ts";
+import { addBackup } from "./commands/backup.ts";
 import { addCleanup } from "./commands/cleanup.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addConfig } from "./commands/config.ts";
@@ -15,6 +15,7 @@ import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addPreflight } from "./commands/preflight.ts";
 import { addPs } from "./commands/ps.ts";
 import { addReport } from "./commands/report.ts";
+import { addRestore } from "./commands/restore.ts";
 import { addRollback } from "./commands/rollback.ts";
 import { addSecret } from "./commands/secret.ts";
 import { addStatus } from "./commands/status.ts";
@@ -100,4 +101,10 @@ function hasCommand({ commands }: Command, [word, ...rest]: readonly string[]): 
 /** Runs the CLI with this process's arguments and environment. */
 export function main(): Promise<void> {
   return runProcess(buildCommandTree);
+}
+
+/** The commands exist at the top level and, under their first names, below `overlay`. */
+function addBackupCommands(parent: Command, app: App): void {
+  addBackup(parent, app);
+  addRestore(parent, app);
 }

@@ -8,7 +8,6 @@ import {
   type ClusterBackup,
   formatClusterBackup,
   parseClusterBackup,
-  readClusterBackup,
   stagedBackupPath,
 } from "../../cluster/backup/format.ts";
 import { loadSavedBackup, restoreOffline } from "../../cluster/backup/offline.ts";
@@ -24,8 +23,7 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** The commands exist at the top level and, under their first names, below `overlay`. */
-export function addBackupCommands(parent: Command, app: App): void {
+export function addBackup(parent: Command, app: App): void {
   parent
     .command("backup")
     .description(
@@ -34,14 +32,6 @@ export function addBackupCommands(parent: Command, app: App): void {
     .argument("<file>", "file to create, or - for standard output")
     .option("--json", "print JSON")
     .action((file: string, options: Options) => backUp(app, file, options));
-  parent
-    .command("restore")
-    .description(
-      "restore lost allocations, overlays, cluster-wide settings, policies and pools; keeps changes made after the backup",
-    )
-    .argument("<file>", "file created by `dcos-net backup`")
-    .option("--json", "print JSON")
-    .action((file: string, options: Options) => restore(app, file, options));
 }
 
 async function backUp(app: App, file: string, { json = false }: Options): Promise<void> {
@@ -66,7 +56,7 @@ async function backUp(app: App, file: string, { json = false }: Options): Promis
  * Fetches the backup from the agent, whose state is newer than the saved files. Returns undefined if the agent cannot
  * be queried.
  */
-async function fetchBackup(app: App): Promise<ClusterBackup | undefined> {
+export async function fetchBackup(app: App): Promise<ClusterBackup | undefined> {
   try {
     const response = await queryAgent(app, {}, "/v1/backup");
     return parseClusterBackup(Buffer.from(JSON.stringify(response)), "the agent's backup");
@@ -74,12 +64,6 @@ async function fetchBackup(app: App): Promise<ClusterBackup | undefined> {
     if (["unavailable", "unsupported"].includes(asNetError(error).code)) return undefined;
     throw error;
   }
-}
-
-async function restore(app: App, file: string, { json = false }: Options): Promise<void> {
-  const backup = readClusterBackup(app.files, resolve(file));
-  const summary = (await restoreUnlessAgentRuns(app, backup)) ?? (await restoreThroughAgent(app, backup));
-  show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
 }
 
 /** Restores a backup into the state directory. Returns undefined if an agent uses that directory. */

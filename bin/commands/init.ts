@@ -18,13 +18,14 @@ import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingS
 import { formatJoinDefaults } from "../membership/join-defaults.ts";
 import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
-import { PRESETS, type Preset, type PresetName } from "../membership/presets.ts";
+import { findPreset, PRESETS, type Preset, type PresetName } from "../membership/presets.ts";
 import { listRangeWarnings, planRanges, type RangePlan, rejectConfiguredRanges } from "../membership/range-plan.ts";
 import {
   checkSameBackup,
+  describeSavedCluster,
   listOverlapWarnings,
   listSavedSettings,
-  readSavedCluster,
+  readBackupArgument,
   rejectLeftoverState,
   type SavedCluster,
 } from "../membership/restore.ts";
@@ -53,13 +54,12 @@ const TIMEOUT_REMEDY = "check `dcos-net status`, or undo the setup with `dcos-ne
 /** A restored cluster takes its ranges from the allocation store and the cluster definition. */
 const SAVED_RANGES: RangePlan = { settings: {}, kept: {}, files: [], reasons: [] };
 
-interface Options extends TokenOptions, TokenLimits, MesosOptions {
+export interface InitOptions extends TokenOptions, TokenLimits, MesosOptions {
   readonly preset?: PresetName;
   readonly advertiseAddr?: string;
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
   readonly privateRanges?: true;
   readonly encrypt?: boolean;
-  readonly restore?: string;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -89,11 +89,10 @@ export function addInit(program: Command, app: App): void {
     )
     .option("--encrypt", "encrypt the traffic between nodes with WireGuard (encryption mode `required`)")
     .addOption(
-      new Option("--restore <file>", "rebuild a lost cluster from a file that `dcos-net backup` created").conflicts([
-        "privateRanges",
-        "avoid",
-        "encrypt",
-      ]),
+      new Option(
+        "--restore <file>",
+        "rebuild a lost cluster from a file of `dcos-net backup`, or - for standard input",
+      ).conflicts(["privateRanges", "avoid", "encrypt"]),
     )
     .addOption(ttlOption("join token lifetime, such as 30m, 2h or 1d"))
     .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
@@ -111,15 +110,16 @@ Repeat the command with the same options to complete an interrupted setup or sta
 A different token, --ttl, --uses, --avoid or address is rejected, and nothing is changed. The same
 applies to --private-ranges and --preset if the cluster was created without their settings.`,
     )
-    .action((options: Options) => init(app, options));
+    .action(({ restore, ...options }: InitOptions & { readonly restore?: string }) =>
+      init(app, options, restore === undefined ? undefined : describeSavedCluster(readBackupArgument(restore))),
+    );
 }
 
-async function init(app: App, options: Options): Promise<void> {
+export async function init(app: App, options: InitOptions, saved: SavedCluster | undefined): Promise<void> {
   const { files, out } = app;
   const { json = false, dryRun = false } = options;
   const token = readChosenToken(app, options);
   const host = openHost(app, OPERATION);
-  const saved = options.restore === undefined ? undefined : readSavedCluster(app, options.restore);
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
   if (existing !== undefined) checkSameBackup(existing.record, saved, OPERATION);
@@ -157,7 +157,7 @@ async function init(app: App, options: Options): Promise<void> {
     ? describeInvitation(config, address, record)
     : createInvitation(app, config, address, options);
   for (const warning of warnings) out.note(`warning: ${warning}`);
-  show(out, json, { node, ...output, warnings, changed, invitation, restored }, () => [
+  show(out, json, { node, ...output, warnings, changed, invitation, ...restored }, () => [
     ...report,
     ...(restored ? [...describeSkipped(restored), `Restored ${describeContent(restored)}.`] : []),
     `${node} at ${address} is healthy and is the first node of ${restored ? "the restored" : "a new"} cluster.`,
@@ -194,13 +194,16 @@ function listWarnings(
   app: App,
   { config }: NewHost,
   plan: SetupPlan | undefined,
-  options: Options,
+  options: InitOptions,
   saved: SavedCluster | undefined,
 ): string[] {
   const warnings = saved ? listOverlapWarnings(app, saved) : listRangeWarnings(config, plan);
   const encryption = saved?.encryption ?? readSavedEncryption(app.files, config.state_dir);
   if (options.encrypt !== true && encryption?.mode !== "required")
     warnings.push("traffic between nodes is plaintext; to encrypt it, run `dcos-net encryption set required`");
+  const savedDefaults = saved?.backup.joinDefaults;
+  if (options.preset !== undefined && savedDefaults !== undefined && findPreset(savedDefaults) !== options.preset)
+    warnings.push(`--preset ${options.preset} replaces the saved cluster's settings for new hosts: ${savedDefaults}`);
   if (options.preset === undefined && saved === undefined) {
     const presets = Object.keys(PRESETS).map((name) => `--preset ${name}`);
     warnings.push(
@@ -222,7 +225,7 @@ function describeUnchangedToken(tokens: JoinTokens, record: TokenRecord | undefi
 }
 
 /** Plans the rest of an earlier `init`. Throws a NetError if the options differ from that command's options. */
-async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, options: Options) {
+async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, options: InitOptions) {
   if (record.command !== "init") throw alreadyMemberError(OPERATION, "another host created that cluster");
   await checkSameAddress(app, host, options.advertiseAddr, OPERATION);
   if (record.ttl !== undefined && (record.ttl !== options.ttl || record.uses !== options.uses)) {
@@ -268,11 +271,11 @@ function listSettings({ master, everyNode }: Preset): Settings {
   return { ...master, ...everyNode, join_defaults: formatJoinDefaults(everyNode) };
 }
 
-function listAvoided({ avoid = [] }: Options): string[] {
+function listAvoided({ avoid = [] }: InitOptions): string[] {
   return [...new Set(avoid.map(formatPrefix))].sort();
 }
 
-async function planCluster(app: App, host: NewHost, options: Options, saved: SavedCluster | undefined) {
+async function planCluster(app: App, host: NewHost, options: InitOptions, saved: SavedCluster | undefined) {
   const { files, out } = app;
   checkNewHost(app, host, OPERATION);
   if (saved !== undefined) rejectLeftoverState(app, host, OPERATION);
@@ -321,7 +324,7 @@ async function planCluster(app: App, host: NewHost, options: Options, saved: Sav
   return { address, publicAddress, ranges: ranges.reasons, plan, settings: defaults.report };
 }
 
-async function selectAddresses({ kernel, out }: App, { config }: NewHost, { advertiseAddr, encrypt }: Options) {
+async function selectAddresses({ kernel, out }: App, { config }: NewHost, { advertiseAddr, encrypt }: InitOptions) {
   const command = "dcos-net init --advertise-addr";
   const publicAddress = findPublicAddress(kernel, advertiseAddr);
   const named = (publicAddress === undefined ? advertiseAddr : undefined) ?? (config.advertise_address || undefined);

@@ -19,6 +19,7 @@ import { type AgentStatus, readStatus, statusPath } from "../../agent/status/sta
 import { stateResources } from "../../containers/cleanup/files.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../containers/cni-install.ts";
 import { formatRemoveCommand, ProjectRecords } from "../../containers/compose/agent/records.ts";
+import type { ProjectRecord } from "../../containers/compose/api.ts";
 import { NetError } from "../../lib/error.ts";
 import { replaceDurably } from "../../lib/storage/durable.ts";
 import { isRemoved } from "../membership/existing.ts";
@@ -30,6 +31,15 @@ import { createCleanupLog } from "./cleanup.ts";
 interface Options {
   readonly force?: boolean;
   readonly json?: boolean;
+}
+
+interface Departure {
+  readonly node: string | undefined;
+  readonly steps: readonly CleanupStep[];
+  /** The Compose projects whose override files still name the cluster's networks. */
+  readonly projects: readonly ProjectRecord[];
+  /** Tells the operator what to do next. */
+  readonly hint: string;
 }
 
 export function addLeave(program: Command, app: App): void {
@@ -49,22 +59,25 @@ If the command fails or is interrupted, run it again.`,
 }
 
 async function leave(app: App, { force = false, json = false }: Options): Promise<void> {
+  const { node, steps, projects, hint } = await leaveCluster(app, force);
+  const composeProjects = projects.map(({ project, directory }) => ({ project, directory }));
+  show(app.out, json, { node, steps, composeProjects }, () => [
+    ...formatCleanupSteps(steps),
+    ...projects.map(
+      (record) => `To run project ${record.project} on plain Docker, run: ${formatRemoveCommand(record)}`,
+    ),
+    `This host has left its cluster. ${hint}`,
+  ]);
+}
+
+export async function leaveCluster(app: App, force: boolean): Promise<Departure> {
   const tried = "leave the cluster";
   requireRoot(tried);
-  const { kernel, files } = app;
+  const { files } = app;
   const { config } = app.settings();
   rejectInDcosMode(config, tried);
   const membership = await restoreMembership(files, config, findConfigFile(app));
   if (membership === undefined) throw noMembershipError(config, tried);
-  const { cleanHost } = await import("../../containers/cleanup/clean-host.ts");
-  const options = {
-    state: false,
-    force,
-    plugins: DEFAULT_PLUGIN_DIR,
-    log: createCleanupLog(app),
-    features: app.features,
-  };
-  const cleanResources = (dryRun: boolean) => cleanHost({ config, kernel, files }, { ...options, dryRun });
   const agent = readStatus(files, config.run_dir);
   const nodes = await listNodes(config);
   const peers = nodes?.filter(({ self, status }) => self !== true && status !== "left");
@@ -74,7 +87,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   if (!force) {
     const isMember = !wasRemoved && !hasUnfinishedLeave(files, config.state_dir);
     if (role === "master" && isMember) rejectIfLastMaster(peers, agent, tried);
-    rejectIfInUse(await cleanResources(true), tried);
+    rejectIfInUse(await listUsedResources(app), tried);
   }
   const projects = new ProjectRecords(files, config.state_dir)
     .list()
@@ -93,7 +106,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   try {
     // Each step runs only if the earlier steps have succeeded. The settings and the state outlive the resources, so
     // that a repeated command can find the remaining resources, or a restarted agent can restore the removed ones.
-    record(await cleanResources(false));
+    record(await cleanResources(app, { dryRun: false, force }));
     record(removeAll(files, membership).map((what) => ({ what, did: "removed" })));
     // Remove the status file, or `dcos-net status` would report that the agent has failed.
     files.remove(statusPath(config.run_dir));
@@ -104,19 +117,9 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   }
   const wasOnlyNode = (peers?.length ?? countPeers(agent)) === 0;
   const forgetHint = `To release its subnets, run this on another node: dcos-net node forget ${agent?.node ?? "NODE"}`;
-  const hint = wasOnlyNode ? "It was the only node." : forgetHint;
-  show(
-    app.out,
-    json,
-    { node: agent?.node, steps, composeProjects: projects.map(({ project, directory }) => ({ project, directory })) },
-    () => [
-      ...formatCleanupSteps(steps),
-      ...projects.map(
-        (record) => `To run project ${record.project} on plain Docker, run: ${formatRemoveCommand(record)}`,
-      ),
-      `This host has left its cluster. ${wasRemoved ? "To rejoin, run `dcos-net join` with a new token." : hint}`,
-    ],
-  );
+  const memberHint = wasOnlyNode ? "It was the only node." : forgetHint;
+  const hint = wasRemoved ? "To rejoin, run `dcos-net join` with a new token." : memberHint;
+  return { node: agent?.node, steps, projects, hint };
 }
 
 /** Counts the other members in the agent's last status, including any that are down or have left. */
@@ -154,9 +157,21 @@ function rejectIfLastMaster(
   });
 }
 
-function rejectIfInUse(steps: readonly CleanupStep[], tried: string): void {
+async function cleanResources(app: App, mode: { dryRun: boolean; force: boolean }): Promise<CleanupStep[]> {
+  const { kernel, files, features } = app;
+  const { cleanHost } = await import("../../containers/cleanup/clean-host.ts");
+  const options = { state: false, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app), features, ...mode };
+  return cleanHost({ config: app.settings().config, kernel, files }, options);
+}
+
+/** Lists the resources that containers still use. */
+export async function listUsedResources(app: App): Promise<CleanupStep[]> {
+  const steps = await cleanResources(app, { dryRun: true, force: false });
   // Protections are kept only together with another resource, and their long list would hide that resource.
-  const used = steps.filter(({ reason }) => reason !== undefined && reason !== PROTECTS_CONTAINERS);
+  return steps.filter(({ reason }) => reason !== undefined && reason !== PROTECTS_CONTAINERS);
+}
+
+function rejectIfInUse(used: readonly CleanupStep[], tried: string): void {
   if (used.length === 0) return;
   throw new NetError("busy", {
     tried,

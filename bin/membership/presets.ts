@@ -1,4 +1,5 @@
 import { DEFAULT_NOMAD_ADDRESS } from "../../inventory/adapters/nomad/api.ts";
+import { formatJoinDefaults } from "./join-defaults.ts";
 import type { Settings } from "./settings-file.ts";
 
 /** The settings for a new cluster of one kind. In a URL, `{address}` stands for the host that gets the setting. */
@@ -54,3 +55,9 @@ export const PRESETS = {
 } as const satisfies Readonly<Record<string, Preset>>;
 
 export type PresetName = keyof typeof PRESETS;
+
+/** Returns the preset that writes this value of `join_defaults`, if any. */
+export function findPreset(joinDefaults: string): PresetName | undefined {
+  const names = Object.keys(PRESETS) as PresetName[];
+  return names.find((name) => formatJoinDefaults(PRESETS[name].everyNode) === joinDefaults);
+}

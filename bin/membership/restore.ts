@@ -4,15 +4,20 @@ import type { App } from "../../agent/feature.ts";
 import { listNetworkRanges } from "../../cluster/allocation/network-ranges.ts";
 import { storePath } from "../../cluster/allocation/open-store.ts";
 import { type ClusterBackup, formatClusterBackup, readClusterBackup } from "../../cluster/backup/format.ts";
-import { definitionPath } from "../../cluster/definition/file.ts";
+import { definitionPath, readDefinition } from "../../cluster/definition/file.ts";
 import { type EncryptionSetting, encryptionKind, encryptionSchema } from "../../cluster/definition/kinds/encryption.ts";
+import { settingKind } from "../../cluster/definition/kinds/setting.ts";
+import type { DefinitionRecord } from "../../cluster/definition/record.ts";
+import { findEngine } from "../../cluster/masters/appointments.ts";
 import { listUsedRanges } from "../../cluster/networks/free-range.ts";
 import { overlaps } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { asRecord } from "../../lib/formats/object.ts";
+import { readTextFile } from "../../lib/storage/text-file.ts";
 import { alreadyMemberError } from "./existing.ts";
-import { formatJoinDefaults, parseJoinDefaults } from "./join-defaults.ts";
+import { parseJoinDefaults } from "./join-defaults.ts";
 import type { NewHost } from "./new-host.ts";
-import { PRESETS } from "./presets.ts";
+import { findPreset, PRESETS } from "./presets.ts";
 import type { Settings, SetupRecord } from "./settings-file.ts";
 
 /** The backup from which `init --restore` rebuilds a cluster. */
@@ -23,8 +28,13 @@ export interface SavedCluster {
   readonly encryption: EncryptionSetting | undefined;
 }
 
-export function readSavedCluster({ files }: App, file: string): SavedCluster {
-  const backup = readClusterBackup(files, resolve(file));
+/** Reads the backup that a command line names. `-` stands for standard input. */
+export function readBackupArgument(file: string): ClusterBackup {
+  const path = file === "-" ? "/dev/stdin" : resolve(file);
+  return readClusterBackup({ read: readTextFile }, path);
+}
+
+export function describeSavedCluster(backup: ClusterBackup): SavedCluster {
   const mode = backup.definition.find(({ kind }) => kind === encryptionKind.name)?.value;
   return {
     backup,
@@ -35,8 +45,20 @@ export function readSavedCluster({ files }: App, file: string): SavedCluster {
 
 /** Returns the first node's settings from the preset that the saved cluster was created with. */
 export function listSavedSettings({ out }: App, { backup: { joinDefaults = "" } }: SavedCluster): Settings {
-  const preset = Object.values(PRESETS).find(({ everyNode }) => formatJoinDefaults(everyNode) === joinDefaults);
-  return { ...preset?.master, ...parseJoinDefaults(joinDefaults, out.note) };
+  const preset = findPreset(joinDefaults);
+  return { ...(preset && PRESETS[preset].master), ...parseJoinDefaults(joinDefaults, out.note) };
+}
+
+/** Returns true if `current`, a backup of this host's cluster, shows that it has no other node and was never changed. */
+export function isUnused(app: App, current: ClusterBackup): boolean {
+  const { config } = app.settings();
+  const isFromInit = ({ kind, author, value }: DefinitionRecord): boolean =>
+    kind === encryptionKind.name ? author === "" : kind === settingKind.name && "seededAt" in asRecord(value);
+  return (
+    current.allocations.records.length === 1 &&
+    current.definition.every(isFromInit) &&
+    findEngine({ config, definition: readDefinition(app.files, config.state_dir) }) === undefined
+  );
 }
 
 /** Throws a NetError if the host has the state of a previous cluster, which would take precedence over the backup. */

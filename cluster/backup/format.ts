@@ -45,7 +45,7 @@ export function formatClusterBackup({ allocations, ...additions }: ClusterBackup
 }
 
 /** Throws a NetError `not-found`, or the errors of {@link parseBackup}. */
-export function readClusterBackup(files: Files, path: string): ClusterBackup {
+export function readClusterBackup(files: Pick<Files, "read">, path: string): ClusterBackup {
   const bytes = files.read(path, MAX_BACKUP_BYTES);
   if (bytes !== undefined) return parseClusterBackup(bytes, path);
   const remedy = "create a backup on any node with: dcos-net backup FILE";

@@ -205,7 +205,7 @@ export class Appointments {
 export function findEngine({
   definition,
   config,
-}: Pick<MastersContext, "definition" | "config">): EngineName | undefined {
+}: Pick<MastersContext, "config"> & { readonly definition: DefinitionReader }): EngineName | undefined {
   const appointment = definition.get(appointmentKind, APPOINTMENT_KEY);
   if (appointment !== undefined) return engineOf(appointment.store);
   return config.role === "master" ? engineOf(config.overlay_store) : activeNetwork(definition)?.engine;

@@ -15,6 +15,7 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
     this.timeout(TEST_LIMIT_MS);
     this.bail(true);
     let hosts: BareHosts;
+    let original: object;
 
     before(async () => {
       hosts = await bareHosts();
@@ -26,7 +27,7 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       await host.must(`dcos-net join ${through.address} --token ${token}`);
     }
 
-    async function readState(host: BareHost): Promise<unknown> {
+    async function readState(host: BareHost): Promise<object> {
       const nodes: NodeEntry[] = JSON.parse(await host.must("dcos-net node ls --json"));
       const settings = JSON.parse(await host.must("cat /etc/dcos-net/config.json"));
       return {
@@ -41,17 +42,17 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       await a.must(`dcos-net init ${options}`);
       await join(b, a);
       await a.must("dcos-net network create red");
-      const before = await retry(async () => {
+      original = await retry(async () => {
         expect(await b.must("dcos-net network ls")).to.include("red");
         return readState(a);
       });
       await b.must(`dcos-net backup ${FILE}`);
       expect(await b.refused(RESTORE)).to.include("not created from this backup");
       for (const host of [b, a]) await host.must("dcos-net leave --force");
-      const { restored } = JSON.parse(await b.must(`${RESTORE} --json`));
+      const restored = JSON.parse(await b.must(`cat ${FILE} | dcos-net init --restore - --json`));
       expect(restored).to.deep.include({ nodes: 2, skipped: [] });
       await join(a, b);
-      await retry(async () => expect(await readState(a)).to.deep.equal(before));
+      await retry(async () => expect(await readState(a)).to.deep.equal(original));
     });
 
     it("changes nothing if it is repeated, and completes an interrupted run", async () => {
@@ -59,7 +60,40 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       expect(JSON.parse(await b.must(`${RESTORE} --json`)).changed).to.equal(false);
       await b.must(`sed -i 's/"isComplete": true/"isComplete": false/' /var/lib/dcos-net/membership.json`);
       expect(await b.refused("dcos-net init")).to.include("its restore did not finish");
-      expect(JSON.parse(await b.must(`${RESTORE} --json`)).restored).to.include({ nodes: 2 });
+      expect(JSON.parse(await b.must(`${RESTORE} --json`))).to.include({ nodes: 2 });
+    });
+
+    it("warns that another preset replaces the saved one", async () => {
+      const { a, b } = hosts;
+      for (const host of [a, b]) await host.must("dcos-net leave --force");
+      const { warnings } = JSON.parse(await b.must(`${RESTORE} --preset nomad --dry-run --json`));
+      expect(warnings.join().includes("--preset nomad replaces")).to.equal(options.includes("--preset"));
+    });
+
+    for (const change of ["dcos-net network create blue", "dcos-net config set dns_upstreams 192.0.2.1 --force"]) {
+      it(`\`restore\` keeps a cluster with other ranges after: ${change}`, async () => {
+        const { b } = hosts;
+        await b.must(`dcos-net init && ${change}`);
+        expect(await b.refused(`dcos-net restore ${FILE}`)).to.include("nothing was changed");
+        await b.must("dcos-net status && dcos-net leave");
+      });
+    }
+
+    it("`restore` keeps a cluster with other ranges that has another node", async () => {
+      const { a, b } = hosts;
+      await b.must("dcos-net init");
+      await join(a, b);
+      expect(await b.refused(`dcos-net restore ${FILE}`)).to.include("nothing was changed");
+      for (const host of [a, b]) await host.must("dcos-net leave --force");
+    });
+
+    it("`restore` replaces an unused cluster with other ranges, and keeps its encryption", async () => {
+      const { a, b } = hosts;
+      await b.must("dcos-net init --encrypt");
+      const { nodes, invitation } = JSON.parse(await b.must(`dcos-net restore ${FILE} --json`));
+      expect(nodes).to.equal(2);
+      await a.must(`dcos-net join ${b.address} --token ${invitation.token}`);
+      await retry(async () => expect(await readState(a)).to.deep.equal({ ...original, encryption: "required" }));
     });
   });
 }
