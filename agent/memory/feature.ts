@@ -4,7 +4,7 @@ import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { releaseAfterLoads } from "./release.ts";
 
-/** Returns the garbage and the compiled code of a large load to the operating system. */
+/** Returns garbage and compiled code to the operating system. */
 export const memoryFeature: Feature = {
   name: "memory",
   since: "0.3.0",

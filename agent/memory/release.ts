@@ -3,7 +3,7 @@ import type { FactView } from "../../facts/view.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { scheduleRelease } from "../../lib/host/memory-release.ts";
 
-/** Calls `release` after start-up, and after each large change of the view. Returns a function that stops watching. */
+/** Schedules `release`, and counts the large changes of the view as loads. Returns a function that stops watching. */
 export function releaseAfterLoads(view: FactView, clock: Clock, release: () => void): Cancel {
   const memory = scheduleRelease(clock, release, (): boolean => load.isActive);
   const load = new BulkLoad(view, clock, memory.record);

@@ -8,6 +8,8 @@ const DELAY_MS = 5000;
 const START_UP_MS = 30_000;
 /** A release blocks the event loop for a full collection, and hot code is compiled again afterward. */
 const MIN_INTERVAL_MS = 300_000;
+/** Under steady work, more and more functions reach the optimizing compilers, and their code accumulates for hours. */
+const MAX_INTERVAL_MS = 600_000;
 
 export interface MemoryRelease {
   /** Counts the objects that a load has added, changed or removed. */
@@ -20,23 +22,25 @@ export function releaseMemory(): void {
   Bun.shrink();
 }
 
-/** Calls `release` after start-up, and after each large load or removal. */
+/** Calls `release` after start-up, after each large load or removal, and at a long interval in between. */
 export function scheduleRelease(clock: Clock, release: () => void, isLoading = (): boolean => false): MemoryRelease {
   let changes = 0;
-  let releasedAt = Number.NEGATIVE_INFINITY;
-  let cancel = clock.schedule(START_UP_MS, () => void (isLoading() || release()));
-  const releaseIfQuiet = (): void => {
-    if (isLoading()) return;
-    changes = 0;
-    releasedAt = clock.monotonic();
-    release();
-  };
+  let loadReleasedAt = Number.NEGATIVE_INFINITY;
+  const releaseAfter = (delayMs: number): Cancel =>
+    clock.schedule(delayMs, () => {
+      cancel = releaseAfter(MAX_INTERVAL_MS);
+      if (isLoading()) return;
+      if (changes >= MIN_CHANGES) loadReleasedAt = clock.monotonic();
+      changes = 0;
+      release();
+    });
+  let cancel = releaseAfter(START_UP_MS);
   return {
     record(count) {
       changes += count;
       if (changes < MIN_CHANGES) return;
       cancel();
-      cancel = clock.schedule(Math.max(DELAY_MS, releasedAt + MIN_INTERVAL_MS - clock.monotonic()), releaseIfQuiet);
+      cancel = releaseAfter(Math.max(DELAY_MS, loadReleasedAt + MIN_INTERVAL_MS - clock.monotonic()));
     },
     stop: () => cancel(),
   };

@@ -47,8 +47,8 @@ describe("a bulk load", () => {
     await clock.advance(100_000);
     expect(releases).to.equal(2);
     addTasks(view, 600);
-    await clock.advance(600_000);
-    expect([releases, clock.pending()]).to.deep.equal([2, 0]);
+    await clock.advance(590_000);
     stop();
+    expect([releases, clock.pending()]).to.deep.equal([2, 0]);
   });
 });
