@@ -17,7 +17,10 @@ export interface MemoryRelease {
   readonly stop: Cancel;
 }
 
-/** Despite its deprecation, only `Bun.shrink` also discards compiled code. `Bun.gc` frees a tenth as much. */
+/**
+ * Despite its deprecation, only `Bun.shrink` also discards compiled code. `Bun.gc` frees a tenth as much. If a
+ * collection is already running, the code stays until the next release.
+ */
 export function releaseMemory(): void {
   Bun.shrink();
 }
