@@ -33,10 +33,7 @@ const LOAD = {
 const PAUSE_MS = 1500;
 /** In the order of {@link listNodeProcesses}. */
 const PROCESSES = ["agent", "DNS process", "DNS broker"];
-/**
- * The permitted ratio of the last quarter's memory to that of the highest earlier quarter. The third quarter alone is a
- * poor reference, because a small process can go for many minutes between garbage collections.
- */
+/** The permitted growth from the third quarter of the run to the fourth. */
 const MAX_GROWTH = 1.03;
 
 const lab = new ClusterLab();
@@ -76,9 +73,10 @@ function reportPlateau(name: string, samples: readonly number[]): boolean {
   const quarters = [0, 1, 2, 3].map((index) =>
     median(samples.slice(Math.floor((index * samples.length) / 4), Math.ceil(((index + 1) * samples.length) / 4))),
   );
+  const [third = 0, fourth = 0] = quarters.slice(2);
   const restarts = (pids.get(name)?.size ?? 1) - 1;
   console.log(`${name}: ${quarters.map((each) => each.toFixed(1)).join(", ")} MiB by quarter, ${restarts} restarts`);
-  return restarts === 0 && (quarters[3] ?? 0) <= Math.max(...quarters.slice(0, 3)) * MAX_GROWTH;
+  return restarts === 0 && fourth <= third * MAX_GROWTH;
 }
 
 try {
