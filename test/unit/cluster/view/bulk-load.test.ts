@@ -48,7 +48,9 @@ describe("a bulk load", () => {
     expect(releases).to.equal(2);
     addTasks(view, 600);
     await clock.advance(590_000);
+    // Only the periodic release is pending.
+    expect([releases, clock.pending()]).to.deep.equal([2, 1]);
     stop();
-    expect([releases, clock.pending()]).to.deep.equal([2, 0]);
+    expect(clock.pending()).to.equal(0);
   });
 });
