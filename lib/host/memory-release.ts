@@ -18,10 +18,11 @@ export interface MemoryRelease {
 }
 
 /**
- * Despite its deprecation, only `Bun.shrink` also discards compiled code. `Bun.gc` frees a tenth as much. If a
- * collection is already running, the code stays until the next release.
+ * Despite its deprecation, only `Bun.shrink` also discards compiled code, and `Bun.gc` frees a tenth as much.
+ * `Bun.shrink` keeps the code while a concurrent collection runs, so a synchronous collection ends that one first.
  */
 export function releaseMemory(): void {
+  Bun.gc(true);
   Bun.shrink();
 }
 

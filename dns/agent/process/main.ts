@@ -8,6 +8,7 @@ import { messageOf, NetError, stackOf } from "../../../lib/error.ts";
 import { releaseMemory, scheduleRelease } from "../../../lib/host/memory-release.ts";
 import { listenAt } from "../../../lib/listeners/socket-file.ts";
 import { createLog } from "../../../lib/log.ts";
+import { startTimer } from "../../../lib/scheduling/controller.ts";
 import {
   CHANNEL_SOCKET,
   Channel,
@@ -33,6 +34,8 @@ const AGENT_TIMEOUT_MS = 30_000;
 const SLOT_TIMEOUT_MS = 8000;
 /** While no agent reads the log, the process keeps this many of the latest entries. */
 const MAX_LOG_BACKLOG = 100;
+/** The broker allocates so slowly that its garbage would grow to a third of its memory before a collection starts. */
+const COLLECTION_INTERVAL_MS = 20_000;
 const EXIT_USAGE = 2;
 
 /** Runs the broker: `dcos-net dns process RUN_DIR SLOT IDENTITY SUPERVISOR_PID`. Only the supervisor starts this command. */
@@ -85,6 +88,7 @@ async function run(runDir: string, supervised: Supervision): Promise<string | un
   if (await dns.restore()) await dns.serve();
 
   const memory = scheduleRelease(clock, releaseMemory);
+  startTimer(clock, "garbage collection", COLLECTION_INTERVAL_MS, () => Bun.gc(true));
   const methods: Implementation<Methods> = {
     update(updates) {
       memory.record(updates.length);
