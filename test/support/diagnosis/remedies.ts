@@ -11,7 +11,12 @@ export function listCommands(remedy: string): string[] {
   return Array.from(remedy.matchAll(/`([^`-][^`]*)`/g), ([, command = ""]) => command);
 }
 
-/** Takes commands from the findings of `dcos-net status` on one host. */
+interface Status {
+  readonly healthy: boolean;
+  readonly findings: readonly Finding[];
+}
+
+/** Follows the remedies that `dcos-net status` prints on one host. */
 export class Remedies {
   readonly #shell: Shell;
 
@@ -27,8 +32,13 @@ export class Remedies {
     return new Remedies((script) => host.must(script));
   }
 
+  async #status(): Promise<Status> {
+    const { healthy, findings } = JSON.parse(await this.#shell("dcos-net status --json || true"));
+    return { healthy, findings };
+  }
+
   async findings(): Promise<readonly Finding[]> {
-    return JSON.parse(await this.#shell("dcos-net status --json || true")).findings;
+    return (await this.#status()).findings;
   }
 
   /** Waits for a finding of this kind that prints a command that starts with `prefix`, and returns the command. */
@@ -51,17 +61,29 @@ export class Remedies {
     return this.#shell(Object.entries(values).reduce((text, [name, value]) => text.replace(name, value), printed));
   }
 
-  /** Runs the printed command, and waits until the finding is gone. */
+  /** Runs the printed command, and waits until the finding is gone and the node is healthy. */
   async apply(kind: string, prefix: string, values: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.run(kind, prefix, values);
+    await this.awaitResolved(kind);
+  }
+
+  /** Like {@link apply}, for a remedy in prose. `act` must do only what the text that matches `advice` says. */
+  async follow(kind: string, advice: RegExp, act: (finding: Finding) => unknown): Promise<void> {
+    const matches = (finding: Finding) => finding.kind === kind && advice.test(finding.remedy);
+    const findings = await eventually(
+      HANG_MS,
+      () => this.findings(),
+      (all) => all.some(matches),
+    );
+    await act(findings.find(matches) as Finding);
     await this.awaitResolved(kind);
   }
 
   async awaitResolved(kind: string): Promise<void> {
     await eventually(
       HANG_MS,
-      () => this.findings(),
-      (all) => all.every((finding) => finding.kind !== kind),
+      () => this.#status(),
+      ({ healthy, findings }) => healthy && findings.every((finding) => finding.kind !== kind),
     );
   }
 }
