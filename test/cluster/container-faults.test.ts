@@ -10,7 +10,7 @@ import {
   stopLoops,
 } from "../support/diagnosis/canary-clients.ts";
 import { expectVerified } from "../support/diagnosis/canary-lab.ts";
-import { listCommands } from "../support/diagnosis/remedies.ts";
+import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -109,7 +109,9 @@ describeLab("faults inside a container", () => {
     expect(broken?.text).to.match(
       /127\.0\.0\.53 refuses datagrams: .*loopback interface, where no DNS server listens$/,
     );
-    configure(`nameserver ${/[\d.]+$/.exec(broken?.remedy ?? "")?.[0]}\n`);
+    await Remedies.inLab(lab, 1).follow("container-resolver-dead", /the node's DNS server as its name server/, () =>
+      configure(`nameserver ${/[\d.]+$/.exec(broken?.remedy ?? "")?.[0]}\n`),
+    );
     await works(get(VIP_NAME));
     await awaitNoFindings();
   });
@@ -158,11 +160,11 @@ describeLab("faults inside a container", () => {
     expect(finding).to.include({ kind: "container-ports-exhausted", area: "application" });
     const { broken } = await trace(`${sink}:81`);
     expect(broken?.text).to.match(cause);
-    for (const remedy of [broken?.remedy, finding.remedy]) {
-      await setRange("40000 40099");
-      await apply(1, remedy);
-      await works(connect);
-    }
+    await Remedies.inLab(lab, 1).apply("container-ports-exhausted", "nsenter");
+    await works(connect);
+    await setRange("40000 40099");
+    await apply(1, broken?.remedy);
+    await works(connect);
     await awaitNoFindings();
   });
 
@@ -174,7 +176,7 @@ s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
     repeatScript(lab, echo);
     const finding = await awaitFinding(2, /its MTU is 1300, but the host's end of the link has 1450/);
     expect(finding).to.include({ kind: "container-mtu", area: "application" });
-    await apply(2, finding.remedy);
+    await Remedies.inLab(lab, 2).apply("container-mtu", "nsenter");
     await works(echo);
     await awaitNoFindings();
   });

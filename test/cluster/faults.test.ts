@@ -9,6 +9,7 @@ import { atFullLevel, casesByLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 interface Diagnosis {
+  readonly kind?: string;
   /** `object: cause`, or the text of the broken hop. */
   readonly text: string;
   readonly remedy: string;
@@ -26,7 +27,7 @@ describeLab("fault diagnosis in a cluster", () => {
     (await lab.labs.exec({ node: String(host) }, "dcos-net", ...command)).stdout;
   const findings = async (host: number): Promise<Diagnosis[]> => {
     const status = JSON.parse(await request(host, "status", "--json")) as { readonly findings: readonly Finding[] };
-    return status.findings.map(({ object, cause, remedy }) => ({ text: `${object}: ${cause}`, remedy }));
+    return status.findings.map(({ kind, object, cause, remedy }) => ({ kind, text: `${object}: ${cause}`, remedy }));
   };
   const isHealthy = () =>
     eventually(
@@ -129,7 +130,8 @@ describeLab("fault diagnosis in a cluster", () => {
       );
       console.log(`      named after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s`);
       if (fault.isFailing) expect(JSON.parse(await request(seenOn, "status", "--json"))).to.include({ healthy: false });
-      const { remedy = "" } = all.find(({ text }) => cause.test(text)) ?? {};
+      const { kind, remedy = "" } = all.find(({ text }) => cause.test(text)) ?? {};
+      expect(kind).to.equal(fault.kind);
       expect(remedy).to.match(/\w/);
       const ran: string[] = [];
       const runPrinted = createRunner(remedy, seenOn, ran);

@@ -1,9 +1,10 @@
 import { expect } from "chai";
 import { terminateDnsProcess } from "../../../dns/agent/process/registration.ts";
+import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import { waitForDnsProcess } from "../dns/lab-dns-process.ts";
 import type { ClusterLab } from "../lab/cluster.ts";
 import { eventually } from "../lab/lab.ts";
-import { HANG_MS } from "../wait.ts";
+import { HANG_MS, retry } from "../wait.ts";
 import { Remedies } from "./remedies.ts";
 import { SERVICE_FAULTS } from "./service-faults.ts";
 
@@ -13,6 +14,8 @@ export type RunPrinted = (prefix: string, values?: Readonly<Record<string, strin
 /** A fault to inject into a three-host lab, with the expected diagnosis and a way to apply the suggested fix. */
 export interface Fault {
   readonly name: string;
+  /** The kind of the finding. Omitted for a fault that only a trace reports. */
+  readonly kind?: string;
   /** The host on which to inject the fault. The diagnosis also runs there unless `seenOn` is set. */
   readonly on: number;
   /** Shell commands or a function that inject the fault. */
@@ -115,6 +118,7 @@ const END_HOLDER = "pkill --ns $$ --nslist net -f ' holder$'";
 export const FAULTS: readonly Fault[] = [
   {
     name: "another program's rule drops tunnel traffic",
+    kind: "elsewhere",
     on: 2,
     breaks: chain("input", "udp dport 64000 drop"),
     seenOn: 1,
@@ -124,6 +128,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a FORWARD rule drops container traffic",
+    kind: "dropped",
     on: 1,
     breaks: "iptables -A FORWARD -j DROP",
     cause: /^firewall: rule `.*drop` of chain FORWARD .* drops container traffic between nodes/,
@@ -131,6 +136,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a firewall drops gossip",
+    kind: "dropped",
     on: 2,
     breaks: chain("input", "th dport 62501 drop"),
     cause: /^firewall: .* drops gossip on port 62501/,
@@ -138,6 +144,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the network has partial packet loss",
+    kind: "tunnel-lossy",
     on: 2,
     breaks: chain("input", "udp dport 64000 numgen random mod 100 < 30 drop"),
     cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost/,
@@ -146,6 +153,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a default-deny chain accepts only some tunnel packets",
+    kind: "tunnel-lossy",
     on: 2,
     breaks: chain(
       "input",
@@ -157,6 +165,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "another node's address is assigned to this host",
+    kind: "node-address-local",
     on: 1,
     breaks: `${VPN} && ip address add 10.77.0.2/32 dev tun0`,
     cause: /^node n2: this host has the node's address as 10\.77\.0\.2\/32 on tun0/,
@@ -165,6 +174,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a VPN routing rule captures overlay traffic",
+    kind: "detour",
     on: 1,
     breaks: `${VPN} && ip route add 9.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
     cause:
@@ -173,6 +183,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a VPN also captures the tunnel endpoints",
+    kind: "detour",
     on: 1,
     breaks: `${VPN} && for to in 9.0.0.0/8 44.0.0.0/8; do ip route add $to dev tun0 table 52; done
       ip rule add priority 5270 lookup 52`,
@@ -181,6 +192,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a VPN captures only the tunnel endpoints",
+    kind: "detour",
     on: 1,
     breaks: `${VPN} && ip route add 44.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
     cause: /^44\.128\.0\.0\/20: packets for the tunnel endpoint of n2, n3 are routed through tun0/,
@@ -188,6 +200,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a more specific route overrides the overlay route",
+    kind: "detour",
     on: 1,
     breaks: `${VPN} && ip route add $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1) dev tun0`,
     cause: /are routed through tun0 instead of the tunnel, because of route/,
@@ -195,6 +208,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a route captures the node's own subnet",
+    kind: "unfinished",
     on: 1,
     breaks: `${VPN} && ip -4 route prepend $(ip -4 route show dev m-dcos proto kernel | cut -d ' ' -f 1) dev tun0`,
     cause: /the unmanaged route 9\.0\.\d\.0\/25 dev tun0 conflicts with an overlay route/,
@@ -204,12 +218,14 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the link is down",
+    kind: "link-dead",
     on: 2,
     breaks: "ip link set eth0 down",
     cause: /^link eth0: the interface is administratively down/,
   },
   {
     name: "the agent is suspended",
+    kind: "agent-hung",
     on: 2,
     breaks: (lab) => lab.signal(2, "SIGSTOP"),
     cause: /^agent: process \d+ was stopped by a signal/,
@@ -217,6 +233,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the agent has died",
+    kind: "node-missing",
     on: 3,
     breaks: (lab) => lab.signal(3, "SIGKILL"),
     seenOn: 1,
@@ -225,6 +242,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a node's clock is a day ahead",
+    kind: "clock",
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
@@ -247,6 +265,28 @@ export const FAULTS: readonly Fault[] = [
     cause: /containers one and other both have this address/,
   },
   {
+    name: "a container takes the address of another",
+    kind: "address-twice",
+    on: 2,
+    breaks: async (lab) => {
+      for (const name of ["owner", "taker"]) await serving(name, ...httpd("80"))(lab);
+      await lab.inContainer("taker", "ip", "address", "add", `${await lab.addressOf("owner")}/25`, "dev", "eth0");
+    },
+    cause: /containers owner and taker both have this address/,
+  },
+  {
+    name: "another interface has the name of the canary's link",
+    kind: "canary-detached",
+    on: 3,
+    breaks: async (lab) => {
+      await lab.signal(3, "SIGTERM");
+      await retry(() => lab.shell(3, `ip link property add dev lo altname ${CANARY_NAME}`));
+      await lab.start(3);
+    },
+    cause: /^canary: this node does not verify its paths with traffic: /,
+    fix: (lab) => lab.shell(3, `ip link property del dev lo altname ${CANARY_NAME}`),
+  },
+  {
     name: "a task listens on 127.0.0.1 only",
     on: 2,
     breaks: serving("inner", ...httpd("--bind", "127.0.0.1", "80")),
@@ -256,6 +296,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a task listens on another port",
+    kind: "not-listening",
     on: 2,
     breaks: serving("shifted", ...httpd("8080")),
     cause: /^task shifted .* the container listens on port 8080, not on 80/,
@@ -271,6 +312,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a full disk prevents writing leases",
+    kind: "disk",
     on: 2,
     breaks: (lab) => {
       const directory = lab.path(2, "leases");
@@ -293,6 +335,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a file system is mounted read-only",
+    kind: "disk",
     on: 2,
     breaks: (lab) => {
       const directory = lab.path(2, "leases");
@@ -306,6 +349,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the agent runs out of file descriptors",
+    kind: "descriptors",
     on: 2,
     breaks: async (lab) => {
       const { pid } = (await lab.node(2)).agent;
@@ -318,6 +362,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "another program is bound to port 53",
+    kind: "dns-address",
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
@@ -330,6 +375,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the upstream is dead",
+    kind: "upstreams-dead",
     on: 3,
     breaks: restarted(3, "DCOS_NET_DNS_UPSTREAMS=10.77.0.3:5398"),
     cause: /^DNS upstreams: all resolvers for external names are failing/,
@@ -337,6 +383,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the upstream is slow",
+    kind: "upstream",
     on: 3,
     breaks: queryWithTimeout("0.9"),
     cause: /^upstream 9\.[\d.]+:53: the resolver takes \d+ ms/,
@@ -344,6 +391,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the upstream resolves nonexistent names",
+    kind: "upstream",
     on: 3,
     breaks: queryWithTimeout("0"),
     cause: /^upstream 9\.[\d.]+:53: the resolver returns addresses for nonexistent names/,
@@ -351,6 +399,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the tunnel's packets are lost in one direction",
+    kind: "dropped",
     on: 2,
     breaks: chain("output", "udp dport 64000 drop"),
     cause: /^firewall: rule `udp dport 64000 drop` of chain output/,
@@ -358,6 +407,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the cable is unplugged",
+    kind: "link-dead",
     on: 2,
     breaks: (lab) => lab.cable(2, "down"),
     cause: /^link eth0: no carrier/,
@@ -365,6 +415,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the switch drops a host's traffic",
+    kind: "node-missing",
     on: 2,
     breaks: (lab) => lab.plug(2, false),
     seenOn: 1,
@@ -373,6 +424,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "resolv.conf lists only the node itself",
+    kind: "upstreams-none",
     on: 3,
     breaks: async (lab) => {
       await Bun.write(lab.path(3, "resolv.conf"), "nameserver 198.51.100.1\n");
@@ -408,6 +460,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "all backends are unhealthy",
+    kind: "vip-idle",
     on: 2,
     breaks: async (lab) => lab.setTask(2, "far", { ...FAR, health: "unhealthy" }),
     seenOn: 1,
@@ -416,6 +469,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a drain was forgotten",
+    kind: "vip-idle",
     on: 2,
     breaks: async (lab) => {
       lab.setTask(2, "far", FAR);
@@ -426,6 +480,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a label specifies an invalid virtual IP address",
+    kind: "vip-label",
     on: 2,
     breaks: async (lab) => lab.setTask(2, "far", { ...FAR, ports: [{ container: 80, vips: ["127.0.0.1:80"] }] }),
     cause: /^virtual IPs: .*127\.0\.0\.1:80/,
@@ -433,6 +488,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a task file is truncated",
+    kind: "source-failing",
     on: 2,
     breaks: (lab) => Bun.write(lab.path(2, "tasks/far.json"), '{"tasks": ['),
     cause: /^source file: .*far\.json.*line 1/,
@@ -440,6 +496,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "the Docker engine hangs",
+    kind: "source-failing",
     on: 3,
     breaks: async (lab) => {
       const socket = lab.path(3, "d.sock");
@@ -453,6 +510,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "another program is bound to the API port",
+    kind: "unfinished",
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
@@ -464,6 +522,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a route discards traffic to a node's containers",
+    kind: "detour",
     on: 1,
     breaks: "ip route add blackhole $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1)",
     cause: /containers on n\d are rejected/,
@@ -471,6 +530,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "a firewall's default policy drops forwarded traffic",
+    kind: "dropped",
     on: 2,
     breaks: chain("forward", "policy drop"),
     cause: /^firewall: .*drops container traffic between nodes/,
@@ -478,6 +538,7 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: "another program repeatedly disables forwarding",
+    kind: "changed-by-others",
     on: 2,
     breaks: "for i in 1 2 3 4; do sysctl -qw net.ipv4.ip_forward=0; sleep 4; done",
     cause: /^net\.ipv4\.ip_forward: another program changed this sysctl \d times/,

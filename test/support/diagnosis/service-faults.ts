@@ -48,6 +48,7 @@ const claim = (lab: ClusterLab, framework: string) => {
 export const SERVICE_FAULTS: readonly Fault[] = [
   {
     name: "leaked leases fill the CNI addresses",
+    kind: "addresses-exhausted",
     on: 2,
     breaks: async (lab) => {
       await run(lab, "alive", "--", "sleep", "1d");
@@ -68,6 +69,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "containers keep asking for a host port that is in use",
+    kind: "cni-add-failing",
     on: 2,
     breaks: async (lab) => {
       await run(lab, "first", "--publish", "8088:80", "--", "sleep", "1d");
@@ -82,6 +84,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "a task's accept queue is full",
+    kind: "accept-queue-full",
     on: 2,
     breaks: (lab) => run(lab, "stuck", "--vip", "/stuck:80", "--", "python3", "-c", STUCK_SERVER),
     seenOn: 1,
@@ -90,6 +93,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "the only upstream answers SERVFAIL to every query",
+    kind: "upstreams-dead",
     on: 2,
     breaks: async (lab) => {
       await lab.command(2, "config", "set", "dns_upstreams", await startResolver(lab, "servfail"));
@@ -109,6 +113,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "one of two upstreams is down",
+    kind: "upstream",
     on: 2,
     breaks: async (lab) => {
       await run(lab, "working", "--", "python3", "-c", RESOLVER, RCODE.nxdomain);
@@ -123,6 +128,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "two frameworks claim one virtual IP",
+    kind: "label-shared",
     on: 2,
     breaks: async (lab) => {
       for (const framework of ["blue", "red"]) claim(lab, framework);
@@ -135,6 +141,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "a host was decommissioned",
+    kind: "node-missing",
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
@@ -151,6 +158,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "the only master is lost",
+    kind: "no-master",
     on: 1,
     breaks: (lab) => lab.signal(1, "SIGKILL"),
     seenOn: 2,
