@@ -108,13 +108,19 @@ export class Reconciler {
     // A network that Docker rejects must not keep the other networks from being created.
     const errors: unknown[] = [];
     await this.#gateway?.reconcile(networks, this.#driver.store, overlays).catch((error) => errors.push(error));
+    const created: DockerOverlay[] = [];
     for (const overlay of overlays) {
       const spec = plan.create.find(({ name }) => name === overlay.name);
       if (spec === undefined || this.#isBeingCreated(overlay, networks)) continue;
-      await this.#create(overlay, spec).catch((error: unknown) => errors.push(error));
+      await this.#create(overlay, spec).then(
+        () => created.push(overlay),
+        (error: unknown) => errors.push(error),
+      );
     }
+    // A network is ready only after its stopped containers can start again.
+    if (this.#recreated?.size !== 0) await this.#reconnect().catch((error) => errors.push(error));
+    for (const overlay of created) this.#recordResult(overlay, undefined);
     await this.#readDataRoot(networks).catch((error) => errors.push(error));
-    if (this.#recreated?.size !== 0) await this.#reconnect();
     if (errors.length > 0) throw errors[0];
   }
 
@@ -149,7 +155,6 @@ export class Reconciler {
       this.#recordResult(overlay, messageOf(error));
       throw error;
     }
-    this.#recordResult(overlay, undefined);
     this.#recreated?.add(spec.name);
     this.#log.info("Docker network created", { network: spec.name, subnets: spec.pools.map(({ subnet }) => subnet) });
   }

@@ -128,6 +128,19 @@ describe("the reconciliation with the Docker engine", () => {
     expect(reported).to.include("containers put back on a Docker network");
   });
 
+  it("reports a new network as ready only after its stopped containers are reconnected", async () => {
+    const delays: unknown[] = [];
+    engine.create = async () => {
+      engine.present = [KNOWN];
+    };
+    engine.reconnect = async () => {
+      delays.push(reconciler.findDelay(DCOS)?.isBlocked);
+      return [];
+    };
+    await pass();
+    expect([...delays, reconciler.findDelay(DCOS)]).to.deep.equal([false, undefined]);
+  });
+
   it("restores a missing network record", async () => {
     engine.present = [KNOWN];
     await pass();
