@@ -279,12 +279,7 @@ async function planCluster(app: App, host: NewHost, options: InitOptions, saved:
   const { files, out } = app;
   checkNewHost(app, host, OPERATION);
   if (saved !== undefined) rejectLeftoverState(app, host, OPERATION);
-  const mode =
-    options.encrypt === true ? ({ mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const) : saved?.encryption;
-  const { address, named, publicAddress } = await selectAddresses(app, host, {
-    ...options,
-    encrypt: mode?.mode === "required",
-  });
+  const { address, named, publicAddress, encryption } = await planConnectivity(app, host, options, saved);
   // A detected IPv4 address is not saved, so that the node follows a DHCP change. An IPv6 address is always saved,
   // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
@@ -319,9 +314,16 @@ async function planCluster(app: App, host: NewHost, options: InitOptions, saved:
     ...(privateRanges && { privateRanges }),
     ...(saved && { backup: saved.digest }),
   } as const;
-  const encryption = planEncryption(app, host.config, OPERATION, mode);
   const plan: SetupPlan = { settings, others: [secret, ...ranges.files, ...encryption], record };
   return { address, publicAddress, ranges: ranges.reasons, plan, settings: defaults.report };
+}
+
+/** Selects the node's addresses and plans its encryption. Throws a NetError if the host is unsuitable. */
+export async function planConnectivity(app: App, host: NewHost, options: InitOptions, saved: SavedCluster | undefined) {
+  const mode =
+    options.encrypt === true ? ({ mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const) : saved?.encryption;
+  const addresses = await selectAddresses(app, host, { ...options, encrypt: mode?.mode === "required" });
+  return { ...addresses, encryption: planEncryption(app, host.config, OPERATION, mode) };
 }
 
 async function selectAddresses({ kernel, out }: App, { config }: NewHost, { advertiseAddr, encrypt }: InitOptions) {

@@ -2,11 +2,14 @@ import type { Command } from "commander";
 import { createApp } from "../../agent/cli/app.ts";
 import { HOUR_MS } from "../../agent/cli/arguments.ts";
 import { show } from "../../agent/cli/output.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { App } from "../../agent/feature.ts";
 import type { ClusterBackup } from "../../cluster/backup/format.ts";
-import { asNetError } from "../../lib/error.ts";
+import { REBUILD_REMEDY } from "../../cluster/backup/restore.ts";
+import { asNetError, messageOf, NetError } from "../../lib/error.ts";
+import { openHost } from "../membership/new-host.ts";
 import { findPreset } from "../membership/presets.ts";
-import { describeSavedCluster, isUnused, readBackupArgument } from "../membership/restore.ts";
+import { describeSavedCluster, findUse, readBackupArgument, type SavedCluster } from "../membership/restore.ts";
 import { type Membership, readMembership } from "../membership/settings-file.ts";
 import {
   describeRestore,
@@ -15,8 +18,11 @@ import {
   restoreThroughAgent,
   restoreUnlessAgentRuns,
 } from "./backup.ts";
-import { type InitOptions, init } from "./init.ts";
+import { type InitOptions, init, planConnectivity } from "./init.ts";
 import { leaveCluster, listUsedResources } from "./leave.ts";
+
+const NO_CLUSTER =
+  "this host has no cluster secret; copy the previous master's /etc/dcos-net before you start the agent, or run `dcos-net cleanup --state` and then `dcos-net init --restore FILE`";
 
 export function addRestore(parent: Command, app: App): void {
   parent
@@ -26,35 +32,57 @@ export function addRestore(parent: Command, app: App): void {
     )
     .argument("<file>", "file created by `dcos-net backup`, or - for standard input")
     .option("--json", "print JSON")
+    .addHelpText(
+      "after",
+      `
+If the backup has other address ranges and the cluster is unused since \`init\`, this command replaces
+the cluster, as \`leave\` and \`init --restore\` would.`,
+    )
     .action((file: string, { json = false }: { json?: boolean }) => restore(app, readBackupArgument(file), json));
 }
 
 async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<void> {
   try {
     const summary = (await restoreUnlessAgentRuns(app, backup)) ?? (await restoreThroughAgent(app, backup));
+    const { config } = app.settings();
+    if (config.cluster_secret_file === "" && !isDcosMode(config)) app.out.note(`warning: ${NO_CLUSTER}`);
     show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
   } catch (error) {
-    const options = asNetError(error).code === "conflict" ? await findUnusedCluster(app) : undefined;
-    if (options === undefined) throw error;
-    // The ranges of a running cluster cannot change, so the backup needs a cluster of its own.
-    app.out.note("this unused cluster has other address ranges than the backup; replacing it and its join tokens");
-    await leaveCluster(app, false);
-    const reloaded = createApp(app.features, app.out, app.env);
-    reloaded.configFile = app.configFile;
+    const { code, tried, said, remedy } = asNetError(error);
+    const membership = readMembership(app.files, app.settings().config);
+    if (code !== "conflict" || remedy !== REBUILD_REMEDY || membership?.setup?.command !== "init") throw error;
     const saved = describeSavedCluster(backup);
-    const encrypt = options.encrypt === true && saved.encryption?.mode !== "required";
-    await init(reloaded, { ...options, encrypt, json }, saved);
+    const options = await planReplacement(app, membership, saved);
+    if (typeof options === "string")
+      throw new NetError(code, { tried, said: `${said}, and the cluster cannot be replaced: ${options}`, remedy });
+    await replaceCluster(app, { ...options, json }, saved);
   }
 }
 
-/** Returns the options of `init` if the cluster contains only what that command created. */
-async function findUnusedCluster(app: App): Promise<InitOptions | undefined> {
-  const { config } = app.settings();
-  const membership = readMembership(app.files, config);
-  if (membership?.setup?.command !== "init") return undefined;
+/** Returns the options for `init`, or the reason to keep the cluster. */
+async function planReplacement(app: App, membership: Membership, saved: SavedCluster): Promise<InitOptions | string> {
   const current = await fetchBackup(app);
-  if (current === undefined || !isUnused(app, current) || (await listUsedResources(app)).length > 0) return undefined;
-  return { ...recoverOptions(membership), encrypt: describeSavedCluster(current).encryption?.mode === "required" };
+  if (current === undefined) return "its agent does not respond";
+  const use = findUse(app, current);
+  if (use !== undefined) return use;
+  if ((await listUsedResources(app)).length > 0) return "it has containers";
+  const isEncrypted = ({ encryption }: SavedCluster): boolean => encryption?.mode === "required";
+  const encrypt = isEncrypted(describeSavedCluster(current)) && !isEncrypted(saved);
+  const options = { ...recoverOptions(membership), encrypt };
+  return planConnectivity(app, openHost(app, "restore the backup"), options, saved).then(
+    () => options,
+    (error: unknown) => asNetError(error).said ?? messageOf(error),
+  );
+}
+
+/** The ranges of a running cluster cannot change, so the backup needs a cluster of its own. */
+async function replaceCluster(app: App, options: InitOptions, saved: SavedCluster): Promise<void> {
+  app.out.note("this unused cluster has other address ranges than the backup; replacing it and its join tokens");
+  app.out.note("if this does not finish, run `dcos-net leave` and then `dcos-net init --restore FILE`");
+  await leaveCluster(app, false);
+  const reloaded = createApp(app.features, app.out, app.env);
+  reloaded.configFile = app.configFile;
+  await init(reloaded, options, saved);
 }
 
 function recoverOptions({ settings, setup }: Membership): InitOptions {

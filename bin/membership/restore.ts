@@ -49,16 +49,16 @@ export function listSavedSettings({ out }: App, { backup: { joinDefaults = "" } 
   return { ...(preset && PRESETS[preset].master), ...parseJoinDefaults(joinDefaults, out.note) };
 }
 
-/** Returns true if `current`, a backup of this host's cluster, shows that it has no other node and was never changed. */
-export function isUnused(app: App, current: ClusterBackup): boolean {
+/** Describes how this host's cluster, whose backup is `current`, has been used since `init`, if at all. */
+export function findUse(app: App, current: ClusterBackup): string | undefined {
   const { config } = app.settings();
   const isFromInit = ({ kind, author, value }: DefinitionRecord): boolean =>
     kind === encryptionKind.name ? author === "" : kind === settingKind.name && "seededAt" in asRecord(value);
-  return (
-    current.allocations.records.length === 1 &&
-    current.definition.every(isFromInit) &&
-    findEngine({ config, definition: readDefinition(app.files, config.state_dir) }) === undefined
-  );
+  if (current.allocations.records.length !== 1) return "it has other nodes";
+  if (findEngine({ config, definition: readDefinition(app.files, config.state_dir) }) !== undefined)
+    return "it uses an external store";
+  const changed = current.definition.find((record) => !isFromInit(record));
+  return changed && `it has changes, such as the ${changed.kind} ${changed.key}`;
 }
 
 /** Throws a NetError if the host has the state of a previous cluster, which would take precedence over the backup. */

@@ -19,6 +19,9 @@ import { omitWeakerEncryption } from "./encryption.ts";
 import type { ClusterBackup } from "./format.ts";
 
 const SUPERSEDED = "the cluster has a later change";
+/** The remedy for a backup whose address ranges differ from those of the cluster. */
+export const REBUILD_REMEDY =
+  "to discard this cluster and rebuild the saved one, run `dcos-net leave` and then `dcos-net init --restore FILE`; nothing was changed";
 
 export interface RestoreSummary {
   /** Number of nodes in the backup whose allocations are in effect after the restore. */
@@ -107,8 +110,7 @@ function applyOverlays(current: Allocations, before: DefinitionReader, after: De
     throw new NetError("conflict", {
       tried: "restore the backup",
       said: `the backup's overlays conflict with this cluster (${problems.join("; ")})`,
-      remedy:
-        "to rebuild the cluster, run `dcos-net leave` and then `dcos-net init --restore FILE`; nothing was changed",
+      remedy: REBUILD_REMEDY,
     });
   }
   reconfigure(draft, resolved.network, () => 0);

@@ -1,12 +1,16 @@
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { listCommands } from "../support/diagnosis/remedies.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
-import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const FILE = "/run/cluster.json";
 const RESTORE = `dcos-net init --restore ${FILE}`;
+const callPlugin = (command: string) => `jq '. + .plugins[0] | del(.plugins)' /etc/cni/net.d/dcos-net.conflist |
+  CNI_COMMAND=${command} CNI_CONTAINERID=web CNI_IFNAME=eth0 CNI_NETNS=/run/netns/web CNI_PATH=/opt/cni/bin \
+    /opt/cni/bin/dcos`;
 
 restAtFullLevel();
 
@@ -35,6 +39,12 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
         encryption: JSON.parse(await host.must("curl -s http://127.0.0.1:62080/v1/encryption")).mode,
         settings: ["lan_access", "join_defaults", "l4lb_pool"].map((key) => settings[key]),
       };
+    }
+
+    async function expectKept(reason: RegExp): Promise<void> {
+      expect(await hosts.b.refused(`dcos-net restore ${FILE}`))
+        .to.match(reason)
+        .and.include("nothing was changed");
     }
 
     it("rebuilds the cluster on a host that was not the master", async () => {
@@ -74,7 +84,7 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       it(`\`restore\` keeps a cluster with other ranges after: ${change}`, async () => {
         const { b } = hosts;
         await b.must(`dcos-net init && ${change}`);
-        expect(await b.refused(`dcos-net restore ${FILE}`)).to.include("nothing was changed");
+        await expectKept(/it has changes, such as the (\w+ blue|setting dns_upstreams)/);
         await b.must("dcos-net status && dcos-net leave");
       });
     }
@@ -83,8 +93,32 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       const { a, b } = hosts;
       await b.must("dcos-net init");
       await join(a, b);
-      expect(await b.refused(`dcos-net restore ${FILE}`)).to.include("nothing was changed");
+      await expectKept(/it has other nodes/);
       for (const host of [a, b]) await host.must("dcos-net leave --force");
+    });
+
+    it("`restore` keeps a cluster with other ranges that has a container", async () => {
+      const { b } = hosts;
+      await b.must("dcos-net init && ip netns add web");
+      await retry(() => b.must(callPlugin("ADD")));
+      await expectKept(/it has containers/);
+      await b.must(`dcos-net status && ip netns exec web ping -c 1 -W ${REPLY_SECONDS} 9.0.0.1`);
+      await b.must(`${callPlugin("DEL")} && ip netns delete web && dcos-net leave`);
+    });
+
+    it("`restore` keeps a cluster that `init` could not create again", async () => {
+      const { b } = hosts;
+      await b.must("dcos-net init && ip address add 192.0.2.9/24 dev eth0");
+      await expectKept(/several addresses qualify/);
+      await b.must("ip address del 192.0.2.9/24 dev eth0 && dcos-net status && dcos-net leave");
+    });
+
+    it("`restore` on a host without a cluster prints commands that rebuild the cluster", async () => {
+      const { b } = hosts;
+      const output = await b.must(`dcos-net restore ${FILE} 2>&1`);
+      expect(output).to.include("this host has no cluster secret");
+      for (const command of listCommands(output)) await b.must(command.replace("FILE", FILE));
+      await b.must("dcos-net network ls | grep red && dcos-net leave --force");
     });
 
     it("`restore` replaces an unused cluster with other ranges, and keeps its encryption", async () => {
