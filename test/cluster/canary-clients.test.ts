@@ -9,7 +9,7 @@ import {
   stopLoops,
 } from "../support/diagnosis/canary-clients.ts";
 import { expectVerified } from "../support/diagnosis/canary-lab.ts";
-import { listCommands } from "../support/diagnosis/remedies.ts";
+import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { ATTACH_XDP } from "../support/kernel/xdp.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
@@ -167,6 +167,18 @@ describeLab("failures of real clients", () => {
     });
   }
 
+  it("ends the notice after the fix that its trace prints", async () => {
+    await runScript(lab, 1, rule("filter hook forward priority 0", "tcp dport 84 drop"));
+    repeatScript(lab, "get $WEB:84");
+    await Remedies.inLab(lab, 1).follow("client-fails", /`dcos-net trace .*:84`/, async ({ remedy }) => {
+      const { broken } = JSON.parse(await lab.shell(1, `${listCommands(remedy)[0]} --json || true`));
+      const [, handle, chain] =
+        /correct the rule with handle (\d+) in chain (\w+) on node n1/.exec(broken.remedy) ?? [];
+      await lab.shell(1, `nft replace rule inet site ${chain} handle ${handle} tcp dport 84 accept`);
+      await works("get $WEB:84");
+    });
+  });
+
   for (const [name, breaks, expected, cause, fix] of [
     [
       "a container loses its default route",
@@ -187,14 +199,22 @@ describeLab("failures of real clients", () => {
       await runScript(lab, 1, breaks);
       const finding = await awaitFinding(1, cause);
       expect(finding).to.include({ kind: "container-disconnected", ...expected });
-      await runScript(lab, 1, fix ?? listCommands(finding.remedy)[0] ?? "false");
+      await Remedies.inLab(lab, 1).follow("container-disconnected", /undo it|`/, ({ remedy }) =>
+        runScript(lab, 1, fix ?? listCommands(remedy)[0] ?? "false"),
+      );
       await works("get $WEB");
     });
   }
 
-  for (const [kind, breaks, manualFix] of [
-    ["local-rule-missing", "ip rule add pref 9 lookup 9; ip rule delete pref 0", "false"],
-    ["uplink-xdp", ATTACH_XDP, "ip link set dev eth0 xdpgeneric off"],
+  const onSecond = Remedies.inLab(lab, 2);
+  const detachXdp = () => lab.shell(2, "ip link set dev eth0 xdpgeneric off");
+  for (const [kind, breaks, fix] of [
+    [
+      "local-rule-missing",
+      "ip rule add pref 9 lookup 9; ip rule delete pref 0",
+      () => onSecond.apply("local-rule-missing", "ip rule add"),
+    ],
+    ["uplink-xdp", ATTACH_XDP, () => onSecond.follow("uplink-xdp", /detach it \(mode xdpgeneric\)/, detachXdp)],
   ] as const) {
     it(`reports ${kind} on a node that its own kernel cuts off`, async () => {
       await expectVerified(lab, 2, ["peer"]);
@@ -207,12 +227,11 @@ describeLab("failures of real clients", () => {
           ) ?? expect.fail("no trace"),
       );
       expect(await lab.shell(1, `${trace} || true`)).to.include("first broken hop");
-      const finding = await retry(() => {
+      await retry(() => {
         const found = lab.findings(2).filter(({ area }) => area === "network");
         expect(found.map((each) => `${each.kind} ${each.severity}`)).to.deep.equal([`${kind} failing`]);
-        return found[0];
       });
-      await lab.shell(2, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? manualFix);
+      await fix();
       await retry(() => expect(listFindings()).to.deep.equal([]));
     });
   }

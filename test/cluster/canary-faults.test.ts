@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { CheckKind } from "../../diagnosis/canary/report.ts";
 import { CLUSTER_CHECKS, expectVerified, readCheck } from "../support/diagnosis/canary-lab.ts";
-import { listCommands } from "../support/diagnosis/remedies.ts";
+import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -165,8 +165,10 @@ describeLab("faults that only the canary's traffic shows", () => {
       });
       console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
       const printed = listCommands(finding.remedy)[0] ?? "nft delete table inet site";
-      await lab.shell(on, `${variables}; ${fix ?? printed}`);
-      await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
+      await Remedies.inLab(lab, 1).follow("traffic-fails", /\w/, async () => {
+        await lab.shell(on, `${variables}; ${fix ?? printed}`);
+        await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
+      });
       await lab.shell(on, "nft delete table inet site || true");
     });
   }

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { TraceOutput } from "../../diagnosis/trace/output.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, eventually } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -85,8 +86,9 @@ describeLab("firewalls of other programs", function () {
   it("leaves containers with DNS and a tunnel after the fixes for a default-deny input chain", async () => {
     await filter(1, "input", "policy drop", ESTABLISHED, "iif lo accept", "meta l4proto ipv6-icmp accept");
     expect(await works()).to.equal(false);
-    for (const cause of [/drops incoming tunnel/, /drops gossip/, /drops DNS queries/])
-      await apply(1, await awaitFinding(1, cause));
+    for (const cause of [/drops incoming tunnel/, /drops gossip/]) await apply(1, await awaitFinding(1, cause));
+    await awaitFinding(1, /drops DNS queries/);
+    await Remedies.inLab(lab, 1).apply("dns-dropped", "nft");
     await awaitHealthy();
     expect(await succeeds("client", "ping", "-c1", `-W${PROBE_SECONDS}`, "10.77.0.1"), "a ping to the host").to.equal(
       false,
@@ -107,7 +109,7 @@ describeLab("firewalls of other programs", function () {
     await filter(1, "input", ESTABLISHED, "udp dport 62501 drop");
     const found = await awaitFinding(1, /drops gossip/);
     expect(found).to.include({ kind: "drop-predicted", severity: "degraded" });
-    await apply(1, found);
+    await Remedies.inLab(lab, 1).apply("drop-predicted", "nft insert");
     await awaitHealthy();
   });
 

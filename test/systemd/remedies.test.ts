@@ -159,15 +159,20 @@ describePeer("the commands that findings print, on hosts with systemd", NEEDS, f
     await worker.must("mount --bind -o ro /root/read-only /root/read-only");
     await changeSettings(worker, { dns_resolv_conf: "/root/read-only/resolv.conf" });
     await worker.must(RESTART);
-    expect(await onWorker.run("dns-problem", "journalctl")).to.include("/root/read-only/resolv.conf");
+    await onWorker.follow("dns-problem", /agent log/, async () => {
+      expect(await onWorker.run("dns-problem", "journalctl")).to.include("/root/read-only/resolv.conf");
+      await worker.must(`mount -o remount,bind,rw /root/read-only`);
+    });
     await restoreSettings(worker);
-    await worker.must(`umount /root/read-only; ${RESTART}`);
+    await worker.must(`${RESTART}; umount /root/read-only`);
   });
 
   it("show the log entry for a DNS process that cannot start", async () => {
     await worker.must(`systemctl stop ${AGENT_UNIT}; dcos-net dns remove; touch /run/dcos-net/dns; ${RESTART}`);
-    expect(await onWorker.run("dns-process", "journalctl")).to.include("DNS process failed");
-    await worker.must("rm /run/dcos-net/dns");
+    await onWorker.follow("dns-process", /retries automatically/, async () => {
+      expect(await onWorker.run("dns-process", "journalctl")).to.include("DNS process failed");
+      await worker.must("rm /run/dcos-net/dns");
+    });
     await worker.retry(RESOLVE_EXTERNAL);
   });
 
@@ -201,9 +206,10 @@ WantedBy=multi-user.target
     await worker.must("mv /usr/sbin/haproxy /root/");
     await changeSettings(worker, { l7: "on" });
     await worker.must(RESTART);
-    expect(await onWorker.run("l7-failing", "journalctl")).to.match(/"level":"error".*\/usr\/sbin\/haproxy/);
-    await worker.must("mv /root/haproxy /usr/sbin/");
-    await onWorker.awaitResolved("l7-failing");
+    await onWorker.follow("l7-failing", /check the logs/, async () => {
+      expect(await onWorker.run("l7-failing", "journalctl")).to.match(/"level":"error".*\/usr\/sbin\/haproxy/);
+      await worker.must("mv /root/haproxy /usr/sbin/");
+    });
     await restoreSettings(worker);
     await worker.must(RESTART);
   });
@@ -239,16 +245,20 @@ WantedBy=multi-user.target
     await worker.retry(`mount --bind ${file} ${file}`);
     await worker.must("! dcos-net leave");
     await worker.must(`umount ${file}`);
-    await onWorker.apply("leave-unfinished", "dcos-net leave");
-    expect(await worker.must("ip link")).to.not.include("vtep1024");
-    await join("dcos-net join ADDRESS");
+    await onWorker.follow("leave-unfinished", /again/, async () => {
+      await onWorker.run("leave-unfinished", "dcos-net leave");
+      expect(await worker.must("ip link")).to.not.include("vtep1024");
+      await join(await onWorker.command("agent-absent", "dcos-net join"));
+    });
   });
 
   it("let a removed node join again", async () => {
     await master.must(`dcos-net node remove --force ${(await readStatus(worker)).agent?.node}`);
     const printed = await onWorker.command("node-untrusted", "dcos-net join");
-    await onWorker.apply("node-untrusted", "dcos-net leave");
-    await join(printed);
+    await onWorker.follow("node-untrusted", /with a new token/, async () => {
+      await onWorker.run("node-untrusted", "dcos-net leave");
+      await join(printed);
+    });
   });
 
   it("give a clone a new ID", async () => {

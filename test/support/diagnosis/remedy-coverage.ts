@@ -46,6 +46,15 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
 
 /** Commands that another test takes from the finding with `Remedies`, by test file. */
 export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
+  "test/cluster/canary-clients.test.ts": [["local-rule-missing", "ip rule add"]],
+  "test/cluster/container-faults.test.ts": [
+    ["container-mtu", "nsenter"],
+    ["container-ports-exhausted", "nsenter"],
+  ],
+  "test/cluster/firewall-remedies.test.ts": [
+    ["dns-dropped", "nft"],
+    ["drop-predicted", "nft insert"],
+  ],
   "test/cluster/changes.test.ts": [["change-discarded", "dcos-net conflict accept"]],
   "test/cluster/engines.test.ts": [["no-master", "dcos-net store move"]],
   "test/docker/compose-order.test.ts": [["compose-unplaced", "dcos-net compose prepare"]],
@@ -110,17 +119,17 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
 /** Commands that a test takes from the finding in its own way. */
 export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["client-fails", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
-  ["container-mtu", "nsenter", "test/cluster/container-faults.test.ts"],
-  ["container-ports-exhausted", "nsenter", "test/cluster/container-faults.test.ts"],
-  ["dns-dropped", "nft 'add", "test/kernel/diagnosis.test.ts"],
   ["docker-network-local", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["docker-network-shared", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["dropped", "iptables -A", "test/kernel/diagnosis.test.ts"],
   ["node-missing", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
-  ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
-  ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
   ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
   ["podman-network-local", "dcos-net network inspect", "test/peers/podman5.test.ts"],
   ["traffic-fails", "nft insert rule", "test/cluster/canary-faults.test.ts"],
 ];
+
+/** The kinds of findings whose remedy no test follows, with the reason. */
+export const NOT_FOLLOWED: Readonly<Record<string, string>> = {
+  "overlay-missing": "it ends with the overlay's first pass, before `status` can be sure to see it",
+};

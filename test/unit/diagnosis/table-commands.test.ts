@@ -1,13 +1,16 @@
-import { readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { FEATURES } from "../../../bin/features.ts";
+import { ROOT } from "../../runner/root.ts";
+import { EXAMPLES } from "../../support/diagnosis/examples/all.ts";
 import { FAULTS } from "../../support/diagnosis/faults.ts";
 import {
   INSPECTIONS,
   listPrintedCommands,
+  NOT_FOLLOWED,
   RUN_BY_FAULT,
   RUN_BY_FILE,
   RUN_DIRECTLY,
@@ -65,5 +68,14 @@ describe("the commands that findings print", () => {
         file,
       ).to.deep.equal([]);
     }
+  });
+});
+
+describe("each kind of finding", () => {
+  it("has a test that follows its remedy until the node is healthy", () => {
+    const sources = globSync(`${ROOT}/test/**/*.test.ts`).map((path) => readFileSync(path, "utf8"));
+    const calls = sources.flatMap((source) => [...source.matchAll(/\.(?:apply|follow)\(\s*"([\w-]+)"/g)]);
+    const followed = new Set([...calls.map(([, kind]) => kind), ...FAULTS.map(({ kind }) => kind)]);
+    expect(Object.keys(EXAMPLES).filter((kind) => !followed.has(kind))).to.have.members(Object.keys(NOT_FOLLOWED));
   });
 });
