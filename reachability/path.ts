@@ -21,7 +21,7 @@ const COMMON_MTUS = [
 ];
 /** Probes below this size in bytes count as small. */
 const MIN_SIZE = 576;
-/** Maximum number of MTU searches if no size gets a reply. */
+/** Maximum number of MTU searches if no size gets a reply. They resume once a probe of MIN_SIZE gets a reply. */
 const MAX_SEARCHES = 3;
 /** Maximum clock skew at which timestamps from different nodes remain comparable. */
 export const MAX_CLOCK_SKEW_MS = 30_000;
@@ -67,7 +67,8 @@ export class Path {
 
   /** The sizes of a regular MTU check. A narrow path can widen, or narrow further. */
   get checkedSizes(): readonly number[] {
-    return this.#pathMtu === undefined ? [this.#tunnelMtu] : [this.#tunnelMtu, this.#pathMtu];
+    const sizes = this.#pathMtu === undefined ? [this.#tunnelMtu] : [this.#tunnelMtu, this.#pathMtu];
+    return this.#searches === MAX_SEARCHES ? [...sizes, MIN_SIZE] : sizes;
   }
 
   /** The number of consecutive rounds with probes but without any reply. Unlike a time, it ignores local stalls. */
@@ -143,7 +144,8 @@ export class Path {
       this.#fullLostInRow = 0;
       this.#fullPassed = true;
       this.#setPathMtu(undefined);
-    } else if (bytes >= MIN_SIZE) this.#setPathMtu(this.#isPathMtuStale ? bytes : Math.max(this.#pathMtu ?? 0, bytes));
+    } else if (bytes === MIN_SIZE && this.#searches === MAX_SEARCHES) this.#searches = 0;
+    else if (bytes >= MIN_SIZE) this.#setPathMtu(this.#isPathMtuStale ? bytes : Math.max(this.#pathMtu ?? 0, bytes));
     else {
       this.#forgetOutage(sequence);
       this.#lastReturned = Math.max(this.#lastReturned, sequence);

@@ -175,6 +175,17 @@ describe("tunnel probes", () => {
     expect([...seen]).to.deep.equal([1350, 1200]);
   });
 
+  it("search again once a path on which every size failed carries medium packets", async () => {
+    const { clock, network, prober } = started();
+    for (const limit of [1350, 1000, 576]) {
+      network.passes = (bytes) => bytes < 500;
+      await clock.advance(90_000);
+      network.passes = (bytes) => bytes <= limit;
+      await clock.advance(30_000);
+      expect(prober.report()[0]?.full).to.deep.equal({ bytes: FULL, passes: false, pathMtu: limit });
+    }
+  });
+
   it("report the peer's last probe and clock skew", async () => {
     const { clock, network, prober } = started();
     network.request("44.128.0.3", 86_400_000);
