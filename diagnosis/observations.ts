@@ -109,6 +109,8 @@ export interface ClusterObservation {
   readonly problem?: string;
   /** True if `problem` is that the host has no usable address. */
   readonly isAddressProblem?: boolean;
+  /** True if `problem` is only that the node has no assignment yet. */
+  readonly awaitsAssignment?: boolean;
   /**
    * Explains why this master cannot become the leader, or why the active overlay configuration differs from the
    * master's file.

@@ -226,7 +226,7 @@ export class OverlayReconciler {
     this.#updateMetrics(cluster, desired, plan, failures, hasSameInputs);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length + plan.routeConflicts.length;
-    if (failures.length > 0) throw summarizeFailures(failures);
+    if (failures.length > 0) throw summarizeFailures(failures, cluster.port);
     this.#appliedInputs = inputs;
     const saved = unsaved.length === 0 ? files : undefined;
     return {
@@ -489,13 +489,16 @@ function isAlreadyDeleted(operation: Operation, error: Error): boolean {
   return operation.do.endsWith(".delete") && error instanceof NetError && ALREADY_DELETED_ERRNOS.has(error.errno);
 }
 
-function summarizeFailures(failures: readonly FailedStep[]): NetError {
+function summarizeFailures(failures: readonly FailedStep[], vxlanPort: number): NetError {
   const first = failures[0];
   const more = failures.length > 1 ? ` (and ${failures.length - 1} more steps failed)` : "";
   return new NetError("kernel", {
     tried: `configure the overlay at step ${first?.what ?? ""}`,
     said: `${messageOf(first?.error)}${more}`,
-    remedy: "wait for the agent to retry the failed steps; the other steps were applied",
+    // The kernel binds the port when the VXLAN link comes up.
+    remedy: failures.some(({ error, operation }) => operation?.do.startsWith("link.") && hasErrno(error, "EADDRINUSE"))
+      ? `find the program or VXLAN link that uses UDP port ${vxlanPort} with \`ss -ulpn sport = :${vxlanPort}\`, and stop or remove it; the agent retries automatically`
+      : "the agent retries the failed steps, and has applied the other steps; if the error persists, remove its cause",
     cause: first?.error,
   });
 }

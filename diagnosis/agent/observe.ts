@@ -1,6 +1,7 @@
 import type { Feature, HostObservations } from "../../agent/feature.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { explainAssignment } from "../../cluster/allocation/assignment-problem.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
 import type { KnownMember } from "../../cluster/membership/member.ts";
 import { listTroubledNodes } from "../../facts/node-queries.ts";
@@ -88,6 +89,7 @@ function observeCluster(
     // A static cluster has no leader and needs no assignment.
     hasAssignment: gossip() === undefined || facts().assignments.has(self.id),
     ...(problem !== undefined && problem !== leadership && { problem }),
+    ...(problem === explainAssignment(undefined, isSettled()) && { awaitsAssignment: true }),
     ...(leadership !== undefined && { leadership }),
     ...(report !== undefined && { masters: report }),
     ...(rejection !== undefined && { rejection }),

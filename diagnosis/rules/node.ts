@@ -1,6 +1,6 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
-import type { Observations } from "../observations.ts";
+import type { ClusterObservation, Observations } from "../observations.ts";
 
 const NO_OVERLAY_IMPACT = "containers on this node may fail to attach to the overlay or to reach other nodes";
 const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
@@ -45,14 +45,16 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "cluster-problem",
     severity: "failing",
     suppresses: ["unassigned", "overlay-missing", "leadership"],
-    *find({ cluster, uplink }) {
+    *find({ cluster, uplink, overlay }) {
       if (cluster?.problem === undefined) return;
+      // `unassigned` reports this state as failing, and does not hide the reason why this master cannot lead.
+      if (cluster.awaitsAssignment === true && overlay?.hasSucceeded === false) return;
       // A dead link explains a missing address or default route, but no other cluster problem.
       if (cluster.isAddressProblem === true && uplink !== undefined && !(uplink.isUp && uplink.isRunning)) return;
       yield {
         object: "cluster",
         cause: cluster.problem,
-        remedy: "check the cluster's nodes and leader: `dcos-net node ls`",
+        remedy: suggestClusterFix(cluster),
         impact: "cluster changes are not applied to this node's overlay",
       };
     },
@@ -82,7 +84,7 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
       yield {
         object: "overlay",
         cause: "this node is waiting for a leader to allocate its subnets",
-        remedy: "check that a master is alive: `dcos-net node ls`",
+        remedy: "check that a master is alive: `dcos-net node ls`; if none is, start or reconnect a master",
         ...(overlay?.hasSucceeded === false && { severity: "failing", impact: NO_OVERLAY_IMPACT }),
       };
     },
@@ -123,7 +125,8 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
         yield {
           object: "overlay",
           cause: warning,
-          remedy: "review the overlay's state and conflicts: `dcos-net overlay show`",
+          remedy:
+            "list the overlay's conflicts with `dcos-net overlay show`; unless a conflict is intended, remove or correct the route, link or setting that causes it",
         };
       }
     },
@@ -173,3 +176,10 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
     },
   },
 ];
+
+function suggestClusterFix({ isAddressProblem, isStatic }: ClusterObservation): string {
+  if (isAddressProblem === true)
+    return "check this host's network with `ip -br address` and `ip route`, and restore the missing address or route";
+  if (isStatic === true) return "correct the nodes file; the agent reloads the file automatically";
+  return "check the cluster's nodes and leader: `dcos-net node ls`";
+}

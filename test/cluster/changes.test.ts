@@ -76,13 +76,16 @@ describeLab("operators' changes in a partition", function () {
 
   it("stay reported until an operator decides", async () => {
     const remedies = Remedies.inLab(lab, 2);
-    await remedies.run("change-discarded", "dcos-net conflict accept policy db");
-    await remedies.run("change-discarded", "dcos-net conflict accept setting log_level");
-    await lab.run(2, "binding add shop.example.com guest");
+    await remedies.follow("change-discarded", /repeat the discarded change or run/, async () => {
+      const conflicts = await remedies.run("change-discarded", "dcos-net conflict ls");
+      expect(conflicts).to.match(/shop\.example\.com.*\n.*\n +discarded, from n3 .*guest/);
+      await remedies.run("change-discarded", "dcos-net conflict accept policy db");
+      await remedies.run("change-discarded", "dcos-net conflict accept setting log_level");
+      await lab.run(2, "binding add shop.example.com guest");
+    });
     expect((await attempt(2, "conflict accept policy db")).stderr).to.include("it has no conflict");
     for (const node of lab.hosts) expect(await lab.run(node, "conflict ls")).to.include("no conflicts");
     expect(await lab.run(3, "policy show db")).to.not.include("guest");
-    await remedies.awaitResolved("change-discarded");
   });
 
   restAtFullLevel();

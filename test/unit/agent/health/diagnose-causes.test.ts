@@ -61,6 +61,15 @@ describe("a finding", () => {
     expect(kindsOf(addressless)).to.deep.equal(["cluster-problem"]);
   });
 
+  it("about a missing first assignment is `unassigned`, and does not hide the store's problem", () => {
+    const cluster = { ...example("cluster-problem")?.cluster, hasAssignment: false, awaitsAssignment: true };
+    const fresh = example("overlay-missing");
+    expect(kindsOf(fresh, { cluster })).to.deep.equal(["unassigned"]);
+    const master = { cluster: { ...cluster, leadership: "etcd is not responding" } };
+    expect(kindsOf(fresh, master)).to.deep.equal(["unassigned", "leadership"]);
+    expect(kindsOf({ cluster })).to.deep.equal(["cluster-problem"]);
+  });
+
   it("about a full disk hides a missing heartbeat, but not a stopped agent", () => {
     const agent = { ...HEALTHY_NODE.agent, silentMs: 60_000 };
     expect(kindsOf(example("disk"), { agent })).to.deep.equal(["disk"]);
