@@ -35,7 +35,7 @@ interface Exchange {
 
 interface CallStats {
   readonly calls: Record<keyof CniServerStatus["calls"], number>;
-  isolatedCaller?: string;
+  isolatedCaller?: string | undefined;
 }
 
 /**
@@ -88,6 +88,10 @@ function createHandler(host: SharedHost, stats: CallStats): Bun.SocketHandler<Ex
     }
     const outcome = namespaces === "same" ? serveRelayed(call, host) : DECLINED;
     stats.calls[outcome === DECLINED ? "declined" : "served"] += 1;
+    const isServedAdd = outcome !== DECLINED && call.env["CNI_COMMAND"] === "ADD";
+    // A runtime keeps its cgroup if it is restarted without its own mount namespace.
+    if (isServedAdd && stats.isolatedCaller !== undefined && stats.isolatedCaller === readCgroup(pid))
+      stats.isolatedCaller = undefined;
     return outcome;
   };
   return {

@@ -6,7 +6,7 @@ export interface CniServerStatus {
   readonly listener: ListenerReport;
   /** Number of calls by outcome. */
   readonly calls: Readonly<Record<"served" | "declined" | "other_mount_namespace", number>>;
-  /** The cgroup of the most recent caller in another mount namespace. */
+  /** The cgroup of the most recent caller in another mount namespace, until the server handles an ADD from there. */
   readonly isolatedCaller?: string | undefined;
 }
 
@@ -33,7 +33,8 @@ export const CNI_SERVER_RULES: readonly DiagnosisRule<CniServerObservations>[] =
       yield {
         object: "CNI server",
         cause: `the agent replaced the CNI server because ${cniServer.recentFailure}`,
-        remedy: "if this happens again, check for a slow disk, low memory or a process that holds a lock: `lslocks`",
+        remedy:
+          "if this happens again, check for a slow disk, low memory or a process that holds a lock: `lslocks`; this notice ends 10 minutes after the last replacement",
       };
     },
   },
@@ -46,7 +47,7 @@ export const CNI_SERVER_RULES: readonly DiagnosisRule<CniServerObservations>[] =
         object: "CNI server",
         cause: `a container runtime in cgroup ${cniServer.recentIsolatedCaller} does not share the CNI server's mount namespace, so its CNI calls take the slower standalone path`,
         remedy:
-          "for faster container starts, remove settings such as PrivateTmp= and ProtectSystem= from the units of the runtime and the agent",
+          "for faster container starts, remove settings such as PrivateTmp= and ProtectSystem= from the units of the runtime and the agent, and restart the changed units; this notice ends with the runtime's next container start",
       };
     },
   },

@@ -118,6 +118,8 @@ export class CniServerSupervisor {
       if (!isReported) log.info("CNI server declined a caller in another mount namespace", { cgroup });
       this.#isolatedCaller = { detail: cgroup, at: clock.monotonic() };
     }
+    // A new server has seen no caller yet, which does not show that the runtime was corrected.
+    if (cgroup === undefined && calls.other_mount_namespace > 0) this.#isolatedCaller = undefined;
     this.#status = status;
     this.#missedChecks = 0;
   }

@@ -87,9 +87,12 @@ describeLab("a degraded agent", function () {
   restAtFullLevel();
 
   it("ends the report of unexpected errors with the suggested fix", async () => {
-    const command = await Remedies.inLab(lab, 1).command("internal-error", "dcos-net report");
-    await lab.shell(1, `cd ${lab.path(1, ".")}; ${command}`);
-    await lab.restart(1);
+    const remedies = Remedies.inLab(lab, 1);
+    await remedies.follow("internal-error", /and then restart the agent/, async () => {
+      const command = await remedies.command("internal-error", "dcos-net report");
+      await lab.shell(1, `cd ${lab.path(1, ".")}; ${command}`);
+      await lab.restart(1);
+    });
     await expectProblems(lab, 1);
   });
 

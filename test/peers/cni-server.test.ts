@@ -1,8 +1,10 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
 import { attachment, invoke } from "../support/cni/peer-cni.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
+import { listClockVariables } from "../support/lab/faketime.ts";
 import { EXECUTABLE, eventually } from "../support/lab/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import { leftovers } from "../support/machine/leftovers.ts";
 import { Machine, NODE, PLUGIN_PATH } from "../support/machine/machine.ts";
 import { describePeer, REFERENCE } from "../support/machine/needs.ts";
@@ -22,6 +24,8 @@ const NODES = {
   nodes: [{ name: "only", address: NODE.v4, index: 0 }],
 };
 const SERVER = "$(pgrep -f ^dcos-net-cni-server)";
+const LOCK = "/run/dcos-net/firewall.lock";
+const CLOCK = "/run/test/clock";
 const AGENT = "$(cat /run/dcos-net/agent.pid)";
 
 describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [REFERENCE] }, function () {
@@ -36,6 +40,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     );
   const call = (verb: string, config: object | string = CONFIG, env: object = {}) =>
     invoke(machine, { plugin: "dcos", env: { ...attachment(verb, "box"), ...env }, stdin: config });
+  const remedies = Remedies.on({ must: (script) => machine.script(script) });
   const lastLine = async () => JSON.parse(await machine.must(["tail", "-n", "1", "/var/log/dcos-net/cni.log"]));
   /** Makes a call that must succeed and returns which process handled it. */
   const via = async (...what: Parameters<typeof call>) => {
@@ -51,16 +56,16 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     );
 
   /** Waits for the new agent's status, because a killed agent leaves its PID file and its status behind. */
-  async function startAgent() {
+  async function startAgent(...variables: readonly string[]) {
     await machine.script(`rm -f /run/dcos-net/status.json
-      DCOS_NET_DNS=off DCOS_NET_L4LB=off DCOS_NET_CANARY=off setsid -f \
+      DCOS_NET_DNS=off DCOS_NET_L4LB=off DCOS_NET_CANARY=off setsid -f env ${variables.join(" ")} \
       dcos-net agent --nodes /run/test/nodes.json --node only </dev/null >>/run/test/agent.log 2>&1`);
     await until("[ -e /run/dcos-net/status.json ]");
   }
 
   /** Runs `script` while an ADD is blocked on the firewall lock, after it has created its address and link. */
   async function addDuring(script: string) {
-    await machine.script(`exec 9>/run/dcos-net/firewall.lock; flock 9
+    await machine.script(`exec 9>${LOCK}; flock 9
       setsid -f sh -c 'until rm /run/test/go; do sleep 0.05; done' </dev/null >/dev/null 2>&1`);
     const added = call("ADD");
     await until("ip -n box -4 address show eth0 | grep inet");
@@ -131,6 +136,39 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
   }
 
   it("reports the caller in another mount namespace", () => until("dcos-net status --json | grep cni-server-bypassed"));
+
+  itAtFullLevel("stops reporting a runtime that has given up its mount namespace", async () => {
+    const env = { PATH: "/usr/bin:/bin", ...attachment("DEL", "box") };
+    // PrivateTmp= and ProtectSystem= make systemd create such a namespace.
+    await machine.script(`unshare --mount ${PLUGIN_PATH}/dcos`, { env, stdin: JSON.stringify(CONFIG) });
+    await remedies.follow("cni-server-bypassed", /remove settings such as PrivateTmp=/, async () =>
+      expect(await via("ADD")).to.equal("server"),
+    );
+  });
+
+  itAtFullLevel("is replaced while it waits for a lock, whose holder the printed command shows", async () => {
+    const restartAgent = async (...variables: readonly string[]) => {
+      await machine.script(`kill ${AGENT}`);
+      await until(`[ -z "${SERVER}" ] && [ ! -e /run/dcos-net/agent.pid ]`);
+      await startAgent(...variables);
+      await isServed();
+    };
+    await machine.write(CLOCK, "+0\n");
+    await restartAgent(...listClockVariables(CLOCK), "FAKETIME_DONT_FAKE_MONOTONIC=0");
+    const holder = await machine.start(["flock", "--no-fork", LOCK, "sh", "-c", "echo $$; exec sleep 1d"]);
+    const blocked = call("ADD");
+    await remedies.follow("cni-server-replaced", /holds a lock: .* ends 10 minutes after/, async ({ cause }) => {
+      expect(cause).to.include("did not respond");
+      const locks = (await remedies.run("cni-server-replaced", "lslocks")).split("\n");
+      expect(locks.find((line) => line.endsWith(LOCK))?.split(/ +/)).to.include(holder.firstLine);
+      await holder.stop();
+      await blocked;
+      await isServed();
+      await machine.write(CLOCK, "+10m\n");
+    });
+    expect(await via("ADD")).to.equal("server");
+    await restartAgent();
+  });
 
   it("is bypassed while it hangs and the agent cannot replace it", async () => {
     await machine.script(`kill -STOP ${AGENT} ${SERVER}`);

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { CniServerStatus } from "../../../../containers/cni-server/rules.ts";
 import { CniServerSupervisor, type SupervisorOptions } from "../../../../containers/cni-server/supervisor.ts";
 import { ListenerStats } from "../../../../lib/listeners/stats.ts";
 import { Retries } from "../../../../lib/scheduling/retries.ts";
@@ -12,7 +13,7 @@ const STATUS = {
 };
 
 /** Only the first server has the fault. No server ever exits, like a process that is blocked in the kernel. */
-function supervise(fault?: "hung" | "never ready") {
+function supervise(fault?: "hung" | "never ready", readStatus = (): CniServerStatus => STATUS) {
   const clock = fakeClock();
   const retries = new Retries(clock, silentLog);
   const events: string[] = [];
@@ -22,7 +23,7 @@ function supervise(fault?: "hung" | "never ready") {
       pid: events.push("spawn"),
       ready: ownFault === "never ready" ? NEVER : Promise.resolve(),
       exited: NEVER,
-      requestStatus: () => ownFault ?? onStatus(STATUS),
+      requestStatus: () => ownFault ?? onStatus(readStatus()),
       isSuspended: () => false,
       requestExit() {},
       kill: () => events.push("kill"),
@@ -39,6 +40,20 @@ describe("the CNI server supervisor", () => {
     await clock.advance(600_000);
     expect(supervisor.report()).to.include({ restarts: 1, recentFailure: undefined });
     expect(events).to.deep.equal(["spawn", "kill", "spawn"]);
+  });
+
+  it("reports a caller in another mount namespace until the server that saw it withdraws it", async () => {
+    const declined = { ...STATUS, calls: { ...STATUS.calls, other_mount_namespace: 1 } };
+    let status: CniServerStatus = STATUS;
+    const { clock, supervisor } = supervise(undefined, () => status);
+    const report = async (next: CniServerStatus) => {
+      status = next;
+      await clock.advance(4000);
+      return supervisor.report().recentIsolatedCaller;
+    };
+    expect(await report({ ...declined, isolatedCaller: "/shop.service" })).to.equal("/shop.service");
+    expect(await report(STATUS), "from a new server").to.equal("/shop.service");
+    expect(await report(declined)).to.equal(undefined);
   });
 
   it("replaces a server that never becomes ready", async () => {
