@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { hasProtectedTables } from "../support/kernel/release.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
@@ -159,7 +160,10 @@ describeLab("the guards of isolated networks", function () {
     expect(await reaches("far", address("db"))).to.equal(false);
     const status = async () => (await lab.tryCommand(1, "status")).stdout;
     await retry(async () => expect(await status()).to.include("no known member: 10.78.0.99"));
-    await lab.command(1, "config", "set", "vxlan_extra_sources", "10.78.0.99/32");
+    const remedies = Remedies.inLab(lab, 1);
+    await remedies.follow("tunnel-source-dropped", /vxlan_extra_sources .* 10\.78\.0\.99\/32$/, () =>
+      lab.command(1, "config", "set", "vxlan_extra_sources", "10.78.0.99/32"),
+    );
     await expectReach("far", address("db"));
     await retry(async () => expect(await status()).not.to.include("no known member"));
     await shell(2, "nft delete table ip test; ip route delete 10.77.0.1");

@@ -111,12 +111,51 @@ describeLab("promotion with a file store", function () {
       const words = renumber.split(" ").slice(1);
       expect((await lab.tryCommand(1, ...words)).stderr).to.include("--force");
       await lab.command(1, ...words, "--force");
-      await awaitFinding(3, "address-outdated");
-      await lab.labs.ok("lab", "stop", "--name", "old");
-      await runContainer(3, "c3");
+      await Remedies.inLab(lab, 3).follow("address-outdated", /restart the container/, async () => {
+        await lab.labs.ok("lab", "stop", "--name", "old");
+        await runContainer(3, "c3");
+      });
       await awaitPing("c3", "c4");
       await retry(async () => expect(await statusOf(3)).to.not.match(/subnet-conflict|address-outdated/));
     });
+
+    it("renumbers a node without --force once its containers are stopped", async function () {
+      await allocateTwice(this);
+      const remedies = Remedies.inLab(lab, 3);
+      await remedies.follow("subnet-conflict", /stop the containers on n3, .* start the containers again/, async () => {
+        await lab.labs.ok("lab", "stop", "--name", "old");
+        // The agent notices both the stopped container and its new subnet in the background.
+        const output = await retry(() => remedies.run("subnet-conflict", "dcos-net node renumber n3-"));
+        const subnet = /now has ([\d.]+\/)/.exec(output)?.[1];
+        await retry(() => lab.shell(3, `grep -F ${subnet} ${lab.config(3)["cni_dir"]}/dcos.conf`));
+        await runContainer(3, "c3");
+      });
+      await awaitPing("c3", "c4");
+      for (const host of lab.hosts) await Remedies.inLab(lab, host).awaitResolved("subnet-conflict");
+    });
+
+    for (const [fix, settings] of [
+      ["is upgraded", undefined],
+      ["gets the role agent", { role: "agent" }],
+    ] as const) {
+      it(`stops reporting a replaced master that ${fix}`, async function () {
+        requireRelease(this, SECOND_RELEASE);
+        const releasedPath = `PATH=${dirname(await releasedExecutable(SECOND_RELEASE))}`;
+        await lab.up("--nodes", "2");
+        await lab.signal(1, "SIGTERM");
+        await awaitFinding(2, "no-master");
+        await lab.command(2, "node", "promote");
+        await lab.start(1, releasedPath);
+        await Remedies.inLab(lab, 2).follow("master-replaced", /upgrade n1, or set its role to agent/, async () => {
+          await lab.signal(1, "SIGTERM");
+          lab.configure(1, { ...lab.config(1), ...settings });
+          await lab.start(1, ...(settings === undefined ? [] : [releasedPath]));
+          // The finding also ends while the node is down.
+          await lab.agree();
+        });
+        expect(await lab.command(2, "store", "show")).to.match(/masters +n2\n +leader +n2/);
+      });
+    }
 
     it("ends a subnet conflict with a decommissioned node with the printed command", async function () {
       await allocateTwice(this);
@@ -154,9 +193,14 @@ describeLab("promotion with a file store", function () {
       for (const host of [1, 2])
         await retry(() => lab.command(host, "network", "create", `net${host}`, "--subnet", "198.18.0.0/16"));
       await lab.plug(2, true);
-      await Remedies.inLab(lab, 2).apply("network-conflict", "dcos-net network rm");
+      const remedies = Remedies.inLab(lab, 2);
+      const name = (await remedies.command("network-conflict", "dcos-net network rm")).split(" ").at(-1) ?? "";
+      await remedies.apply("network-conflict", "dcos-net network rm");
       for (const host of [1, 2])
         await retry(async () => expect((await lab.command(host, "network", "ls")).match(/^net\d/gm)).to.have.length(1));
+      await lab.command(2, "network", "create", name, "--subnet", "198.19.0.0/16");
+      for (const host of [1, 2]) await retry(() => lab.onHost(host, "ip", "link", "show", `m-${name}`));
+      await remedies.awaitResolved("network-conflict");
     });
   });
 });

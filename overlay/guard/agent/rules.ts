@@ -14,11 +14,13 @@ export const TUNNEL_FILTER_RULES: readonly DiagnosisRule<TunnelFilterObservation
     kind: "tunnel-source-dropped",
     severity: "notice",
     *find({ droppedTunnelSources: sources = [] }) {
-      if (sources.length === 0) return;
+      const [first] = sources;
+      if (first === undefined) return;
+      const subnet = `${first}/${first.includes(":") ? 128 : 32}`;
       yield {
         object: "VXLAN filter",
         cause: `this node recently dropped VXLAN packets from addresses of no known member: ${formatList(sources, MAX_LISTED)}`,
-        remedy: "if a member sends from such an address, add the address to the setting vxlan_extra_sources",
+        remedy: `if a member sends from such an address, add the address to the setting vxlan_extra_sources as a subnet, such as ${subnet}`,
       };
     },
   },
