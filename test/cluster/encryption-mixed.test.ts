@@ -1,5 +1,6 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import type { VipContainer } from "../support/l4lb/vip-lab.ts";
 import { startBackend } from "../support/l4lb/vip-lab.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -28,6 +29,10 @@ for (const release of ["a5a9f4e"]) {
     const startOldRelease = async (): Promise<void> => {
       await lab.signal(3, "SIGTERM");
       await lab.start(3, `PATH=${path}`);
+    };
+    const upgrade = async (): Promise<void> => {
+      await lab.restart(3);
+      await expectPeers(lab, 1, { n2: "encrypted", n3: "encrypted" });
     };
 
     before(async function () {
@@ -65,8 +70,7 @@ for (const release of ["a5a9f4e"]) {
 
     it("encrypts the node's traffic once the node is upgraded", async () => {
       const [a, , old] = containers;
-      await lab.restart(3);
-      await expectPeers(lab, 1, { n2: "encrypted", n3: "encrypted" });
+      await Remedies.inLab(lab, 1).follow("encryption-unsupported", /^upgrade dcos-net on n3$/, upgrade);
       await lab.run(3, "encryption set required");
       expect(await findTunnels(lab, a, old)).to.deep.equal(["wireguard"]);
     });
@@ -78,6 +82,12 @@ for (const release of ["a5a9f4e"]) {
       await expectPeers(lab, 1, { n2: "encrypted", n3: "cut-off" });
       expect(await canPing(lab, old, a.address)).to.equal(false);
       expect(await findTunnels(lab, a, b)).to.deep.equal(["wireguard"]);
+    });
+
+    it("reconnects that node once it is upgraded again", async () => {
+      const [a, , old] = containers;
+      await Remedies.inLab(lab, 1).follow("peer-cut-off", /^upgrade dcos-net on n3$/, upgrade);
+      expect(await findTunnels(lab, a, old)).to.deep.equal(["wireguard"]);
     });
   });
 }

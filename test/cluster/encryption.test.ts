@@ -1,6 +1,7 @@
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import type { VipContainer } from "../support/l4lb/vip-lab.ts";
 import { startBackend } from "../support/l4lb/vip-lab.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -103,9 +104,11 @@ describeLab("tunnel encryption in a running cluster", function () {
       await lab.start(3);
       await expectFinding(lab, 2, "encryption-key-refused", "n3");
       await expectPeers(lab, 2, { n1: "encrypted", n3: "cut-off" });
-      const { stdout } = await lab.tryCommand(3, "status");
-      await lab.run(1, /node trust \S+ [0-9a-f]{64}/.exec(stdout.replace(/\s+/g, " "))?.[0] ?? expect.fail(stdout));
-      await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
+      await Remedies.inLab(lab, 2).follow("encryption-key-refused", /^run `dcos-net status` on n3$/, async () => {
+        const { stdout } = await lab.tryCommand(3, "status");
+        await lab.run(1, /node trust \S+ [0-9a-f]{64}/.exec(stdout.replace(/\s+/g, " "))?.[0] ?? expect.fail(stdout));
+        await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
+      });
     });
 
     it("reports a blocked port between two other nodes, refuses `required`, and finishes when repeated", async () => {
@@ -123,6 +126,10 @@ describeLab("tunnel encryption in a running cluster", function () {
       await expectFinding(lab, 2, "encryption-blocked", "n3");
       await expectPeers(lab, 2, { n1: "encrypted", n3: "plaintext" });
       expect(await findTunnels(lab, client, backend)).to.deep.equal(["vxlan"]);
+      await Remedies.inLab(lab, 2).follow("encryption-blocked", /^allow UDP port \d+ between/, async ({ remedy }) => {
+        await lab.onHost(3, "nft", `insert rule inet block input udp dport ${/\d+/.exec(remedy)?.[0]} accept`);
+        await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
+      });
       await lab.onHost(3, "nft", "delete table inet block");
       await lab.run(1, "encryption set required");
     });
@@ -137,6 +144,14 @@ describeLab("tunnel encryption in a running cluster", function () {
         await expectFinding(lab, 3, "encryption-unavailable", "wireguard-go");
         await expectFinding(lab, 2, "peer-plaintext", "n3 cannot encrypt");
         expect(await findTunnels(lab, client, backend)).to.deep.equal(["vxlan"]);
+        await Remedies.inLab(lab, 2).follow("peer-plaintext", /^run `dcos-net status` on n3$/, async () => {
+          expect((await lab.tryCommand(3, "status")).stdout).to.include("wireguard-go");
+          await Remedies.inLab(lab, 3).follow("encryption-unavailable", /^install the wireguard-go package/, () =>
+            symlinkSync(Bun.which("wireguard-go") ?? "", lab.path(3, "bin/wireguard-go")),
+          );
+          await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
+        });
+        expect(await findTunnels(lab, client, backend)).to.deep.equal(["wireguard"]);
         await lab.restart(3);
         await lab.agree();
         await lab.run(1, "encryption set required");
