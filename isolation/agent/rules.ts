@@ -37,6 +37,9 @@ export interface IsolationObservations {
   readonly isolation?: IsolationObservation | undefined;
 }
 
+/** A task file ignores the label. */
+const SHARED_LABEL = 'the label L4LB_SHARED=true (in a task file, "shared": true on the port)';
+
 export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = [
   {
     kind: "isolation-unenforced",
@@ -68,12 +71,12 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
     *find({ isolation }) {
       if (isolation?.blocked === undefined) return;
       const { services, containers, gateways, bridges } = isolation.blocked;
-      const accept = "if this is intended, set blocked_services to ignore";
+      const accept = "if this is intended, set blocked_services to ignore and reload the agent";
       for (const { server, overlay, vips } of services) {
         yield {
           object: vips.length === 0 ? server : `${server}, a backend of virtual IP ${formatList(vips)}`,
           cause: `isolated overlay ${overlay} recently refused a client from another network`,
-          remedy: `use a virtual IP with the label L4LB_SHARED=true, publish the port, or attach the client to the overlay; ${accept}`,
+          remedy: `use a virtual IP with ${SHARED_LABEL}; or publish the port or attach the client to the overlay, and the finding clears 10 minutes after the last refusal; ${accept}`,
           impact: `clients outside overlay ${overlay} cannot reach ${server}`,
         };
       }
@@ -113,7 +116,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
           object: `virtual IP ${vip}`,
           subjects: subjectsOf("vip", vip),
           cause: `its backends on isolated overlay ${formatList(overlays)} are not shared, and other backends admit other clients`,
-          remedy: "set the label L4LB_SHARED=true on all of its tasks, or use a separate virtual IP for each network",
+          remedy: `give all of its tasks ${SHARED_LABEL}, or use a separate virtual IP for each network`,
           impact: "clients on other networks are refused whenever an unshared backend is selected",
         };
       }

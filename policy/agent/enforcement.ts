@@ -4,15 +4,15 @@ import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import type { NodeEnforcement } from "../api/policies.ts";
 
-const MOVE_TASKS = "or keep the selected tasks off the node";
+const MOVE_TASKS = "until then, keep the selected tasks off the node";
 const PROBLEMS = {
   "older-release": {
     cause: "the node runs a release without network policies",
-    remedy: `upgrade the node, ${MOVE_TASKS}`,
+    remedy: `upgrade the node; ${MOVE_TASKS}`,
   },
   "dcos-mode": {
     cause: "the node runs in the DC/OS mode, which does not use nftables",
-    remedy: `migrate the node to the full mode, ${MOVE_TASKS}`,
+    remedy: `migrate the node to the full mode; ${MOVE_TASKS}`,
   },
   unreachable: {
     cause: "the node is unreachable, so it keeps its last rules and receives no changes",

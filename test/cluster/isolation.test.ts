@@ -1,5 +1,6 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, EXECUTABLE } from "../support/lab/lab.ts";
 import { byLevel, restAtFullLevel } from "../support/level.ts";
@@ -115,7 +116,7 @@ describeLab("isolated overlays in a cluster", () => {
     await awaitServed(VIP, CLIENTS);
     declare({});
     await awaitServed(VIP, ["red"]);
-    await switchAgent(EXECUTABLE);
+    await Remedies.inLab(lab, 1).follow("isolation-unenforced", /^upgrade the nodes$/, () => switchAgent(EXECUTABLE));
     await retry(async () => expect(await readStatus()).to.not.include(finding));
   });
 });

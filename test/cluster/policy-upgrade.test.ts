@@ -2,6 +2,7 @@ import { dirname } from "node:path";
 import { expect } from "chai";
 import type { PolicyListBody } from "../../policy/api/policies.ts";
 import { getNomadClient, startAllocation } from "../support/connectivity/nomad.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -70,8 +71,10 @@ for (const release of RELEASES_BEFORE_0_3) {
     });
 
     it("enforces on the older node once it is upgraded", async () => {
-      await lab.restart(2);
-      await waitForOutput(lab, 1, "policy ls", /enforced on 2 of 2 nodes/);
+      await Remedies.inLab(lab, 1).follow("policy-unsupported", /^upgrade the node; until then/, async () => {
+        await lab.restart(2);
+        await waitForOutput(lab, 1, "policy ls", /enforced on 2 of 2 nodes/);
+      });
       await expectConnection(lab, "blog", "old", "refused");
       await waitForOutput(lab, 1, "status", /^healthy\nnode /);
     });

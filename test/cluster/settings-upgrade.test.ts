@@ -1,5 +1,6 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { findVipAddress, writeTasks } from "../support/l4lb/vip-lab.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, eventually } from "../support/lab/lab.ts";
@@ -22,10 +23,12 @@ for (const release of RELEASES_BEFORE_0_3) {
         () => run(host, line),
         (output) => output.includes(text),
       );
+    const remedies = Remedies.inLab(lab, 1);
+    let released = "";
 
     before(async function () {
       requireRelease(this, release);
-      const released = dirname(await releasedExecutable(release));
+      released = dirname(await releasedExecutable(release));
       await lab.upAndAgree(2);
       for (const host of lab.hosts) {
         await lab.signal(host, "SIGKILL");
@@ -65,12 +68,33 @@ for (const release of RELEASES_BEFORE_0_3) {
       expect(await run(1, "network rm blue")).to.match(/^removed network blue/);
     });
 
+    it("accepts the older node's pool once the node has the suggested setting", async () => {
+      const original = lab.config(2);
+      const restartWith = async (config: typeof original): Promise<void> => {
+        await lab.signal(2, "SIGTERM");
+        lab.configure(2, config);
+        await lab.start(2, `PATH=${released}`);
+      };
+      const advice = /set (\w+) to "(.*)" there and restart its agent/;
+      await remedies.follow("setting-mismatch", advice, async ({ remedy }) => {
+        const [, key = "", value = ""] = advice.exec(remedy) ?? [];
+        await restartWith({ ...original, [key]: value });
+        await prints(2, "vip ls", "12.0.");
+        await prints(1, "status", "cannot use closed networks: n2");
+      });
+      await restartWith(original);
+    });
+
     it("gives an upgraded node the values that were in effect", async () => {
-      await lab.restart(2);
-      await eventually(
-        HANG_MS,
-        () => run(1, "network inspect kept"),
-        (output) => /^n2 .* ok$/m.test(output),
+      await remedies.follow("setting-mismatch", /^upgrade n2/, () =>
+        remedies.follow("network-unsupported", /^upgrade the nodes$/, async () => {
+          await lab.restart(2);
+          await eventually(
+            HANG_MS,
+            () => run(1, "network inspect kept"),
+            (output) => /^n2 .* ok$/m.test(output),
+          );
+        }),
       );
       await prints(2, "config get l4lb_pool", POOL);
       await prints(2, "config get vxlan_port", "4789");

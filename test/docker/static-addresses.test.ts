@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import type { ProjectResult } from "../../containers/compose/project.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { atFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { describeDockers } from "../support/machine/docker-engines.ts";
@@ -162,7 +163,8 @@ function testProject(getHosts: () => BareHosts, program: string): void {
     for (const host of [a, b]) {
       await retry(async () => expect(await statusOf(host)).to.include("several containers have this static address"));
     }
-    await b.must(compose("stop dns"));
+    await Remedies.on(b).follow("static-address-duplicate", /^stop all but one/, () => b.must(compose("stop dns")));
+    await Remedies.on(a).awaitResolved("static-address-duplicate");
     await expectAnswer(b, "web", DNS, "dns");
     for (const host of [a, b]) await expectInSync(host);
   });

@@ -4,6 +4,7 @@ import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { NatRouter } from "../hosts/nat-router.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { FORWARDED_RECORD } from "../hosts/systemd-lan.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/machine/needs.ts";
 import { releasedDeb, requireRelease, THIRD_RELEASE } from "../support/released.ts";
@@ -105,6 +106,37 @@ describePeer("hosts behind several NATs", NAT_NEEDS, function () {
     await retry(async () =>
       expect(await readPaths(remote)).to.include({ [cloud.name]: `public ${FORWARDED_RECORD.address} encrypted` }),
     );
+  });
+});
+
+describePeer("two hosts behind routers that forward no ports", NAT_NEEDS, function () {
+  this.timeout(MAX_UPTIME_MS);
+  const lab = useNatLab();
+
+  it("connect after the suggested fix", async () => {
+    const homeRouter = await lab().addRouter({ number: 2, kind: "masquerade" });
+    const router = await lab().addRouter({ number: 3, kind: "masquerade" });
+    const [server, home, remote] = await Promise.all([
+      lab().addHost(),
+      lab().addHost(homeRouter.place(2)),
+      lab().addHost(router.place(2)),
+    ]);
+    const join = await initEncrypted(server);
+    for (const host of [home, remote]) await host.must(join);
+    const advice = /gossip port \(TCP and UDP\) and UDP port (\d+) .* set its public_address, and restart its agent$/;
+    await Remedies.on(home).follow("nat-separated", advice, async ({ remedy }) => {
+      for (const port of ["tcp dport 62501", "udp dport 62501", `udp dport ${advice.exec(remedy)?.[1]}`])
+        await router.script(`nft add rule ip router in iifname outside ${port} dnat to ${remote.address}`);
+      const path = "/etc/dcos-net/config.json";
+      const config = await remote.json<object>(`cat ${path}`);
+      await remote.write(path, JSON.stringify({ ...config, public_address: router.publicAddress }));
+      await remote.must(`systemctl restart ${AGENT_UNIT}`);
+      const expected = { [remote.name]: `public ${router.publicAddress} encrypted` };
+      await retry(async () => expect(await readPaths(home)).to.deep.equal(expected));
+    });
+    await Promise.all([startServer(home, "home"), startServer(remote, "remote")]);
+    await expectConnected([home, "home"], [remote, "remote"]);
+    await expectNoFindings(server, home, remote);
   });
 });
 

@@ -48,7 +48,8 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
       yield {
         object: "virtual IPs",
         cause: vips.problem,
-        remedy: "check kernel support: `dcos-net preflight`",
+        remedy:
+          "fix the reported problem, or set l4lb to another data plane and restart the agent; to check kernel support, run `dcos-net preflight`",
         impact: "virtual IPs may be unreachable or route to stopped tasks",
       };
     },

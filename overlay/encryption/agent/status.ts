@@ -161,7 +161,7 @@ function explainTunnel(node: KnownNode, peer: PeerReport | undefined, inputs: St
     if (!alive) return { reason: "down", cause: `${name} is unreachable`, remedy: "start the node" };
     if (node.path?.kind === "separated") {
       const cause = `${name} and this node are behind different NATs, and neither accepts connections`;
-      const remedy = `if their containers must reach each other, forward the gossip port and UDP port ${setting.port} to one of the two nodes, and set its public_address`;
+      const remedy = `if their containers must reach each other, forward the gossip port (TCP and UDP) and UDP port ${setting.port} to one of the two nodes, set its public_address, and restart its agent`;
       return { reason: "separated", cause, remedy };
     }
     const cause = `${name} does not respond through WireGuard`;

@@ -485,7 +485,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     policyExample(
       "older-release",
       "the node runs a release without network policies",
-      "upgrade the node, or keep the selected tasks off the node",
+      "upgrade the node; until then, keep the selected tasks off the node",
     ),
   ],
   "internal-error": [{ unexpectedErrors: { count: 2, first: "RangeError: Invalid array length", since: SEEN_AT } }],

@@ -30,7 +30,7 @@ export const ENCRYPTION_EXAMPLES: Readonly<Record<string, readonly EncryptionObs
       reason: "separated",
       cause: "n2 and this node are behind different NATs, and neither accepts connections",
       remedy:
-        "if their containers must reach each other, forward the gossip port and UDP port 64001 to one of the two nodes, and set its public_address",
+        "if their containers must reach each other, forward the gossip port (TCP and UDP) and UDP port 64001 to one of the two nodes, set its public_address, and restart its agent",
     }),
   ],
   "encryption-unsupported": [withPeer({ state: "plaintext", ...OLD })],
