@@ -186,9 +186,12 @@ function testOrder(program: string, engine: DockerEngine): void {
     it("reports a service that was added after `prepare`", async () => {
       for (const host of [a, b]) await edit(host, { ...GLOBAL, cache: { ...SERVER, ...ON_A } });
       await compose(b, "up --detach");
-      await Remedies.on(b).apply("compose-unplaced", "dcos-net compose prepare");
-      await compose(b, "up --detach --remove-orphans");
-      expect(await listRunning(b)).to.equal("probe web");
+      const command = await Remedies.on(b).command("compose-unplaced", "dcos-net compose prepare");
+      await Remedies.on(b).follow("compose-unplaced", /on each host.*up command with --remove-orphans/, async () => {
+        for (const host of [a, b]) await host.must(command);
+        for (const host of [a, b]) await compose(host, "up --detach --remove-orphans");
+      });
+      expect([await listRunning(a), await listRunning(b)]).to.deep.equal(["cache probe", "probe web"]);
     });
 
     it("keeps `up` working while either agent is down", async () => {

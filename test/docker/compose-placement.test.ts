@@ -171,10 +171,11 @@ function testPlacement(program: string, engine: DockerEngine): void {
       await retry(async () =>
         expect(await a.must("dcos-net compose status")).to.include("node-b runs db outside its placement"),
       );
-      await compose(b, "down");
-      await b.must(command);
-      await compose(b, "up --detach");
-      await Remedies.on(b).awaitResolved("compose-local-bridge");
+      await Remedies.on(b).follow("compose-local-bridge", /down command.*the command that it prints/, async () => {
+        await compose(b, "down");
+        const [, words] = /start the services with: (?:docker compose|\S+) (.*)/.exec(await b.must(command)) ?? [];
+        await compose(b, words ?? expect.fail("`prepare` prints no command"));
+      });
       await expectData(b, "orders");
     });
 
@@ -183,8 +184,10 @@ function testPlacement(program: string, engine: DockerEngine): void {
       await prepare(b, "--here db web");
       await compose(b, "up --detach");
       await retry(async () => expect(await listKinds(b)).to.include("compose-divided"));
-      expect(await prepare(a, "--here db")).to.include("db is also placed on node-b");
-      for (const host of [a, b]) await Remedies.on(host).awaitResolved("compose-divided");
+      await Remedies.on(b).follow("compose-divided", /list db after --here on each host/, async () => {
+        expect(await prepare(a, "--here db")).to.include("db is also placed on node-b");
+      });
+      await Remedies.on(a).awaitResolved("compose-divided");
     });
 
     it("moves a service", async () => {
