@@ -14,7 +14,8 @@ export const ATTACHMENT_RULES: readonly DiagnosisRule<AttachmentObservations>[] 
       yield {
         object: "source podman",
         cause: podmanNotice,
-        remedy: "to use labels for virtual IPs, routes and policies, enable podman.socket or correct podman_socket",
+        remedy:
+          "to use labels for virtual IPs, routes and policies, enable and start podman.socket, or correct podman_socket and restart the agent",
       };
     },
   },

@@ -37,7 +37,7 @@ export const PODMAN_RULES: readonly DiagnosisRule<PodmanObservations>[] = [
         yield {
           object: `Podman network ${name}`,
           cause: effect,
-          remedy: "if you did not intend this, remove the network and create it again",
+          remedy: "if you did not intend this, remove the network and create it again without this option",
         };
       }
     },

@@ -41,7 +41,7 @@ export function explainOmission(host: string): { readonly problem: string; reado
   if (host.startsWith("*"))
     return {
       problem: "the agent cannot order wildcard certificates",
-      remedy: `${remedy}, or list each hostname in l7_acme_names`,
+      remedy: `${remedy}, or replace the wildcard in the VHOST label with hostnames that l7_acme_names matches`,
     };
   if (/^[\d.]+$|:/.test(host))
     return { problem: "the agent cannot order certificates for IP addresses", remedy: `${remedy} as default.pem` };

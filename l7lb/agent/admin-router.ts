@@ -13,9 +13,12 @@ import {
 } from "../admin-router.ts";
 import type { Balancer } from "../balancer.ts";
 import { isCertificate, parsePemBlocks } from "../tls/pem.ts";
+import type { AdminRouterProblem } from "../tls/report.ts";
 import { type PoolDependencies, startBalancer } from "./start-balancer.ts";
 
 const POLL_INTERVAL_MS = 500;
+const LISTENER_HINT =
+  "to change the pool's listeners, set l7_admin_router_port, l7_admin_router_http_port or l7_admin_router_address, and restart the agent";
 
 export interface AdminRouterDependencies extends PoolDependencies {
   /** True once the cluster view is complete and obsolete load balancers have released their ports. */
@@ -29,7 +32,7 @@ export class RunningAdminRouter {
   #balancer: Balancer | undefined;
   #unsubscribe = (): void => {};
   #masters: readonly Master[] = [];
-  #problem: string | undefined;
+  #problem: AdminRouterProblem | undefined;
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(dependencies: AdminRouterDependencies) {
@@ -45,8 +48,12 @@ export class RunningAdminRouter {
   }
 
   /** The error that makes the masters unreachable through this pool, if any. */
-  get problem(): string | undefined {
-    return this.#problem ?? this.#balancer?.failure ?? this.#balancer?.refusals[0]?.problem;
+  get problem(): AdminRouterProblem | undefined {
+    if (this.#balancer === undefined) return this.#problem;
+    const { failure, refusals } = this.#balancer;
+    if (failure !== undefined) return { problem: failure };
+    const [refusal] = refusals;
+    return refusal && { problem: refusal.problem, remedy: `${refusal.remedy}; ${LISTENER_HINT}` };
   }
 
   /** Updates the pool's HAProxy. Call this method after the certificates change. */
@@ -62,15 +69,16 @@ export class RunningAdminRouter {
   }
 
   /** Checks the CA file, which HAProxy needs in order to start. */
-  #checkCaFile(): string | undefined {
+  #checkCaFile(): AdminRouterProblem | undefined {
     const { config, files, log } = this.#dependencies;
     const path = config.l7_admin_router_authorities;
     const text = new TextDecoder().decode(files.read(path) ?? new Uint8Array(0));
     if (parsePemBlocks(text).some(isCertificate)) return undefined;
     const problem = `${path} contains no CA certificate, so the masters cannot be verified`;
-    const remedy = "set l7_admin_router_authorities to the CA file for the masters' certificates";
+    const remedy =
+      "set l7_admin_router_authorities to the CA file for the masters' certificates, and restart the agent";
     if (this.#problem === undefined) log.error("no pool admin-router", { problem, remedy });
-    return problem;
+    return { problem, remedy };
   }
 
   #start(): void {

@@ -86,10 +86,10 @@ export function findPlacementProblem(stored: StoredDefinition, reachable: number
   const { role, count = 1 } = placement;
   const wanted = stored.nodes === undefined ? Math.min(count, 1) : count;
   if (reachable >= wanted) return undefined;
-  const reselect = stored.nodes === undefined ? "" : ", then run `dcos-net pool update` to select the nodes again";
+  const reselect = stored.nodes === undefined ? "" : "; then select the nodes again: `dcos-net pool update FILE`";
   return {
     problem: reachable === 0 ? "no node serves the pool" : `the pool has ${reachable} of its ${count} nodes`,
-    remedy: `enable l7 on a node that has the role ${role} in l7_pool_roles and meets the pool's constraints${reselect}`,
+    remedy: `enable l7 on a node that has the role ${role} in l7_pool_roles and meets the pool's constraints, and restart its agent${reselect}`,
   };
 }
 

@@ -23,17 +23,19 @@ export function parseFlag(text: string): boolean {
   throw new BadValue(`${quoteValue(text)} is not a boolean`, "use true or false");
 }
 
-export function parseInteger(text: string, min: number, max: number): number {
+export function parseInteger(
+  text: string,
+  min: number,
+  max: number,
+  remedy = `use a value such as ${Math.max(min, 1)}`,
+): number {
   const number = /^[+-]?\d{1,9}$/.test(text.trim()) ? Number(text) : Number.NaN;
   if (number >= min && number <= max) return number;
-  throw new BadValue(
-    `${quoteValue(text)} is not an integer from ${min} to ${max}`,
-    `use a value such as ${Math.max(min, 1)}`,
-  );
+  throw new BadValue(`${quoteValue(text)} is not an integer from ${min} to ${max}`, remedy);
 }
 
 export function parsePort(text: string): number {
-  return parseInteger(text, 1, 65_535);
+  return parseInteger(text, 1, 65_535, "use a port such as 10101");
 }
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };

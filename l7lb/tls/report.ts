@@ -27,6 +27,12 @@ export interface UncoveredHostname {
   readonly requiresHttps: boolean;
 }
 
+export interface AdminRouterProblem {
+  readonly problem: string;
+  /** Absent if the error has no specific fix. */
+  readonly remedy?: string;
+}
+
 /** The TLS status of this node's load balancers. */
 export interface TlsReport {
   readonly certificates: readonly CertificateReport[];
@@ -36,5 +42,5 @@ export interface TlsReport {
   /** Absent unless ACME is enabled. */
   readonly uncovered?: readonly UncoveredHostname[];
   /** The error that makes the masters unreachable through the `admin-router` pool, if any. */
-  readonly adminRouter?: string;
+  readonly adminRouter?: AdminRouterProblem;
 }

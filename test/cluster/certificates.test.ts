@@ -19,7 +19,7 @@ const ACME = {
   l7: "on",
   l7_acme: "https://192.168.7.11:14000/dir",
   l7_acme_authorities: "/run/ca.crt",
-  l7_acme_names: `${NAME}, *.apps.example.com`,
+  l7_acme_names: `${NAME}, *.apps.example.com, *.shop.example.com`,
 };
 
 restAtFullLevel();
@@ -48,9 +48,9 @@ describeLab("the certificate commands", function () {
     await host.must(`setsid -f ${executable} agent >>/run/agent.log 2>&1 </dev/null`);
   }
 
-  async function readServedKey(host: BareHost): Promise<string> {
+  async function readServedKey(host: BareHost, name = NAME): Promise<string> {
     const text = await host.must(
-      `openssl s_client -connect 127.0.0.1:443 -servername ${NAME} | openssl x509 -noout -issuer -pubkey`,
+      `openssl s_client -connect 127.0.0.1:443 -servername ${name} | openssl x509 -noout -issuer -pubkey`,
     );
     expect(text).to.include("Pebble");
     return text;
@@ -61,6 +61,12 @@ describeLab("the certificate commands", function () {
       (await host.type("dcos-net certificate ls --json")).stdout,
     );
     return certificates.map(({ name, state, nodes }) => `${name} ${state} ${nodes.map((node) => node.name)}`);
+  }
+
+  function declare(hostnames: string, extra: object = {}): Promise<string> {
+    const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: hostnames, ...extra };
+    const stdin = JSON.stringify({ tasks: [{ name: "shop", ports: [{ host: 14000 }], labels }] });
+    return a.must("mkdir -p /etc/dcos-net/tasks; cat >/etc/dcos-net/tasks/shop.json", { stdin });
   }
 
   const countIssued = async (): Promise<number> => Number(await a.must("grep -c 'Issued certificate' /run/pebble.log"));
@@ -99,7 +105,9 @@ describeLab("the certificate commands", function () {
   });
 
   it("are not needed once the hostname resolves", async () => {
-    await a.must(`echo ${a.address} ${NAME} >>/etc/hosts`);
+    await Remedies.on(a).follow("certificate-refused", /make sure that .*www\.example\.com .*the load balancers/, () =>
+      a.must(`echo ${a.address} ${NAME} >>/etc/hosts`),
+    );
     await retry(() => readServedKey(a));
     expect(await a.must("cat /run/agent.log")).to.include("certificate challenge URL reachable");
   });
@@ -113,11 +121,6 @@ describeLab("the certificate commands", function () {
 
   it("report hostnames that cannot get a certificate, until a supplied certificate covers them", async () => {
     const names = ["*.apps.example.com", a.address, "intranet"];
-    const declare = (extra: object) => {
-      const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: names.join(), ...extra };
-      const stdin = JSON.stringify({ tasks: [{ name: "shop", ports: [{ host: 14000 }], labels }] });
-      return a.must("mkdir -p /etc/dcos-net/tasks; cat >/etc/dcos-net/tasks/shop.json", { stdin });
-    };
     const awaitSeverities = (expected: readonly string[]) =>
       retry(async () => {
         const findings: Finding[] = JSON.parse(await a.must("jq '.findings // []' /run/dcos-net/status.json"));
@@ -125,15 +128,17 @@ describeLab("the certificate commands", function () {
           findings.flatMap(({ kind, severity }) => (kind === "certificate-missing" ? severity : [])),
         ).to.deep.equal(expected);
       });
-    await declare({});
+    await declare(names.join());
     await awaitSeverities(names.map(() => "notice"));
     await retry(async () => expect(await a.must("dcos-net status")).to.include("intranet"));
     expect(await b.must("dcos-net certificate ls")).to.match(/intranet +none +missing/);
-    await declare({ HAPROXY_0_REDIRECT_TO_HTTPS: "true" });
+    await declare(names.join(), { HAPROXY_0_REDIRECT_TO_HTTPS: "true" });
     await awaitSeverities(names.map(() => "degraded"));
-    await a.must(`mkdir -p /etc/dcos-net/certificates; cd /etc/dcos-net/certificates
-      ${NEW_CERTIFICATE} -keyout default.key -out default.crt -subj /CN=own \
-        -addext 'subjectAltName=DNS:*.apps.example.com,DNS:intranet,IP:${a.address}'`);
+    await Remedies.on(a).follow("certificate-missing", /install your own certificate/, () =>
+      a.must(`mkdir -p /etc/dcos-net/certificates; cd /etc/dcos-net/certificates
+        ${NEW_CERTIFICATE} -keyout default.key -out default.crt -subj /CN=own \
+          -addext 'subjectAltName=DNS:*.apps.example.com,DNS:intranet,IP:${a.address}'`),
+    );
     await awaitSeverities([]);
     expect(await b.refused("dcos-net certificate renew intranet")).to.include("supplied file default.crt");
   });
@@ -164,5 +169,13 @@ describeLab("the certificate commands", function () {
     await a.must("dcos-net node remove node-b");
     const { revoked } = JSON.parse(await a.must(`dcos-net certificate revoke ${NAME} --replaced --json`));
     expect([revoked.length, await countIssued()]).to.deep.equal([issued, issued + 1]);
+  });
+
+  it("are not needed once a wildcard in a label is replaced with hostnames", async () => {
+    const name = "eu.shop.example.com";
+    await a.must(`echo ${a.address} ${name} >>/etc/hosts`);
+    await declare("*.shop.example.com");
+    await Remedies.on(a).follow("certificate-missing", /replace the wildcard in the VHOST label/, () => declare(name));
+    await retry(() => readServedKey(a, name));
   });
 });

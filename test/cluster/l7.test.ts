@@ -1,10 +1,10 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { Finding } from "../../agent/health/finding.ts";
 import type { DrainProgress } from "../../drain/api/progress.ts";
 import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
 import type { NodeResult } from "../../l7lb/api/pool-status.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { startBackend } from "../support/l4lb/vip-lab.ts";
 import { BACKEND_PORT } from "../support/l4lb/vip-network.ts";
 import { startPeer } from "../support/l4lb/vip-peers.ts";
@@ -47,22 +47,21 @@ describeLab("layer 7 load balancers on three hosts", function () {
 
   atFullLevel(() => {
     it("report a task without a health check that they cannot reach, until it recovers", async () => {
-      const unreachable = async () => {
-        const { findings } = JSON.parse((await lab.tryCommand(1, "status", "--json")).stdout) as {
-          findings: Finding[];
-        };
-        return findings.filter(({ kind }) => kind === "l7-backend-unreachable");
-      };
       const rule = "table ip block { chain in { type filter hook input priority 0; tcp dport 80 drop; }; }";
       await lab.inContainer("shop1", "nft", rule);
       await lab.onHost(1, "sh", "-c", `curl -s --max-time ${REPLY_SECONDS} http://10.77.0.1/; true`);
-      const [finding] = await eventually(HANG_MS, unreachable, ({ length }) => length > 0);
-      expect(finding?.cause).to.match(/^HAProxy cannot connect to task .*: no answer$/);
-      const trace = ["lab", "exec", "--node", "1", "--", "sh", "-c", /`(.*)`/.exec(finding?.remedy ?? "")?.[1] ?? ""];
-      expect((await lab.labs.run(...trace)).status).to.equal(1);
-      await lab.inContainer("shop1", "nft", "delete table ip block");
-      await eventually(HANG_MS, unreachable, ({ length }) => length === 0);
-      expect((await lab.labs.run(...trace)).status).to.equal(0);
+      const remedies = Remedies.inLab(lab, 1);
+      const command = await remedies.command("l7-backend-unreachable", "dcos-net trace");
+      const trace = () => lab.labs.exec({ node: "1" }, "sh", "-c", command);
+      await remedies.follow("l7-backend-unreachable", /find the cause with/, async ({ cause }) => {
+        expect(cause).to.match(/^HAProxy cannot connect to task .*: no answer$/);
+        const { status, stdout } = await trace();
+        expect(status).to.equal(1);
+        expect(stdout).to.match(/first broken hop: .*`tcp dport 80 drop` .*\(table ip block\) in container/);
+        await lab.inContainer("shop1", "nft", "delete table ip block");
+      });
+      expect((await trace()).status).to.equal(0);
+      await eventuallyEquals(HANG_MS, () => servers("10.77.0.1"), "shop1");
     });
   });
 

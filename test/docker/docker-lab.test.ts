@@ -8,6 +8,7 @@ import type { NodeBody } from "../../facts/kinds/node.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { waitForDnsProcess } from "../support/dns/lab-dns-process.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { eventually, mountsWith } from "../support/lab/lab.ts";
@@ -213,7 +214,7 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
     await docker(2, "network", "rm", "solo");
     const command = /`(.*)`/.exec(finding?.remedy ?? "")?.[1] ?? "";
     expect(listing).to.include(command);
-    await onHost(1, "sh", "-ec", command);
+    await Remedies.inLab(lab, 1).apply("docker-network-local", "docker network rm");
     await eventually(
       HANG_MS,
       () => docker(2, "network", "ls"),
@@ -245,9 +246,10 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
         "degraded Docker network vault",
         "notice Docker network outer",
       ]);
-      await docker(1, "rm", "--force", "outer", "vault");
-      for (const { remedy } of found) await onHost(1, "sh", "-ec", /`(.*)`/.exec(remedy)?.[1] ?? "false");
-      await eventually(HANG_MS, list, ({ length }) => length === 0);
+      await Remedies.inLab(lab, 1).follow("docker-network-shared", /remove the network's containers/, async () => {
+        await docker(1, "rm", "--force", "outer", "vault");
+        for (const { remedy } of found) await onHost(1, "sh", "-ec", /`(.*)`/.exec(remedy)?.[1] ?? "false");
+      });
       const listing = await onHost(1, "dcos-net", "network", "ls");
       expect(listing)
         .to.match(/^outer .* closed /m)

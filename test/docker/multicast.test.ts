@@ -8,6 +8,7 @@ import { formatIp } from "../../lib/address.ts";
 import { multicastFeature } from "../../overlay/multicast/agent/feature.ts";
 import { MULTICAST_TABLE } from "../../overlay/multicast/model.ts";
 import { deriveVni } from "../../overlay/multicast/networks.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { hasProtectedTables } from "../support/kernel/release.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/kernel/ruleset.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -22,6 +23,8 @@ const PROGRAM = join(import.meta.dir, "../support/traffic/multicast.pl");
 const [GROUP, GROUP6] = ["239.2.2.3", "ff0e::8:8:8"];
 const BROADCAST = "10.201.15.255";
 const SHOP_PORT = `dcos-mc-${deriveVni("shop").toString(16)}`;
+/** Two network names with the same identifier. */
+const COLLIDING = ["net1669", "net2713"] as const;
 
 interface Member {
   readonly name: string;
@@ -58,6 +61,11 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     children.push(Bun.spawn([...enter, "perl", PROGRAM, "listen", log, ...groups], { stderr: "inherit" }));
     await retry(() => expect(readFileSync(log, "utf8")).to.include("ready"));
     return { name, node, enter, address, address6, log };
+  }
+
+  function createDockerNetwork(node: number, name: string): Promise<string> {
+    const options = ["--driver", "dcos", "--ipam-driver", "null", "-o", `network=${name}`, "-o", `project=${name}`];
+    return retry(() => docker(node, "network", "create", ...options, name));
   }
 
   const listHeard = ({ log }: Member, word: string) =>
@@ -118,10 +126,7 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     await lab.run(1, "network create blog --project blog");
     for (const node of lab.hosts) {
       await docker(node, "import", tar, IMAGE);
-      for (const name of ["shop", "blog"]) {
-        const options = ["--driver", "dcos", "--ipam-driver", "null", "-o", `network=${name}`, "-o", `project=${name}`];
-        await retry(() => docker(node, "network", "create", ...options, name));
-      }
+      for (const name of ["shop", "blog"]) await createDockerNetwork(node, name);
     }
     [a, b, other] = await Promise.all([start(1, "alpha", "shop"), start(2, "beta", "shop"), start(2, "other", "blog")]);
   });
@@ -247,6 +252,11 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     await expectHeard(a, b);
     expect(listHeard(b, word).length).to.be.within(1, 20 + 20 * Math.ceil(seconds));
     expect(await expectFinding(1, "multicast-limited")).to.include({ object: "network shop" });
+    await Remedies.inLab(lab, 1).follow("multicast-limited", /raise the setting multicast_limit/, () =>
+      lab.run(1, "config set multicast_limit 5000"),
+    );
+    const burst = await send(a, GROUP, 64, 100);
+    await retry(() => expect(listHeard(b, burst)).to.have.length(100));
   });
 
   it("reports the containers that have joined a group if it is turned off", async () => {
@@ -264,9 +274,36 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     // A reload of an outdated ruleset must not bring the tables back.
     ruleset.load(saved);
     await retry(() => expect(ruleset.describe()).to.deep.equal({}));
+    await Remedies.inLab(lab, 2).follow("multicast-not-carried", /set multicast_limit above 0/, () =>
+      lab.run(1, "config set multicast_limit 1000"),
+    );
+    await expectHeard(a, b);
     await lab.run(1, "config unset multicast_limit");
     await expectHeard(a, b);
     await lab.agree();
+  });
+
+  it("reports a network that has the identifier of another, until its containers move", async () => {
+    const [first, second] = COLLIDING;
+    expect(deriveVni(first)).to.equal(deriveVni(second));
+    const startPair = async (network: string) => {
+      await lab.run(1, `network create ${network} --project ${network}`);
+      for (const node of [1, 2]) await createDockerNetwork(node, network);
+      return Promise.all([start(1, `${network}-1`, network), start(2, `${network}-2`, network)]);
+    };
+    const removePair = async (network: string) => {
+      for (const node of [1, 2]) await docker(node, "rm", "--force", `${network}-${node}`);
+      for (const node of [1, 2]) await docker(node, "network", "rm", network);
+    };
+    await lab.run(1, `network create ${second} --project ${second}`);
+    await startPair(first);
+    await Remedies.inLab(lab, 1).follow("multicast-not-carried", /a network with another name/, async ({ cause }) => {
+      expect(cause).to.include(`the same identifier as ${second}`);
+      await removePair(first);
+      await expectHeard(...(await startPair("moved")));
+    });
+    await removePair("moved");
+    for (const name of [first, second, "moved"]) await retry(() => lab.run(1, `network rm ${name} --force`));
   });
 
   it("protects the receiver's table again", () => setProtection("on"));
@@ -280,7 +317,7 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     expect((await expectFinding(1, "multicast-not-carried")).cause).to.include("does not reach node n3");
     await retry(() => expect(lab.host(3).links().filter(isMulticastPort)).to.be.empty);
     expect(listPeers(1)).to.have.length(1);
-    await lab.restart(3);
+    await Remedies.inLab(lab, 1).follow("multicast-not-carried", /upgrade dcos-net there/, () => lab.restart(3));
     await retry(() => expect(listPeers(1)).to.have.length(2));
     await docker(3, "rm", "--force", "old");
   });

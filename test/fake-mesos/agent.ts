@@ -6,7 +6,7 @@ interface AgentOptions extends Pick<MasterOptions, "authorization" | "tls"> {
   readonly hostname?: string;
 }
 
-/** A fake Mesos agent that implements GET_STATE, GET_AGENT and GET_METRICS. */
+/** A fake Mesos agent that implements GET_STATE, GET_AGENT, GET_METRICS and GET_FLAGS. */
 export class FakeAgent {
   /** Undefined simulates an unregistered agent, for which GET_AGENT returns no ID. */
   agent: AgentSpec | undefined;
@@ -15,6 +15,8 @@ export class FakeAgent {
   completed: readonly Json[] = [];
   /** Simulates an ACL, which removes tasks from the lists but not from the metrics. */
   isVisible = (_task: Json): boolean => true;
+  /** The caller's `view_flags` permission. If undefined, GET_FLAGS is not implemented. */
+  canViewFlags: boolean | undefined;
   /** If set, replaces the normal response. */
   failure: { readonly status: number; readonly body: string } | undefined;
   /** Number of whitespace bytes to send before each JSON response. */
@@ -47,12 +49,14 @@ export class FakeAgent {
     if (this.failure !== undefined) return new Response(this.failure.body, { status: this.failure.status });
     const type = String(((await request.json()) as Json)["type"]);
     this.calls[type] = (this.calls[type] ?? 0) + 1;
+    if (type === "GET_FLAGS" && this.canViewFlags === false) return refusal(403, "");
     const body = JSON.stringify(this.respond(type));
     return new Response(" ".repeat(this.padding) + body, { headers: { "content-type": "application/json" } });
   }
 
   respond(type: string): Json {
     if (type === "GET_AGENT") return this.getAgent();
+    if (type === "GET_FLAGS" && this.canViewFlags) return { type, get_flags: { flags: [] } };
     if (type !== "GET_METRICS") return this.getState();
     const value = this.launched.filter((task) => task["state"] === "TASK_RUNNING").length;
     return { type: "GET_METRICS", get_metrics: { metrics: [{ name: "slave/tasks_running", value }] } };

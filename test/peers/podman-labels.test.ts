@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { PODMAN_4, PODMAN_5 } from "../support/machine/named-runtimes.ts";
@@ -54,7 +55,10 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
     });
 
     it("give a virtual IP once the socket appears", async () => {
-      await host.machine.start(["sh", "-c", "mkdir -p /run/podman; echo started; exec podman system service --time 0"]);
+      // This host has no systemd, so the test starts the service that podman.socket activates.
+      await Remedies.on(host).follow("podman-labels-unread", /start podman\.socket/, () =>
+        host.machine.start(["sh", "-c", "mkdir -p /run/podman; echo started; exec podman system service --time 0"]),
+      );
       await serve("other", "--label com.docker.compose.project=blog --label com.docker.compose.service=cron");
       await expectAnswer("other", "early.podman.l4lb.thisdcos.directory", "early");
       await expectWorkload("early", "early.podman");

@@ -2,6 +2,7 @@ import { dirname } from "node:path";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/host/container-records.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { EXECUTABLE, eventually } from "../support/lab/lab.ts";
 import { itAtFullLevel } from "../support/level.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/machine/image.ts";
@@ -217,6 +218,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
   itAtFullLevel("reports a local network, and suggests a command that makes it a cluster network", async () => {
     const onHost = (script: string) =>
       machine.must(["dcos-net", "lab", "exec", "--node", "1", "--", ...ENVIRONMENT, "sh", "-c", script]);
+    const remedies = new Remedies(onHost);
     const waitForFindings = (count: number) =>
       eventually(
         HANG_MS,
@@ -231,8 +233,10 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     expect(await onHost("dcos-net network ls")).to.match(/^app_default +\S+ +- +local /m);
     const found = await waitForFindings(2);
     expect(found.map(({ kind }) => kind)).to.have.members(["podman-network-local", "podman-network-option"]);
-    const remedy = found.find(({ kind }) => kind === "podman-network-local")?.remedy ?? "";
-    await onHost(/`(dcos-net network inspect.*)`/.exec(remedy)?.[1] ?? "false");
+    await remedies.follow("podman-network-option", /create it again without this option/, () =>
+      onHost("podman network rm app_default && podman network create --driver dcos app_default"),
+    );
+    await remedies.apply("podman-network-local", "dcos-net network inspect");
     const overlay = await podman("network", "inspect", "--format", "{{.Options.overlay}}", "app_default");
     expect(overlay.trim()).to.equal("app_default");
     await waitForFindings(0);

@@ -67,8 +67,10 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
       if (tls?.adminRouter === undefined) return;
       yield {
         object: "pool admin-router",
-        cause: tls.adminRouter,
-        remedy: "check the Admin Router settings against docs/mesos/load-balancers.md: `dcos-net config show`",
+        cause: tls.adminRouter.problem,
+        remedy:
+          tls.adminRouter.remedy ??
+          "check the Admin Router settings against docs/mesos/load-balancers.md: `dcos-net config show`",
         impact: "the masters are unreachable through this node",
       };
     },

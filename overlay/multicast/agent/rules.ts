@@ -70,7 +70,7 @@ function explain(network: DividedNetwork): { readonly obstacle: string; readonly
     case "collision":
       return {
         obstacle: `multicast does not cross hosts, because the network has the same identifier as ${network.other}`,
-        remedy: "rename the network",
+        remedy: "move the containers to a network with another name",
       };
   }
 }

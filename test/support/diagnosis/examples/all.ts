@@ -15,7 +15,6 @@ import type { CapacityObservations } from "../../../../diagnosis/rules/capacity.
 import type { DnsObservations } from "../../../../dns/agent/rules.ts";
 import type { VipPoolObservations } from "../../../../l4lb/agent/pools/rules.ts";
 import type { VipObservations } from "../../../../l4lb/agent/rules/vips.ts";
-import { explainOmission } from "../../../../l7lb/acme/names.ts";
 import type { BalancerObservations } from "../../../../l7lb/agent/rules/balancers.ts";
 import type { TlsObservations } from "../../../../l7lb/agent/rules/certificates.ts";
 import type { PoolObservations } from "../../../../l7lb/agent/rules/pools.ts";
@@ -32,6 +31,7 @@ import { DOCKER_EXAMPLES, type EngineObservations } from "./docker.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate.ts";
 import { ISOLATION_EXAMPLES, type IsolationExample } from "./isolation.ts";
+import { L7_EXAMPLES } from "./l7.ts";
 import { TUNNEL_EXAMPLES, type TunnelExample } from "./tunnel.ts";
 
 type Example = SettingsObservations &
@@ -539,59 +539,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "network-conflict": [
     { networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } },
   ],
-  "certificate-missing": [false, true].map((requiresHttps) => {
-    const uncovered = [{ name: "*.example.com", requiresHttps, ...explainOmission("*.example.com") }];
-    return { tls: { problems: [], refusals: [], uncovered } };
-  }),
-  "admin-router": [
-    { tls: { problems: [], refusals: [], adminRouter: "port 443 on this node is in use by another program" } },
-  ],
-  "l7-pool-unplaced": [
-    {
-      unplacedPools: [
-        {
-          pool: "web",
-          problem: "no node serves the pool",
-          remedy:
-            "enable l7 on a node that has the role slave_public in l7_pool_roles and meets the pool's constraints",
-        },
-      ],
-    },
-  ],
-  "l7-failing": [
-    { balancers: [{ pool: "external", refused: [], problem: "cannot start HAProxy: executable not found" }] },
-  ],
-  "l7-backend-down": [
-    {
-      balancers: [
-        {
-          pool: "external",
-          refused: [],
-          outages: [
-            {
-              backend: "shop_10101",
-              cause: "none of the 2 tasks is in service (10.0.0.1:31000: down, last check: HTTP status 404 (L7STS))",
-            },
-          ],
-        },
-      ],
-    },
-  ],
+  ...L7_EXAMPLES,
   ...ENCRYPTION_EXAMPLES,
   ...ERROR_RATE_EXAMPLES,
   ...COMPOSE_EXAMPLES,
   ...DOCKER_EXAMPLES,
   ...CANARY_EXAMPLES,
-  "l7-refused": [
-    {
-      balancers: [
-        {
-          pool: "external",
-          refused: [
-            { object: "/shop", cause: 'HAPROXY_0_PORT "http" is not a number', remedy: "use a port such as 10101" },
-          ],
-        },
-      ],
-    },
-  ],
 };
