@@ -131,5 +131,6 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
 
 /** The kinds of findings whose remedy no test follows, with the reason. */
 export const NOT_FOLLOWED: Readonly<Record<string, string>> = {
+  "definition-record-ignored": "only a future release can write a record that this release rejects",
   "overlay-missing": "it ends with the overlay's first pass, before `status` can be sure to see it",
 };

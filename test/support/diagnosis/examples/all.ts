@@ -208,11 +208,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         ...OVERLAY,
         failuresInARow: 3,
         hasSucceeded: false,
-        failure: { said: "cannot add link vtep1024: Operation not supported", remedy: "load the kernel module vxlan" },
+        failure: {
+          said: "cannot set link vtep1024 up: Address already in use",
+          remedy:
+            "find the program or VXLAN link that uses UDP port 64000 with `ss -ulpn sport = :64000`, and stop or remove it; the agent retries automatically",
+        },
       },
     },
   ],
-  unassigned: [{ cluster: { ...CLUSTER, hasAssignment: false } }],
+  unassigned: [{ cluster: { ...CLUSTER, hasAssignment: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
   "overlay-missing": [{ overlay: { ...OVERLAY, hasSucceeded: false } }],
   "overlay-refused": [
     { overlay: { ...OVERLAY, refusals: [{ overlay: "dcos", said: "the address pool is exhausted" }] } },
