@@ -153,6 +153,13 @@ describeLab("faults that only the canary's traffic shows", () => {
     await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
   });
 
+  it("prints an exception that restores the traffic while the rule stays", async () => {
+    await lab.shell(1, buildTable("filter hook input priority 0", "udp dport 64000 @th,312,8 6 drop"));
+    await Remedies.inLab(lab, 1).apply("traffic-fails", "nft insert rule");
+    await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
+    await lab.shell(1, "nft delete table inet site");
+  });
+
   for (const { name, on, breaks, check, cause, severity = "failing", fix } of FAULTS) {
     it(`reports that ${name}`, async () => {
       await lab.shell(on, `${variables}; ${breaks}`);
@@ -165,10 +172,9 @@ describeLab("faults that only the canary's traffic shows", () => {
       });
       console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
       const printed = listCommands(finding.remedy)[0] ?? "nft delete table inet site";
-      await Remedies.inLab(lab, 1).follow("traffic-fails", /\w/, async () => {
-        await lab.shell(on, `${variables}; ${fix ?? printed}`);
-        await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
-      });
+      await lab.shell(on, `${variables}; ${fix ?? printed}`);
+      await expectVerified(lab, 1, [...CLUSTER_CHECKS, "backend"]);
+      await Remedies.inLab(lab, 1).awaitResolved(finding.kind);
       await lab.shell(on, "nft delete table inet site || true");
     });
   }
