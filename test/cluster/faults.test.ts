@@ -15,7 +15,9 @@ interface Diagnosis {
   readonly remedy: string;
 }
 
-describeLab("fault diagnosis in a cluster", () => {
+describeLab("fault diagnosis in a cluster", function () {
+  // A fault that stays in the lab would make every later test wait for its time limit.
+  this.bail(true);
   const lab = useClusterLab();
 
   before(async function () {
@@ -123,15 +125,15 @@ describeLab("fault diagnosis in a cluster", () => {
       if (typeof breaks === "string") await lab.onHost(on, "bash", "-c", breaks);
       else await breaks(lab);
       const brokenAt = performance.now();
+      const isExpected = ({ kind, text }: Diagnosis) => kind === fault.kind && cause.test(text);
       const all = await eventually(
         HANG_MS,
         () => diagnosis(fault),
-        (each) => each.some(({ text }) => cause.test(text)),
+        (each) => each.some(isExpected),
       );
       console.log(`      named after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s`);
       if (fault.isFailing) expect(JSON.parse(await request(seenOn, "status", "--json"))).to.include({ healthy: false });
-      const { kind, remedy = "" } = all.find(({ text }) => cause.test(text)) ?? {};
-      expect(kind).to.equal(fault.kind);
+      const { remedy = "" } = all.find(isExpected) ?? {};
       expect(remedy).to.match(/\w/);
       const ran: string[] = [];
       const runPrinted = createRunner(remedy, seenOn, ran);
