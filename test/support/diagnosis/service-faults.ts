@@ -84,12 +84,23 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "a task's accept queue is full",
-    kind: "accept-queue-full",
+    kind: "elsewhere",
     on: 2,
     breaks: (lab) => run(lab, "stuck", "--vip", "/stuck:80", "--", "python3", "-c", STUCK_SERVER),
     seenOn: 1,
     cause: /^n2: task stuck .*: the accept queue of port 80 overflows: .* backlog of 1$/,
     fix: (lab) => stop(lab, "stuck"),
+  },
+  {
+    name: "a local task is hung and its accept queue is full",
+    kind: "accept-queue-full",
+    on: 2,
+    breaks: (lab) => run(lab, "hung", "--vip", "/hung:80", "--", "python3", "-c", STUCK_SERVER),
+    cause: /^task hung .*: the accept queue of port 80 overflows/,
+    fix: async (lab) => {
+      await stop(lab, "hung");
+      await run(lab, "hung", "--vip", "/hung:80", "--", "dcos-net", "lab", "serve");
+    },
   },
   {
     name: "the only upstream answers SERVFAIL to every query",
