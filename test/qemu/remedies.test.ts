@@ -38,7 +38,6 @@ describePeer("the commands that findings print for machine-wide kernel state", Q
     remedies = Remedies.on(vm);
     await vm.write("/etc/dcos-net/config.json", JSON.stringify(SETTINGS));
     await vm.must(`
-      ln -s "$(command -v busybox)" /usr/sbin/sysctl
       ip netns add neighbor
       ip link add eth0 up type veth peer name eth0 netns neighbor
       ip address add ${SETTINGS.advertise_address}/24 dev eth0
