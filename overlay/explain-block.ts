@@ -38,7 +38,7 @@ export function explainUnshared(
   if (isToHost || target?.isolated !== true || target === findNetwork(networks, from)) return undefined;
   return {
     cause: `backend ${formatIp(to)} is on isolated network ${target.name} and is not shared with other networks`,
-    remedy: `set the label L4LB_SHARED=true on the backend's task, or attach the client to network ${target.name}`,
+    remedy: `set the label L4LB_SHARED=true on the backend (in a task file, "shared": true), or attach the client to network ${target.name}`,
   };
 }
 
@@ -53,7 +53,7 @@ export function explainBlock(
     const restricted = [target, source].find((network) => network?.closed === true || network?.isolated === true);
     if (restricted === undefined || source === target) return undefined;
     const client = source === undefined ? `address ${formatIp(from)}` : `network ${source.name}`;
-    const vip = target.isolated === true ? "a virtual IP with the label L4LB_SHARED=true" : "a virtual IP";
+    const vip = target.isolated === true ? "a shared virtual IP (label L4LB_SHARED=true)" : "a virtual IP";
     return {
       cause: `network ${restricted.name} is ${restricted.isolated === true ? "isolated" : "closed"}, which blocks direct connections from ${client} to ${address} on network ${target.name}`,
       remedy: `attach the client to network ${target.name}, or connect through ${source?.isolated === true ? "" : "a published port or "}${vip}`,

@@ -49,8 +49,9 @@ async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<
     show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
   } catch (error) {
     const { code, tried, said, remedy } = asNetError(error);
+    if (code !== "conflict" || remedy !== REBUILD_REMEDY) throw error;
     const membership = readMembership(app.files, app.settings().config);
-    if (code !== "conflict" || remedy !== REBUILD_REMEDY || membership?.setup?.command !== "init") throw error;
+    if (membership?.setup?.command !== "init") throw error;
     const saved = describeSavedCluster(backup);
     const options = await planReplacement(app, membership, saved);
     if (typeof options === "string")

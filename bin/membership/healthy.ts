@@ -10,6 +10,7 @@ import type { Service } from "./service.ts";
 
 const TIMEOUT_MS = 120_000;
 const SYNC_TIMEOUT_MS = 30_000;
+const DOCKER_TIMEOUT_MS = 10_000;
 const POLL_MS = 100;
 
 export interface WaitOptions {
@@ -73,4 +74,15 @@ export async function waitUntilSynced(
 ): Promise<void> {
   if (await pollUntil(clock, SYNC_TIMEOUT_MS, () => readStatus(files, runDir)?.cluster?.isSynced !== false)) return;
   note("this node cannot change the cluster until it receives the cluster definition; check `dcos-net status`");
+}
+
+/**
+ * Waits until the user's next Docker command can use the overlays. A timeout is not an error, because `status` reports
+ * a network that cannot be created.
+ */
+export async function waitForDockerNetworks(
+  { files, runDir }: Pick<WaitOptions, "files" | "runDir">,
+  clock: Clock,
+): Promise<void> {
+  await pollUntil(clock, DOCKER_TIMEOUT_MS, () => readStatus(files, runDir)?.isDockerPending !== true);
 }

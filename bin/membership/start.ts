@@ -5,8 +5,7 @@ import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } from "../../containers/cni-install.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { waitForDockerNetwork } from "./docker.ts";
-import { waitUntilHealthy, waitUntilSynced } from "./healthy.ts";
+import { waitForDockerNetworks, waitUntilHealthy, waitUntilSynced } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
 import { bootInstructions, startService } from "./service.ts";
 import {
@@ -54,8 +53,7 @@ export async function startMember(
   out.note(`${service.wasRunning ? "the agent is already running" : "started the agent"}: ${service.how}`);
   const { node } = await waitUntilHealthy({ files, runDir, service, members, note: out.note, remedy });
   await waitUntilSynced({ files, runDir, note: out.note }, systemClock);
-  const { docker } = { ...config, ...membership?.settings };
-  if (isUnfinished && docker === "on") await waitForDockerNetwork(config.docker_socket);
+  await waitForDockerNetworks({ files, runDir }, systemClock);
   const boot = bootInstructions(service);
   if (boot !== undefined) out.note(boot);
   return { node, changed: isUnfinished || !service.wasRunning };

@@ -5,12 +5,20 @@ import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
 import { formatIp } from "../../lib/address.ts";
+import { CONTAINER_ENGINE } from "../../overlay/agent/inputs.ts";
 import { NETWORKS_STATE } from "../../overlay/agent/state.ts";
 import { PODMAN_NETWORKS } from "../netavark/rules.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
 import { DOCKER_RULES, USER_NETWORKS } from "./rules.ts";
 import { DOCKER_SETTINGS } from "./settings.ts";
 import type { DockerService } from "./start.ts";
+
+declare module "../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** Set until the Docker networks of all overlays can be used, or have failed. */
+    readonly isDockerPending?: true;
+  }
+}
 
 /** The Docker network and IPAM driver. */
 export const dockerFeature: Feature<DockerService> = {
@@ -43,6 +51,7 @@ export const dockerFeature: Feature<DockerService> = {
       return [...(networks?.current().local ?? []), ...(PODMAN_NETWORKS.read(state)?.listLocal() ?? [])];
     }),
   ],
+  status: { read: ({ state }) => (CONTAINER_ENGINE.read(state)?.isPending() ? { isDockerPending: true } : {}) },
   findings: { rules: DOCKER_RULES, observe: (state) => ({ dockerNetworks: USER_NETWORKS.read(state)?.current() }) },
   canKeepResources: true,
   handOver: async (context) => (await import("./rollback.ts")).listIpv6OnlyLosses(context),

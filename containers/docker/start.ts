@@ -145,6 +145,16 @@ export class DockerService implements RunningFeature, ContainerEngine {
     const reconciler = new Reconciler(parts.engine, driver, log, parts.gatewayNetwork);
     this.#reconciler = reconciler;
     const isInstalled = createDockerDetector(config.docker_socket);
+    const reconcileNetworks = async (): Promise<string | undefined> => {
+      if (!(await isInstalled())) {
+        reconciler.skip(driver.overlays.current() ?? []);
+        removeAbandonedEndpoints(kernel, driver, log);
+        return undefined;
+      }
+      const overlays = driver.overlays.current();
+      if (overlays !== undefined) await reconciler.pass(overlays, clock.now()).finally(() => driver.gateways.repair());
+      return reconciler.conflicts;
+    };
     this.#controllers = [
       startReconciler(clock, retries, "kernel-state", "reconcile the kernel state of Docker networks", async () => {
         const overlays = driver.overlays.current();
@@ -156,16 +166,9 @@ export class DockerService implements RunningFeature, ContainerEngine {
         if (driver.store.endpoints().length > 0) containerMtus.adjust(listLinks());
         return undefined;
       }),
-      startReconciler(clock, retries, "networks", "reconcile networks with Docker", async () => {
-        if (!(await isInstalled())) {
-          reconciler.skip(driver.overlays.current() ?? []);
-          removeAbandonedEndpoints(kernel, driver, log);
-          return undefined;
-        }
-        const overlays = driver.overlays.current();
-        if (overlays !== undefined)
-          await reconciler.pass(overlays, clock.now()).finally(() => driver.gateways.repair());
-        return reconciler.conflicts;
+      startReconciler(clock, retries, "networks", "reconcile networks with Docker", () => {
+        const wasPending = this.isPending();
+        return reconcileNetworks().finally(() => wasPending && !this.isPending() && notifyStateChanged?.());
       }),
     ];
     parts.requestPass = () => this.#controllers[1].requestUrgently();
@@ -233,6 +236,12 @@ export class DockerService implements RunningFeature, ContainerEngine {
   findDelay(name: string): NetworkDelay | undefined {
     const overlay = this.#driver.overlays.current()?.find((each) => each.name === name);
     return overlay && this.#reconciler.findDelay(overlay);
+  }
+
+  isPending(): boolean {
+    const isPending = (overlay: DockerOverlay): boolean =>
+      overlay.project === undefined && this.#reconciler.findDelay(overlay)?.isBlocked === false;
+    return this.#driver.overlays.current()?.some(isPending) ?? true;
   }
 
   /** Returns true if this driver provides the Docker network. */

@@ -11,6 +11,8 @@ export interface ContainerEngine {
   readonly bridges: () => readonly string[];
   /** Returns the reason why the engine's containers cannot use an applied overlay yet, if there is one. */
   findDelay(overlay: string): NetworkDelay | undefined;
+  /** Returns true while the engine is about to get a network for an overlay, without an operator's action. */
+  isPending(): boolean;
   /** Returns the number of the engine's networks on this node that use the overlay. */
   countNetworks(overlay: string): number;
   /** Delays each container's start until `wait` resolves. `wait` must be bounded and must not reject. */

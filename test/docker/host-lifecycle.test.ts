@@ -91,6 +91,20 @@ describeDocker("a host that was set up with init and runs Docker containers", []
     await engine.clear();
   });
 
+  it("can start a stopped container as soon as `init --restore` returns", async () => {
+    const docker = "docker --host unix:///run/docker.sock";
+    await cli("network create violet --open --subnet 10.65.0.0/16");
+    await engine.run("stopped", "--network", "violet");
+    await engine.machine.script(`
+      ${docker} stop --time 0 stopped
+      ${EXECUTABLE} backup /run/backup.json
+      ${EXECUTABLE} leave
+      ${INIT} --restore /run/backup.json
+      ${docker} start stopped`);
+    expect(await addresses("stopped")).to.include("inet 10.65.");
+    await engine.clear();
+  });
+
   it("names the Docker endpoint that holds a host port", async () => {
     await engine.run("holder", "--network", "dcos", "--publish", "8080:80");
     const format = "{{.NetworkSettings.Networks.dcos.EndpointID}}";
