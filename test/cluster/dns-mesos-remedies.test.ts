@@ -22,16 +22,6 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
 
   before(() => lab.upAndAgree(2));
 
-  /** Restores a host's current settings at the end of the test. */
-  function restoreSettings(host: number): void {
-    const original = lab.config(host);
-    lab.defer(async () => {
-      lab.configure(host, original);
-      await lab.restart(host);
-      await lab.agree();
-    });
-  }
-
   /** Starts a server on a host until the lab closes. Returns a function that stops the server earlier. */
   function startServer(host: number, ...command: string[]): () => Promise<unknown> {
     const child = lab.host(host).enter(() => Bun.spawn(command, { stdout: "ignore" }));
@@ -61,7 +51,7 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
       return stop;
     };
     const stopResolver = await startResolver("no");
-    restoreSettings(2);
+    lab.restoreAfterTest(2);
     await lab.reload(2, { dns_upstreams: `127.0.0.1:${port}` });
     await retry(async () => {
       expect(await resolve("large.example", "TXT")).not.to.include("record0");
@@ -91,7 +81,7 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
     beforeEach(async () => {
       mesos = lab.host(2).enter(() => new FakeAgent({ id: "S2", hostname: WORKER }, { hostname: WORKER }));
       lab.defer(() => mesos.stop());
-      restoreSettings(2);
+      lab.restoreAfterTest(2);
       await lab.restart(2, { mesos_agent: mesos.url });
     });
 

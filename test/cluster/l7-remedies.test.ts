@@ -41,12 +41,7 @@ describeLab("the suggested fixes for layer 7 load balancers", function () {
 
   /** Restarts an agent with other settings until the end of the test. */
   async function restartWith(host: number, settings: Record<string, string | number>): Promise<void> {
-    const original = lab.config(host);
-    lab.defer(async () => {
-      lab.configure(host, original);
-      await lab.restart(host);
-      await lab.agree();
-    });
+    lab.restoreAfterTest(host);
     await lab.restart(host, settings);
   }
 

@@ -41,12 +41,7 @@ describeLab("the suggested fix for a finding about workloads", function () {
 
   /** Restarts host 1 with additional settings until the end of the test. */
   async function restartWith(settings: Readonly<Record<string, string>>): Promise<void> {
-    const original = lab.config(1);
-    lab.defer(async () => {
-      lab.configure(1, original);
-      await lab.restart(1);
-      await awaitDataplane("nftables");
-    });
+    lab.restoreAfterTest(1, () => awaitDataplane("nftables"));
     await lab.restart(1, settings);
   }
 

@@ -41,18 +41,17 @@ export class Remedies {
     return (await this.#status()).findings;
   }
 
+  /** Waits for a finding of this kind whose remedy matches. */
+  async #awaitFinding(kind: string, isWanted: (remedy: string) => boolean): Promise<Finding> {
+    const matches = (finding: Finding) => finding.kind === kind && isWanted(finding.remedy);
+    const read = () => this.findings();
+    return (await eventually(HANG_MS, read, (all) => all.some(matches))).find(matches) as Finding;
+  }
+
   /** Waits for a finding of this kind that prints a command that starts with `prefix`, and returns the command. */
   async command(kind: string, prefix: string): Promise<string> {
-    const find = (findings: readonly Finding[]) =>
-      findings
-        .flatMap((finding) => (finding.kind === kind ? listCommands(finding.remedy) : []))
-        .find((command) => command.startsWith(prefix));
-    const findings = await eventually(
-      HANG_MS,
-      () => this.findings(),
-      (all) => find(all) !== undefined,
-    );
-    return find(findings) as string;
+    const find = (remedy: string) => listCommands(remedy).find((command) => command.startsWith(prefix));
+    return find((await this.#awaitFinding(kind, (remedy) => find(remedy) !== undefined)).remedy) as string;
   }
 
   /** Runs the printed command with values for its placeholders, and returns its output. */
@@ -69,13 +68,7 @@ export class Remedies {
 
   /** Like {@link apply}, for a remedy in prose. `act` must do only what the text that matches `advice` says. */
   async follow(kind: string, advice: RegExp, act: (finding: Finding) => unknown): Promise<void> {
-    const matches = (finding: Finding) => finding.kind === kind && advice.test(finding.remedy);
-    const findings = await eventually(
-      HANG_MS,
-      () => this.findings(),
-      (all) => all.some(matches),
-    );
-    await act(findings.find(matches) as Finding);
+    await act(await this.#awaitFinding(kind, (remedy) => advice.test(remedy)));
     await this.awaitResolved(kind);
   }
 

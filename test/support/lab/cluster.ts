@@ -278,6 +278,16 @@ export class ClusterLab {
     await this.start(number);
   }
 
+  /** Restarts a host's agent with its current settings at the end of the test, and waits for `settle`. */
+  restoreAfterTest(number: number, settle: Action = () => this.agree()): void {
+    const original = this.config(number);
+    this.defer(async () => {
+      this.configure(number, original);
+      await this.restart(number);
+      await settle();
+    });
+  }
+
   /** Changes settings of a running agent. The agent applies them in the background. */
   async reload(node: number, settings: Settings): Promise<void> {
     this.configure(node, { ...this.config(node), ...settings });
