@@ -1,12 +1,16 @@
 import type { Command } from "commander";
+import { queryAgent } from "../../agent/cli/api-option.ts";
 import { createApp } from "../../agent/cli/app.ts";
 import { HOUR_MS } from "../../agent/cli/arguments.ts";
 import { show } from "../../agent/cli/output.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { App } from "../../agent/feature.ts";
 import type { ClusterBackup } from "../../cluster/backup/format.ts";
-import { REBUILD_REMEDY } from "../../cluster/backup/restore.ts";
+import { REBUILD_REMEDY, type RestoreSummary } from "../../cluster/backup/restore.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { asNetError, messageOf, NetError } from "../../lib/error.ts";
+import { pollUntil } from "../../lib/scheduling/poll.ts";
+import type { NetworkDetails, NetworkEntry } from "../../overlay/api/networks.ts";
 import { openHost } from "../membership/new-host.ts";
 import { findPreset } from "../membership/presets.ts";
 import { describeSavedCluster, findUse, readBackupArgument, type SavedCluster } from "../membership/restore.ts";
@@ -23,6 +27,10 @@ import { leaveCluster, listUsedResources } from "./leave.ts";
 
 const NO_CLUSTER =
   "this host has no cluster secret; copy the previous master's /etc/dcos-net before you start the agent, or run `dcos-net cleanup --state` and then `dcos-net init --restore FILE`";
+const NO_SUBNETS =
+  "no node of the backup got its subnets back; to replace this cluster with the saved one, run `dcos-net leave` and then `dcos-net init --restore FILE`";
+const NETWORKS_TIMEOUT_MS = 20_000;
+const NETWORKS_POLL_MS = 200;
 
 export function addRestore(parent: Command, app: App): void {
   parent
@@ -46,6 +54,7 @@ async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<
     const summary = (await restoreUnlessAgentRuns(app, backup)) ?? (await restoreThroughAgent(app, backup));
     const { config } = app.settings();
     if (config.cluster_secret_file === "" && !isDcosMode(config)) app.out.note(`warning: ${NO_CLUSTER}`);
+    if ("addedNodes" in summary) await finishLiveRestore(app, summary);
     show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
   } catch (error) {
     const { code, tried, said, remedy } = asNetError(error);
@@ -60,13 +69,31 @@ async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<
   }
 }
 
+async function finishLiveRestore(app: App, { nodes, records, skipped }: RestoreSummary): Promise<void> {
+  const isSettled = () => areNetworksSettled(app).catch(() => false);
+  if (records > 0 && !(await pollUntil(systemClock, NETWORKS_TIMEOUT_MS, isSettled, { fixedMs: NETWORKS_POLL_MS })))
+    app.out.note("some nodes have not configured all networks yet; check `dcos-net status`");
+  if (nodes === 0 && skipped.some(({ object }) => object.startsWith("node "))) app.out.note(`warning: ${NO_SUBNETS}`);
+}
+
+/** Returns true once each reachable node has configured the networks, including their Docker networks, or failed to. */
+async function areNetworksSettled(app: App): Promise<boolean> {
+  for (const { name, state, project } of (await queryAgent(app, {}, "/v1/networks")) as NetworkEntry[]) {
+    if (state === "pending") return false;
+    if (state !== "active" || project !== undefined) continue;
+    const { nodes } = (await queryAgent(app, {}, `/v1/networks/${encodeURIComponent(name)}`)) as NetworkDetails;
+    if (nodes.some((node) => node.state === "configuring" || node.state === "unknown")) return false;
+  }
+  return true;
+}
+
 /** Returns the options for `init`, or the reason to keep the cluster. */
 async function planReplacement(app: App, membership: Membership, saved: SavedCluster): Promise<InitOptions | string> {
   const current = await fetchBackup(app);
   if (current === undefined) return "its agent does not respond";
   const use = findUse(app, current);
   if (use !== undefined) return use;
-  if ((await listUsedResources(app)).length > 0) return "it has containers";
+  if ((await listUsedResources(app)).length > 0) return "it has containers, which must be stopped first";
   const isEncrypted = ({ encryption }: SavedCluster): boolean => encryption?.mode === "required";
   const encrypt = isEncrypted(describeSavedCluster(current)) && !isEncrypted(saved);
   const options = { ...recoverOptions(membership), encrypt };

@@ -106,6 +106,13 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       await b.must(`${callPlugin("DEL")} && ip netns delete web && dcos-net leave`);
     });
 
+    it("`restore` warns if a new cluster has taken the saved subnets", async () => {
+      const { b } = hosts;
+      await b.must(`dcos-net init ${options}`);
+      expect(await b.must(`dcos-net restore ${FILE} 2>&1`)).to.match(/no node of the backup got its subnets back/);
+      await b.must("dcos-net leave --force");
+    });
+
     it("`restore` keeps a cluster that `init` could not create again", async () => {
       const { b } = hosts;
       await b.must("dcos-net init && ip address add 192.0.2.9/24 dev eth0");

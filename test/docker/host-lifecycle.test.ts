@@ -105,6 +105,14 @@ describeDocker("a host that was set up with init and runs Docker containers", []
     await engine.clear();
   });
 
+  it("has the restored Docker networks as soon as `restore` returns", async () => {
+    await engine.machine.script(`
+      ${EXECUTABLE} leave
+      ${INIT}
+      ${EXECUTABLE} restore /run/backup.json
+      docker --host unix:///run/docker.sock network inspect violet`);
+  });
+
   it("names the Docker endpoint that holds a host port", async () => {
     await engine.run("holder", "--network", "dcos", "--publish", "8080:80");
     const format = "{{.NetworkSettings.Networks.dcos.EndpointID}}";
