@@ -146,7 +146,10 @@ function formatApplicationFailure(network: readonly Finding[]): string {
 
 function formatApplicationVerdict(findings: readonly Finding[]): string {
   const impact = findings.find(isApplicationFailure)?.impact;
-  return `applications: ${formatCount(findings.length, "problem")}${impact === undefined ? "" : `, FAILING: ${impact}`}`;
+  const notices = findings.filter(({ severity }) => severity === "notice").length;
+  const counts = notices < findings.length ? [formatCount(findings.length - notices, "problem")] : [];
+  if (notices > 0) counts.push(formatCount(notices, "notice"));
+  return `applications: ${counts.join(", ")}${impact === undefined ? "" : `, FAILING: ${impact}`}`;
 }
 
 /** Formats `! object: cause`, then the suggested fix. Notices use `-` instead of `!`. */

@@ -129,6 +129,13 @@ describe("a finding", () => {
     ]);
   });
 
+  it("is not counted as a problem if it is a notice", () => {
+    const summarize = (...kinds: string[]) =>
+      formatStatus({ healthy: true, findings: find(...kinds.map((kind) => example(kind))), agent: undefined }, SEEN_AT);
+    expect(summarize("client-fails")[1]).to.equal("applications: 1 notice");
+    expect(summarize("client-fails", "vip-idle")[1]).to.match(/^applications: 1 problem, 1 notice, FAILING/);
+  });
+
   it("about an application does not replace the network's verdict", () => {
     const findings = find(example("vip-idle"), example("tunnel-silent"));
     expect(buildHealthBody({ config: readConfigFromEnv({}), findings: () => findings }).healthy).to.equal(false);
