@@ -184,7 +184,8 @@ export interface HostObservations {
 export interface App {
   readonly features: readonly Feature[];
   readonly schema: Schema;
-  readonly out: Output;
+  /** `--wide` replaces the output, so read this field in a command's action. */
+  out: Output;
   readonly files: Files;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Opened at first use. */

@@ -24,7 +24,7 @@ import { addTask } from "./commands/task.ts";
 import { addToken } from "./commands/token.ts";
 import { addVersion } from "./commands/version.ts";
 import { addExamples } from "./examples.ts";
-import { withoutConfigOption } from "./global-options.ts";
+import { withoutGlobalOptions } from "./global-options.ts";
 import { groupCommands } from "./help-groups.ts";
 import { createProgram, runProcess } from "./program.ts";
 import { addCommonAliases } from "./verbs.ts";
@@ -77,7 +77,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addCompletion(program, app);
   addVersion(program, app);
   const examples = {};
-  const commandArgs = withoutConfigOption(args);
+  const commandArgs = withoutGlobalOptions(args);
   for (const feature of app.features) {
     // Loading commands takes most of the start-up time.
     if (hasCommand(program, commandArgs)) break;

@@ -60,7 +60,7 @@ async function loadMain(args: readonly string[]): Promise<{ main(): Promise<void
     return args[2] === "--unprivileged"
       ? import("../dns/agent/process/unprivileged-main.ts")
       : import("../dns/agent/process/main.ts");
-  const { withoutConfigOption } = await import("./global-options.ts");
-  const isAgent = withoutConfigOption(args)[0] === "agent" && !args.includes("-h") && !args.includes("--help");
+  const { withoutGlobalOptions } = await import("./global-options.ts");
+  const isAgent = withoutGlobalOptions(args)[0] === "agent" && !args.includes("-h") && !args.includes("--help");
   return isAgent ? import("./agent-main.ts") : import("./cli.ts");
 }

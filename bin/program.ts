@@ -19,6 +19,10 @@ export function createProgram(app: App, args: readonly string[]): Command {
     .on("option:config", (file: string) => {
       app.configFile = file;
     })
+    .option("--wide", "print all columns and full names, even if the terminal is too narrow")
+    .on("option:wide", () => {
+      app.out = { ...app.out, columns: () => undefined };
+    })
     .exitOverride()
     .configureOutput({
       writeOut: (text) => app.out.line(text.trimEnd()),

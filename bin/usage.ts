@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { findClosestMatch } from "../lib/text/nearest.ts";
-import { withoutConfigOption } from "./global-options.ts";
+import { withoutGlobalOptions } from "./global-options.ts";
 
 /**
  * Maps other tools' commands and common guesses to dcos-net commands. The first match wins. If the user types a generic
@@ -32,7 +32,7 @@ const VERSION_WORDS = ["--version", "-v"];
 
 /** Finds the mistakes that commander does not explain: help for an unknown command, and `--json` before the command. */
 export function findUsageError(program: Command, args: readonly string[]): string | undefined {
-  const words = withoutConfigOption(argsBeforeSeparator(args));
+  const words = withoutGlobalOptions(argsBeforeSeparator(args));
   if (words.some((word) => VERSION_WORDS.includes(word))) return undefined;
   const wantsHelp = words.some((word) => HELP_WORDS.includes(word));
   let group = program;
@@ -77,7 +77,7 @@ function argsBeforeSeparator(args: readonly string[]): readonly string[] {
 /** Adds a suggestion to commander's "unknown command" error if the command is known from other tools. */
 export function withSuggestion(message: string, args: readonly string[]): string {
   const word = /^error: unknown command '(.*)'/.exec(message)?.[1];
-  const ownArgs = withoutConfigOption(argsBeforeSeparator(args));
+  const ownArgs = withoutGlobalOptions(argsBeforeSeparator(args));
   const position = word === undefined ? -1 : ownArgs.indexOf(word);
   if (word === undefined || !isFirstCommand(ownArgs, position)) return message;
   const rest = ownArgs.slice(position).filter((each) => !each.startsWith("-"));

@@ -1,4 +1,4 @@
-import { formatAge, table } from "../agent/cli/output.ts";
+import { formatAge, type Line, table } from "../agent/cli/output.ts";
 import { isAlive } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
 import type { ClusterSummary } from "../cluster/source.ts";
@@ -112,7 +112,7 @@ export function parseLinkCounters(text: string, link: string): LinkCounters | un
 }
 
 /** Formats the status for the terminal, with problems and unhealthy hosts first. */
-export function formatLabStatus(status: LabStatus): string[] {
+export function formatLabStatus(status: LabStatus): Line[] {
   const nodes = status.nodes.toSorted((a, b) => Number(a.agent.healthy) - Number(b.agent.healthy));
   const news = nodes.flatMap(({ name, agent }) => agent.news.map((line) => `${name}: ${line}`));
   const hosts = table(
@@ -129,7 +129,7 @@ export function formatLabStatus(status: LabStatus): string[] {
       node.tunnel === undefined ? "no tunnel" : `${node.tunnel.receivedPackets} packets`,
       node.tunnel === undefined ? "" : `${node.tunnel.sentPackets} packets`,
     ]),
-    [4, 6, 7],
+    { right: ["PEERS", "REPAIRS", "MTU"], optional: ["SENT", "TUNNEL RECEIVED", "MTU", "REPAIRS", "PEERS"] },
   );
   if (status.containers.length === 0) return [...news, ...hosts, "no containers"];
   const containers = table(

@@ -1,7 +1,10 @@
 import { saveStatusFlags } from "../../kernel/system/status-flags.ts";
+import { type Line, renderPlain } from "./lines.ts";
+import { renderTerminal } from "./terminal.ts";
 
 export { formatAge } from "../../lib/text/age.ts";
 export { formatCount } from "../../lib/text/count.ts";
+export { type Cell, type Fields, fields, type Line, table, verdict } from "./lines.ts";
 
 /** A command's output streams. Tests substitute an in-memory implementation. */
 export interface Output {
@@ -13,6 +16,7 @@ export interface Output {
   readonly isClosed?: () => boolean;
   /** Returns the terminal's width, or undefined if standard output is not a terminal. */
   readonly columns?: () => number | undefined;
+  readonly hasColor?: () => boolean;
 }
 
 /** The first write error on standard output. */
@@ -62,36 +66,23 @@ export const terminal: Output = {
   note: (text) => void process.stderr.write(`${text}\n`),
   isClosed: () => writeError !== undefined,
   columns: () => process.stdout.columns || undefined,
+  hasColor: () => !process.env["NO_COLOR"] && process.env["TERM"] !== "dumb",
 };
 
+/** Returns true if a person reads the output. Programs get the complete, released format. */
+export function isTerminal(out: Output): boolean {
+  return out.columns?.() !== undefined;
+}
+
 /** Prints `value` as one JSON document, or as the text that `lines` returns. */
-export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) => readonly string[]): void {
+export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) => readonly Line[]): void {
   if (json) out.line(JSON.stringify(value, null, 2));
-  else for (const line of lines(value)) out.line(line);
+  else print(out, lines(value));
 }
 
-export type Fields = Readonly<Record<string, string | readonly string[] | undefined>>;
-
-/** Formats aligned `  name  value` lines, omitting empty values. Each item of a list gets its own line. */
-export function fields(values: Fields): string[] {
-  const rows = Object.entries(values).flatMap(([name, value]) =>
-    [value || []].flat().map((item, index) => [index === 0 ? name : "", item] as const),
-  );
-  const width = Math.max(...rows.map(([name]) => name.length));
-  return rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`);
-}
-
-/** Formats a table with two spaces between columns. `right` lists the indexes of right-aligned columns. */
-export function table(header: readonly string[], rows: readonly (readonly string[])[], right: readonly number[] = []) {
-  const all = [header, ...rows];
-  const widths = header.map((_, column) => Math.max(...all.map((row) => row[column]?.length ?? 0)));
-  return all.map((row) =>
-    row
-      .map((cell, column) => {
-        const width = widths[column] ?? 0;
-        return right.includes(column) ? cell.padStart(width) : cell.padEnd(width);
-      })
-      .join("  ")
-      .trimEnd(),
-  );
+export function print(out: Output, lines: readonly Line[]): void {
+  const columns = out.columns?.();
+  const hasColor = out.hasColor?.() === true;
+  for (const line of columns === undefined ? renderPlain(lines) : renderTerminal(lines, { columns, hasColor }))
+    out.line(line);
 }

@@ -5,7 +5,9 @@ import { NetError } from "../../lib/error.ts";
 import type { App } from "../feature.ts";
 import type { FoundWorkload, WorkloadEntry, WorkloadPage } from "../http/workloads.ts";
 import { type ApiOptions, queryAgentPages } from "./api-option.ts";
-import { type Fields, fields } from "./output.ts";
+import { fields, type Line } from "./output.ts";
+
+type Details = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 /** Fetches all pages of a workload route, and sorts the entries for display. */
 export async function fetchWorkloads<Entry extends WorkloadEntry>(
@@ -41,24 +43,26 @@ export function listUsableAddresses({ addresses, isLocal }: FoundWorkload): stri
 }
 
 /** Formats a heading and one line for each field. `more` adds fields. */
-export function formatWorkload(workload: FoundWorkload, more: Fields = {}): string[] {
+export function formatWorkload(workload: FoundWorkload, more: Details = {}): Line[] {
   const { runtime, runtimeId, nodeName, addresses, usesHostNetwork, ports, labels } = workload;
   const located = addresses.map(({ address, network, scope }) =>
     [address, ...(network === undefined ? [] : [`on ${network}`]), ...(scope === "node" ? ["(local)"] : [])].join(" "),
   );
+  const details: Details = {
+    runtime,
+    ID: shortenId(runtimeId),
+    node: nodeName,
+    state: formatState(workload),
+    addresses: usesHostNetwork ? "(host network)" : located,
+    ports: mergePortRanges(ports).map((port) => [formatPort(port), ...port.vips].join(" ")),
+    labels: Object.entries(labels).map(([key, value]) => `${key}=${value}`),
+    ...more,
+  };
+  const escaped = Object.entries(details).map(([name, value]) => [name, [value || []].flat().map(escapeControls)]);
   return [
-    `${formatService(workload)} (${formatInstance(workload)})`,
-    ...fields({
-      runtime,
-      ID: shortenId(runtimeId),
-      node: nodeName,
-      state: formatState(workload),
-      addresses: usesHostNetwork ? "(host network)" : located,
-      ports: mergePortRanges(ports).map((port) => [formatPort(port), ...port.vips].join(" ")),
-      labels: Object.entries(labels).map(([key, value]) => `${key}=${value}`),
-      ...more,
-    }),
-  ].map(escapeControls);
+    escapeControls(`${formatService(workload)} (${formatInstance(workload)})`),
+    ...fields(Object.fromEntries(escaped)),
+  ];
 }
 
 export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "reachable" | "drained">): string {

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../cli/api-option.ts";
-import { formatAge, show, table } from "../cli/output.ts";
+import { formatAge, type Line, show, table } from "../cli/output.ts";
 import type { App, Examples } from "../feature.ts";
 import type { ControllerEntry, ControllerList } from "./controllers.ts";
 
@@ -16,9 +16,9 @@ export function addCommands(program: Command, app: App): void {
     });
 }
 
-export function formatControllers({ now, controllers }: ControllerList): string[] {
+export function formatControllers({ now, controllers }: ControllerList): Line[] {
   const rows = controllers.map((controller) => formatRow(controller, Date.parse(now)));
-  return table(HEADER, rows, [2, 3, 5]);
+  return table(HEADER, rows, { right: ["RUNS", "FAILURES", "DURATION"], optional: ["NEXT RUN", "RUNS", "DURATION"] });
 }
 
 function formatRow(controller: ControllerEntry, now: number): string[] {

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { checkFeatures } from "../../agent/check.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { show, table } from "../../agent/cli/output.ts";
+import { type Line, show, table } from "../../agent/cli/output.ts";
 import type { Settings } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
 import type { Key } from "../../agent/config/schema.ts";
@@ -70,7 +70,7 @@ async function runChecks({ files, kernel }: App, { config, origins }: Settings, 
   return checkFeatures(FEATURES, { config, files, kernel, log, isStatic });
 }
 
-function formatResult({ valid, problems, warnings, changes }: CheckResult): string[] {
+function formatResult({ valid, problems, warnings, changes }: CheckResult): Line[] {
   const lines = [
     ...problems.map((problem) => `error: ${problem}`),
     ...warnings.map((warning) => `warning: ${warning}`),

@@ -1,6 +1,7 @@
 import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import { keepNodeId, loadNodeNames, type NodeNamer } from "../../agent/cli/node-names.ts";
+import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
 import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
@@ -21,18 +22,19 @@ export function addFacts(program: Command, app: App): void {
 async function list(app: App, options: Options): Promise<void> {
   const { kind, owner } = options;
   const facts = await queryAgentPages(app, options, "/v1/facts", { kind, owner }, (page: FactPage) => page.facts);
-  show(app.out, options.json === true, facts, (output) => formatFacts(output, Date.now()));
+  const nameNode = await loadNodeNames(app, options);
+  show(app.out, options.json === true, facts, (output) => formatFacts(output, Date.now(), nameNode));
 }
 
 /** Formats one line per fact, then the total. `now` is Unix time in milliseconds. */
-export function formatFacts(facts: readonly Fact[], now: number): string[] {
+export function formatFacts(facts: readonly Fact[], now: number, nameNode: NodeNamer = keepNodeId): Line[] {
   const rows = facts.map(({ kind, key, owner, version, observedAt }) => [
     kind,
     key,
-    owner,
+    nameNode(owner),
     String(version),
     formatAge(now - observedAt),
   ]);
   const header = ["KIND", "KEY", "OWNER", "VERSION", "AGE"];
-  return [...(rows.length === 0 ? [] : table(header, rows, [3])), formatCount(facts.length, "fact")];
+  return [...(rows.length === 0 ? [] : table(header, rows, { right: ["VERSION"] })), formatCount(facts.length, "fact")];
 }

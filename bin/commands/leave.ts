@@ -8,7 +8,7 @@ import {
   PROTECTS_CONTAINERS,
 } from "../../agent/cleanup/resource.ts";
 import { findConfigFile } from "../../agent/cli/app.ts";
-import { show } from "../../agent/cli/output.ts";
+import { formatCount, isTerminal, show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { hasUnfinishedLeave, leaveMarkerPath } from "../../agent/host/membership-files.ts";
@@ -31,6 +31,7 @@ import { createCleanupLog } from "./cleanup.ts";
 interface Options {
   readonly force?: boolean;
   readonly json?: boolean;
+  readonly verbose?: boolean;
 }
 
 interface Departure {
@@ -47,6 +48,7 @@ export function addLeave(program: Command, app: App): void {
     .command("leave")
     .description("remove this host from the cluster and undo `init` or `join`")
     .option("--force", "leave even if this is the last master or containers will be disconnected")
+    .option("--verbose", "list each removed resource, as the output in a pipe does")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
@@ -58,16 +60,24 @@ If the command fails or is interrupted, run it again.`,
     .action((options: Options) => leave(app, options));
 }
 
-async function leave(app: App, { force = false, json = false }: Options): Promise<void> {
+async function leave(app: App, { force = false, json = false, verbose = false }: Options): Promise<void> {
   const { node, steps, projects, hint } = await leaveCluster(app, force);
   const composeProjects = projects.map(({ project, directory }) => ({ project, directory }));
   show(app.out, json, { node, steps, composeProjects }, () => [
-    ...formatCleanupSteps(steps),
+    ...(verbose || !isTerminal(app.out) ? formatCleanupSteps(steps) : summarizeSteps(steps)),
     ...projects.map(
       (record) => `To run project ${record.project} on plain Docker, run: ${formatRemoveCommand(record)}`,
     ),
     `This host has left its cluster. ${hint}`,
   ]);
+}
+
+/** All steps have succeeded, because `leaveCluster` throws otherwise. */
+function summarizeSteps(steps: readonly CleanupStep[]): string[] {
+  return [
+    `Removed ${formatCount(steps.length, "resource")}, including the cluster's settings and state.`,
+    ...steps.flatMap(({ followUp }) => followUp ?? []),
+  ];
 }
 
 export async function leaveCluster(app: App, force: boolean): Promise<Departure> {

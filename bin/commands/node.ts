@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { resolveNodeId } from "../../agent/cli/arguments.ts";
-import { fields, formatAge, show, table } from "../../agent/cli/output.ts";
+import { type Cell, fields, formatAge, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { StoreStatus } from "../../cluster/allocation/operations.ts";
@@ -78,7 +78,7 @@ async function showOne(app: App, selector: string | undefined, options: ApiOptio
   show(app.out, options.json === true, found, (output) => output.flatMap(formatNodeDetails));
 }
 
-function formatNodeDetails(node: NodeEntry): string[] {
+function formatNodeDetails(node: NodeEntry): Line[] {
   const { hostname, id, status, age: seconds, subnets = {}, versions = {} } = node;
   return [
     `${hostname || "?"} (${id})${node.self ? ", this node" : ""}${node.restored ? ", restored from a backup" : ""}`,
@@ -98,7 +98,7 @@ function formatNodeDetails(node: NodeEntry): string[] {
 }
 
 /** Formats one line per node, followed by any rejected allocation requests. */
-export function formatNodes(nodes: readonly NodeEntry[]): string[] {
+export function formatNodes(nodes: readonly NodeEntry[]): Line[] {
   const hasPaths = nodes.some(({ path }) => path !== undefined);
   const hasEncryption = nodes.some(({ encryption }) => encryption !== undefined);
   const rows = nodes.map((node) => [
@@ -106,7 +106,7 @@ export function formatNodes(nodes: readonly NodeEntry[]): string[] {
     node.id,
     node.leader === true ? "master, leader" : (node.role ?? (node.restored ? "-" : "?")),
     node.private_ip,
-    (node.age === undefined ? node.status : `${node.status} ${formatAge(node.age * 1000)}`) + formatHostState(node),
+    formatStatus(node),
     node.vtep?.[0] ?? "-",
     ...(hasEncryption ? [formatEncryption(node)] : []),
     ...(hasPaths ? [formatPath(node)] : []),
@@ -117,7 +117,17 @@ export function formatNodes(nodes: readonly NodeEntry[]): string[] {
   const pathColumns = [...(hasEncryption ? ["ENCRYPTION"] : []), ...(hasPaths ? ["DELAY"] : [])];
   const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...pathColumns, "SUBNETS"];
   const notes = nodes.some(({ restored }) => restored) ? [RESTORED_NOTE] : [];
-  return [...table(header, rows), ...nodes.flatMap(formatRejections), ...notes];
+  // Commands need the ID of a node whose name is missing or ambiguous.
+  const needsIds = new Set(nodes.flatMap(({ hostname }) => hostname || [])).size < nodes.length;
+  const optional = ["TUNNEL", ...(needsIds ? [] : ["ID"]), "DELAY", "SUBNETS"];
+  return [...table(header, rows, { optional }), ...nodes.flatMap(formatRejections), ...notes];
+}
+
+function formatStatus(node: NodeEntry): Cell {
+  const { status, age } = node;
+  const problem = formatHostState(node);
+  const text = (age === undefined ? status : `${status} ${formatAge(age * 1000)}`) + problem;
+  return status === "alive" || status === "unreachable" ? verdict(text, status === "alive" && problem === "") : text;
 }
 
 function formatHostState({ status, host }: NodeEntry): string {

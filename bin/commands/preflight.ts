@@ -1,7 +1,7 @@
 import { hostname } from "node:os";
 import { type Command, Option } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
-import { show } from "../../agent/cli/output.ts";
+import { type Cell, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { CheckResult } from "../../agent/cli/preflight-check.ts";
 import type { Config, Origins } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
@@ -81,12 +81,17 @@ function readRequiredPorts({ files, out }: App, config: Config): RequiredPorts {
 }
 
 /** Lists missing required features first, then missing optional ones, then working ones. */
-function formatResults(results: readonly CheckResult[]): string[] {
+function formatResults(results: readonly CheckResult[]): Line[] {
   const rank = ({ works, required }: CheckResult) => (works ? 2 : required ? 0 : 1);
-  return results.toSorted((a, b) => rank(a) - rank(b)).flatMap(formatResult);
+  return table([], results.toSorted((a, b) => rank(a) - rank(b)).flatMap(formatResult));
 }
 
-function formatResult({ name, works, required, needed, problem, remedy }: CheckResult): string[] {
-  if (works) return [`ok       ${name}: ${needed}`];
-  return [`${required ? "MISSING " : "without "} ${name}: ${needed}`, `           ${problem}`, `           ${remedy}`];
+function formatResult({ name, works, required, needed, problem, remedy }: CheckResult): Cell[][] {
+  if (works) return [[verdict("ok     ", true), `${name}: ${needed}`]];
+  const state: Cell = required ? verdict("MISSING", false) : { text: "without", tone: "warning" };
+  return [
+    [state, `${name}: ${needed}`],
+    ["", `  ${problem}`],
+    ["", `  ${remedy}`],
+  ];
 }

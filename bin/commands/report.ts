@@ -15,7 +15,8 @@ import { COMMIT, VERSION } from "../../lib/version.ts";
 import { KEYS } from "../features.ts";
 import { collect, formatUnavailable } from "../report/collect.ts";
 import { createRedactor } from "../report/redact.ts";
-import { formatStatus, inspectNode } from "./status.ts";
+import { formatStatus } from "../status/format.ts";
+import { inspectNode } from "./status.ts";
 
 interface Options {
   readonly full?: boolean;

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { show, table } from "../../agent/cli/output.ts";
+import { type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { isDcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import type { NodeSecrets, SecretReport } from "../../cluster/trust/commands.ts";
@@ -42,7 +42,7 @@ async function rotate(app: App, options: ApiOptions): Promise<void> {
   ]);
 }
 
-export function formatReport(report: SecretReport): string[] {
+export function formatReport(report: SecretReport): Line[] {
   const rows = report.nodes.map(({ id, hostname, status, identity, primary, accepted }) => {
     // The cluster knows such a host only from its DC/OS allocation.
     const isUnmigrated = isDcosNodeId(id) && status === "forgotten" && identity === "unknown";
@@ -50,7 +50,7 @@ export function formatReport(report: SecretReport): string[] {
     return [hostname || "?", id, ...labels, primary ?? "-", accepted.join(" ") || "-"];
   });
   return [
-    ...table(["NODE", "ID", "STATUS", "IDENTITY", "PRIMARY", "ACCEPTED"], rows),
+    ...table(["NODE", "ID", "STATUS", "IDENTITY", "PRIMARY", "ACCEPTED"], rows, { optional: ["ID"] }),
     ...(report.rotating ? [`A rotation is in progress: ${describePendingRotation(report)}.`] : []),
   ];
 }

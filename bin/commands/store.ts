@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { fields, show } from "../../agent/cli/output.ts";
+import { fields, type Line, show } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { StoreStatus } from "../../cluster/allocation/operations.ts";
@@ -66,7 +66,7 @@ async function requestStore(app: App, options: ApiOptions, body?: object): Promi
 export function formatStoreStatus(
   { store, masters, leader, problem }: StoreStatus,
   nodes: readonly NodeEntry[],
-): string[] {
+): Line[] {
   const displayName = (id: string): string => nodes.find((node) => node.id === id)?.hostname || id;
   return fields({
     store,

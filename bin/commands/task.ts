@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import { loadNodeNames, type NodeNamer } from "../../agent/cli/node-names.ts";
 import { fetchMatches, hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
-import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import { fields, formatAge, formatCount, type Line, print, show, table } from "../../agent/cli/output.ts";
 import {
   findReplicas,
   formatPort,
@@ -45,22 +46,26 @@ export function addTask(program: Command, app: App): void {
 async function showTasks(app: App, selector: string | undefined, options: ApiOptions): Promise<void> {
   if (selector === undefined) return list(app, options);
   const json = options.json === true;
-  const print = (tasks: readonly TaskEntry[]) => show(app.out, json, tasks, () => tasks.flatMap(formatTaskDetails));
+  const printTasks = (tasks: readonly TaskEntry[]) =>
+    show(app.out, json, tasks, () => tasks.flatMap(formatTaskDetails));
   const reachable = await fetchTasks(app, options, {});
   const named = matchTasks(selector, reachable);
   if (named.length > 0) {
-    print(named);
+    printTasks(named);
     return warnOfOtherServices(app, options, selector, hasAnyTask(named.map(keyOfTask)));
   }
   const replicas = await findReplicas(app, options, selector).catch(ignoreUnknownWorkload);
   if (replicas.length === 0) throw unknownTaskError(selector, reachable);
   const keys = new Set(replicas.flatMap(({ tasks }) => tasks));
   if (keys.size > 0)
-    return print((await fetchTasks(app, options, { all: "true" })).filter((task) => keys.has(keyOfTask(task))));
+    return printTasks((await fetchTasks(app, options, { all: "true" })).filter((task) => keys.has(keyOfTask(task))));
   const [said, remedy] = ["the container has no task", "run `dcos-net inspect` with this name"];
   // The JSON format describes only tasks.
   if (json) throw new NetError("not-found", { tried: describeSearch(selector), said, remedy });
-  for (const line of replicas.flatMap((replica) => formatWorkload(replica))) app.out.line(line);
+  print(
+    app.out,
+    replicas.flatMap((replica) => formatWorkload(replica)),
+  );
   app.out.note(`${said}; for its DNS names and policies, ${remedy}`);
 }
 
@@ -90,7 +95,7 @@ function describeSearch(selector: string): string {
   return `find task ${JSON.stringify(selector.slice(0, 100))}`;
 }
 
-function formatTaskDetails(task: TaskEntry): string[] {
+function formatTaskDetails(task: TaskEntry): Line[] {
   const { addresses, agent, ports } = task;
   return [
     `${task.name} (${shortenId(task.id)})`,
@@ -119,7 +124,8 @@ async function list(app: App, options: Options): Promise<void> {
   const { framework, name, node, all } = options;
   const filters = { framework, name, node, all: all ? "true" : undefined };
   const tasks = await fetchTasks(app, options, filters);
-  show(app.out, options.json === true, tasks, formatTasks);
+  const nameNode = await loadNodeNames(app, options);
+  show(app.out, options.json === true, tasks, () => formatTasks(tasks, nameNode));
   if (tasks.length > 0 || options.json === true) return;
   // Programs rely on the filter's exact result, so it does not accept the other names of a workload.
   if (name && (await fetchMatches(app, options, name)).length > 0)
@@ -128,7 +134,7 @@ async function list(app: App, options: Options): Promise<void> {
 }
 
 /** Formats one line per task, then the total. */
-function formatTasks(tasks: readonly TaskEntry[]): string[] {
+function formatTasks(tasks: readonly TaskEntry[], nameNode: NodeNamer): Line[] {
   const rows = tasks.map((task) => {
     const { id, name, framework, agent, addresses, mode, ports } = task;
     return [
@@ -136,11 +142,11 @@ function formatTasks(tasks: readonly TaskEntry[]): string[] {
       framework.name,
       shortenId(id),
       formatState(task),
-      agent.addresses[0] ?? agent.id,
+      nameNode(agent.addresses[0] ?? agent.id),
       mode === "host" ? "(host mode)" : addresses.map(({ address }) => address).join(" ") || "-",
       ports.map(formatPort).join(" ") || "-",
     ];
   });
   const header = ["NAME", "FRAMEWORK", "ID", "STATE", "NODE", "ADDRESSES", "PORTS"];
-  return [...(rows.length === 0 ? [] : table(header, rows)), formatCount(tasks.length, "task")];
+  return [...(rows.length === 0 ? [] : table(header, rows, { optional: ["ID"] })), formatCount(tasks.length, "task")];
 }

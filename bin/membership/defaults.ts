@@ -1,4 +1,4 @@
-import { fields } from "../../agent/cli/output.ts";
+import { fields, type Line } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { SettingValue } from "../../agent/config/kinds.ts";
 import type { Key } from "../../agent/config/schema.ts";
@@ -63,7 +63,7 @@ export function checkSameSettings({ config, configFile }: NewHost, explicit: Set
   throw alreadyMemberError(tried, difference, `change ${key} in ${configFile} and restart the agent`);
 }
 
-export function formatReport({ configFile }: NewHost, report: readonly ReportedSetting[]): string[] {
+export function formatReport({ configFile }: NewHost, report: readonly ReportedSetting[]): Line[] {
   if (report.length === 0) return [];
   const rows = report.map(({ key, value, setBy }) => {
     const origin = setBy === undefined ? "" : `  (${setBy.startsWith("--") ? "from" : "kept from"} ${setBy})`;

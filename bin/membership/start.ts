@@ -1,4 +1,5 @@
 import { existsSync } from "node:fs";
+import type { Line } from "../../agent/cli/output.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
 import type { App } from "../../agent/feature.ts";
 import { executable } from "../../agent/host/self.ts";
@@ -80,13 +81,13 @@ export function describeFiles(plan: SetupPlan | undefined) {
   );
 }
 
-export function formatFiles(files: ReturnType<typeof describeFiles>): string[] {
+export function formatFiles(files: ReturnType<typeof describeFiles>): Line[] {
   if (files.length === 0) return ["This host is already set up. No files would change."];
   return files.flatMap(({ path, mode, isNew, content }) => [
     `${path}, mode ${mode}, ${isNew ? "new or changed" : "unchanged"}:`,
     ...content
       .trimEnd()
       .split("\n")
-      .map((line) => `  ${line}`),
+      .map((line): Line => ({ text: `  ${line}`, wraps: false })),
   ]);
 }

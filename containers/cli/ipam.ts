@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatCount, show, table } from "../../agent/cli/output.ts";
+import { formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { listReclaimableLeases, reclaimAttachments } from "../../cni/reclaim.ts";
@@ -154,7 +154,7 @@ function toJsonUsage({ sets, ...rest }: Usage) {
   return { ...rest, sets: sets.map((set) => ({ ...set, size: String(set.size), free: String(set.free) })) };
 }
 
-function formatUsage(usages: readonly Usage[]): string[] {
+function formatUsage(usages: readonly Usage[]): Line[] {
   if (usages.length === 0) return ["no leases or configured networks on this node"];
   const rows = usages.flatMap(({ network, used, orphaned, holders, sets }) => {
     if (sets.length === 0) {
@@ -170,7 +170,10 @@ function formatUsage(usages: readonly Usage[]): string[] {
       formatHolders(set.holders),
     ]);
   });
-  return table(["NETWORK", "RANGES", "SIZE", "USED", "ORPHANED", "FREE", "HOLDERS"], rows, [2, 3, 4, 5]);
+  return table(["NETWORK", "RANGES", "SIZE", "USED", "ORPHANED", "FREE", "HOLDERS"], rows, {
+    right: ["SIZE", "USED", "ORPHANED", "FREE"],
+    optional: ["HOLDERS", "SIZE"],
+  });
 }
 
 /** A problem with one lease. */

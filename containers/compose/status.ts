@@ -1,5 +1,5 @@
 import { basename } from "node:path";
-import { table } from "../../agent/cli/output.ts";
+import { type Line, table } from "../../agent/cli/output.ts";
 import { formatList } from "../../lib/log.ts";
 import type { ProjectState, ProjectsReport } from "./api.ts";
 import { describeState, hasFailed } from "./container-state.ts";
@@ -65,7 +65,7 @@ function describeUnplaced(nodes: ProjectStatus["nodes"]): string[] {
       ];
 }
 
-export function formatComposeStatus({ projects, unknown }: ComposeStatus): string[] {
+export function formatComposeStatus({ projects, unknown }: ComposeStatus): Line[] {
   const gaps = [...Map.groupBy(unknown, ({ cause }) => cause)].map(
     ([cause, group]) => `no report from ${formatList(group.map(({ name }) => name))}: ${cause}`,
   );
@@ -77,7 +77,7 @@ export function formatComposeStatus({ projects, unknown }: ComposeStatus): strin
 }
 
 /** Unless the report `isComplete`, a service can be placed on a node that is missing from it. */
-function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, isComplete: boolean): string[] {
+function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, isComplete: boolean): Line[] {
   const older = nodes.flatMap(({ name, containers }) => (containers === undefined ? name : []));
   const rows = nodes.flatMap(({ name: node, here, services, containers }) => {
     const running = new Map(services.map(({ name, running }) => [name, running]));
@@ -107,12 +107,16 @@ function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, i
   ];
 }
 
-function formatFiles(nodes: ProjectStatus["nodes"], filesDiffer: boolean): string[] {
+function formatFiles(nodes: ProjectStatus["nodes"], filesDiffer: boolean): Line[] {
   const listNames = (hasFiles: boolean) =>
     nodes.flatMap(({ name, files }) => (files.length > 0 === hasFiles ? name : []));
   const [compared, others] = [listNames(true), listNames(false)];
   const rows = nodes.flatMap(({ name, files }) =>
-    files.map(({ path, digest }) => [name, basename(path), digest ?? "unreadable"]),
+    files.map(({ path, digest }) => [
+      name,
+      basename(path),
+      digest === undefined ? "unreadable" : { text: digest, short: digest.slice(0, 12) },
+    ]),
   );
   return [
     ...(filesDiffer ? ["The Compose files differ:", ...table(["NODE", "FILE", "SHA-256"], rows)] : []),

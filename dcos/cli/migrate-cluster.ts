@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatCount, show, table } from "../../agent/cli/output.ts";
+import { formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
 import type { App } from "../../agent/feature.ts";
 import { DCOS_ROLES } from "../../lib/dcos/names.ts";
@@ -84,7 +84,7 @@ function isUnmigrated(app: App): boolean {
   return mode === "none" && exists(DCOS_ROLES) && !exists(`${stateDir}/migration.json`);
 }
 
-function formatStatus({ publishers, hosts, problems, next }: MigrationStatus): string[] {
+function formatStatus({ publishers, hosts, problems, next }: MigrationStatus): Line[] {
   const rows = hosts.map(({ address, name, role, state, mode, release, publisher }) =>
     [address, name, role, state, mode, release, publisher].map((cell) => cell ?? "-"),
   );
@@ -96,7 +96,7 @@ function formatStatus({ publishers, hosts, problems, next }: MigrationStatus): s
   const active = hosts.filter(({ state }) => state !== "decommissioned");
   const migrated = active.filter(({ state }) => state !== "unmigrated" && state !== "rejected");
   return [
-    ...table(["ADDRESS", "NAME", "ROLE", "STATE", "MODE", "RELEASE", "PUBLISHER"], rows),
+    ...table(["ADDRESS", "NAME", "ROLE", "STATE", "MODE", "RELEASE", "PUBLISHER"], rows, { optional: ["RELEASE"] }),
     "",
     ...notes,
     ...problems,

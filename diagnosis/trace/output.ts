@@ -1,5 +1,5 @@
 import { EXIT } from "../../agent/cli/app.ts";
-import { show } from "../../agent/cli/output.ts";
+import { type Cell, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { Hop } from "./hop.ts";
 import { addNextSteps } from "./next-step.ts";
@@ -40,10 +40,10 @@ export function summarizeHops(traced: readonly Hop[], missing: Iterable<string>)
   return { hops, ...(broken && { broken }), verified, missing: [...missing] };
 }
 
-export function formatHops({ hops, broken, verified, missing, notes = [] }: TraceOutput): string[] {
-  const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
+export function formatHops({ hops, broken, verified, missing, notes = [] }: TraceOutput): Line[] {
+  const rows = hops.map((each) => [formatState(each), each.hop.padEnd(MIN_WIDTH), each.text]);
   const lines = [
-    ...hops.map((each) => `  ${formatState(each)}  ${each.hop.padEnd(width)}  ${each.text}`),
+    ...table([], rows, { indent: 2 }),
     ...missing.map((text) => `missing evidence: ${text}`),
     ...notes.map((text) => `note: ${text}`),
   ];
@@ -57,7 +57,7 @@ export function formatHops({ hops, broken, verified, missing, notes = [] }: Trac
   return [...lines, missing.length === 0 ? "all hops are ok" : "the probes succeeded, but the trace is incomplete"];
 }
 
-function formatState({ ok, warning }: Hop): string {
-  if (!ok) return "BROKEN";
-  return warning ? "WARN  " : "ok    ";
+function formatState({ ok, warning }: Hop): Cell {
+  if (!ok) return verdict("BROKEN", false);
+  return warning ? { text: "WARN  ", tone: "warning" } : verdict("ok    ", true);
 }

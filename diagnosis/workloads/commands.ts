@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
-import { show } from "../../agent/cli/output.ts";
+import { type Line, show } from "../../agent/cli/output.ts";
 import { fetchWorkloads, formatWorkload } from "../../agent/cli/workloads.ts";
 import type { App, Examples } from "../../agent/feature.ts";
 import type { WorkloadDetails, WorkloadRoute } from "./inspect.ts";
@@ -25,7 +25,7 @@ export function addCommands(program: Command, app: App): void {
     });
 }
 
-function formatDetails(workload: WorkloadDetails): string[] {
+function formatDetails(workload: WorkloadDetails): Line[] {
   const { dnsNames, vips, routes, l7Labels, networkGroups, omittedLabels, drainedSince, policies } = workload;
   const selecting = policies.map(({ name, mode, directions }) => `${name} (${[mode, ...directions].join(", ")})`);
   return formatWorkload(workload, {

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { show, table } from "../../agent/cli/output.ts";
+import { type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { ShortNameEntry, ShortNamePage } from "../api/short-names.ts";
 
@@ -27,7 +27,7 @@ async function list(app: App, name: string | undefined, options: Options): Promi
   if (name !== undefined && entries.length === 0) app.exitCode = EXIT.bad;
 }
 
-function formatEntries(entries: readonly ShortNameEntry[]): string[] {
+function formatEntries(entries: readonly ShortNameEntry[]): Line[] {
   const rows = entries.map(({ network, runtimeNetwork, container, nodeName, stale, addresses, aliases, links }) => [
     runtimeNetwork === network ? network : `${network} (${runtimeNetwork})`,
     container,
@@ -36,5 +36,5 @@ function formatEntries(entries: readonly ShortNameEntry[]): string[] {
     aliases.join(" "),
     links.map(({ alias, target }) => `${target}:${alias}`).join(" "),
   ]);
-  return table(["NETWORK", "CONTAINER", "NODE", "ADDRESSES", "ALIASES", "LINKS"], rows);
+  return table(["NETWORK", "CONTAINER", "NODE", "ADDRESSES", "ALIASES", "LINKS"], rows, { optional: ["LINKS"] });
 }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { OriginEntry, QueryBody, TracedEntry, ZonesBody } from "../api/dns.ts";
 import type { ForwardExplanation } from "../forward/forwarder.ts";
@@ -26,7 +26,7 @@ async function query(app: App, name: string, type: string, options: ApiOptions):
   if (body.records.length === 0 && body.forwarded === undefined) app.exitCode = EXIT.bad;
 }
 
-function formatQuery({ asked: queried, name, type, status, zone, records, reason, forwarded }: QueryBody): string[] {
+function formatQuery({ asked: queried, name, type, status, zone, records, reason, forwarded }: QueryBody): Line[] {
   return [
     `${queried} ${type}: ${status}${reason === undefined ? "" : `, ${reason}`}`,
     ...(name === queried ? [] : [`  is an alias for ${name}`]),
@@ -36,18 +36,18 @@ function formatQuery({ asked: queried, name, type, status, zone, records, reason
   ];
 }
 
-function formatForwarding({ zone, kept: cachedResponse, upstreams }: ForwardExplanation): string[] {
+function formatForwarding({ zone, kept: cachedResponse, upstreams }: ForwardExplanation): Line[] {
   const state = cachedResponse?.expired === true ? "expired, served only if no upstream responds" : "cached";
   return [
     `  forwarded to the upstreams for zone ${zone === "" ? "." : zone}`,
     cachedResponse === undefined
       ? "  no cached answer"
       : `  ${cachedResponse.from} answered ${formatAge(cachedResponse.ageSeconds * 1000)} ago, TTL ${cachedResponse.lifetimeSeconds} s; ${state}`,
-    ...formatUpstreams(upstreams).map((line) => `  ${line}`),
+    ...formatUpstreams(upstreams),
   ];
 }
 
-function formatUpstreams(upstreams: readonly UpstreamStatus[]): string[] {
+function formatUpstreams(upstreams: readonly UpstreamStatus[]): Line[] {
   const rows = upstreams.map(({ upstream, health, latencyMs, asked: queried, answered, lastFailure }) => [
     upstream,
     health,
@@ -56,7 +56,11 @@ function formatUpstreams(upstreams: readonly UpstreamStatus[]): string[] {
     String(answered),
     lastFailure ?? "",
   ]);
-  return table(["UPSTREAM", "HEALTH", "LATENCY", "QUERIES", "ANSWERS", "LAST FAILURE"], rows, [2, 3, 4]);
+  return table(["UPSTREAM", "HEALTH", "LATENCY", "QUERIES", "ANSWERS", "LAST FAILURE"], rows, {
+    indent: 2,
+    right: ["LATENCY", "QUERIES", "ANSWERS"],
+    optional: ["QUERIES", "ANSWERS"],
+  });
 }
 
 function formatRecord({ name, type, ttl, data, origins, originCount }: TracedEntry): string[] {
@@ -82,18 +86,18 @@ async function zones(app: App, options: ApiOptions): Promise<void> {
   if (body.waiting.length + body.problems.length > 0) app.exitCode = EXIT.bad;
 }
 
-function formatZones({ zones: list, aliases, listening, waiting, problems, ...server }: ZonesBody): string[] {
+function formatZones({ zones: list, aliases, listening, waiting, problems, ...server }: ZonesBody): Line[] {
   const rows = list.map(({ zone, names, records }) => [zone, String(names), String(records)]);
   return [
     ...problems.map((problem) => `! ${problem}`),
     ...waiting.map((endpoint) => `! not yet listening on ${endpoint}`),
     `listening on ${listening.join(", ") || "nothing"}, ${formatCount(server.workers, "worker")}`,
     `${formatCount(server.fastNames, "name")} on the fast path, ${server.fastAnswers} queries answered`,
-    ...table(["ZONE", "NAMES", "RECORDS"], rows, [1, 2]),
+    ...table(["ZONE", "NAMES", "RECORDS"], rows, { right: ["NAMES", "RECORDS"] }),
     ...aliases.map(({ from, to }) => `${from} is an alias for ${to}`),
     ...server.forwarding.zones.flatMap(({ zone, upstreams }) => [
       `upstreams for ${zone === "" ? "all other zones" : zone}:${upstreams.length === 0 ? " none" : ""}`,
-      ...(upstreams.length === 0 ? [] : formatUpstreams(upstreams).map((line) => `  ${line}`)),
+      ...(upstreams.length === 0 ? [] : formatUpstreams(upstreams)),
     ]),
   ];
 }

@@ -10,6 +10,7 @@ import {
 import { EXIT } from "../../agent/cli/app.ts";
 import { parseDuration, resolveNodeId } from "../../agent/cli/arguments.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
+import { loadNodeNames } from "../../agent/cli/node-names.ts";
 import { hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
 import { findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
@@ -157,12 +158,13 @@ async function setDrain(app: App, body: DrainRequest, options: Options): Promise
 
 async function list(app: App, options: ApiOptions): Promise<void> {
   const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
+  const nameNode = await loadNodeNames(app, options);
   show(app.out, options.json === true, drains, (output) => {
     const rows = output.map(({ target, id, since, owner }) => [
       target,
-      shortenKey(id),
+      nameNode(shortenKey(id)),
       formatAge(Date.now() - Date.parse(since)),
-      owner,
+      nameNode(owner),
     ]);
     return rows.length === 0 ? ["nothing is drained"] : table(["DRAINED", "ID", "AGE", "REQUESTED ON"], rows);
   });

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatAge, show, table } from "../../agent/cli/output.ts";
+import { type Cell, formatAge, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import { fetchWorkloads, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
@@ -63,17 +63,20 @@ function isServed({ addresses }: VipEntry): boolean {
 }
 
 /** Formats one line per virtual IP, followed by any conflicts. */
-export function formatVips(vips: readonly VipEntry[]): string[] {
+export function formatVips(vips: readonly VipEntry[]): Line[] {
   const rows = vips.map(({ vip, protocol, backend, addresses, scheduler }) => [
-    vip,
+    { text: vip, short: vip.replace(/\.l4lb\.thisdcos\.directory(?=:)/, "") },
     protocol,
     addresses.map(({ ip }) => ip).join(" "),
     `${backend.filter(({ weight }) => weight > 0).length}/${backend.length}`,
     scheduler,
-    formatKernelState(addresses),
+    verdict(formatKernelState(addresses), formatKernelState(addresses) === "ok"),
   ]);
   const problems = vips.flatMap(({ problems: all }) => all.map((problem) => `! ${problem}`));
-  return [...table(["VIP", "PROTOCOL", "ADDRESSES", "BACKENDS", "BALANCE", "KERNEL"], rows), ...problems];
+  return [
+    ...table(["VIP", "PROTOCOL", "ADDRESSES", "BACKENDS", "BALANCE", "KERNEL"], rows, { optional: ["BALANCE"] }),
+    ...problems,
+  ];
 }
 
 function formatKernelState(addresses: readonly VipAddressEntry[]): string {
@@ -83,7 +86,7 @@ function formatKernelState(addresses: readonly VipAddressEntry[]): string {
   return `${states}${lost}${unnamed}`;
 }
 
-function formatVipDetails(entry: VipEntry, names: TaskNames): string[] {
+function formatVipDetails(entry: VipEntry, names: TaskNames): Line[] {
   const { vip, protocol, backend, addresses, scheduler, affinity, problems } = entry;
   const affinityText = affinity === 0 ? "" : `, client affinity ${affinity} s`;
   return [
@@ -91,9 +94,13 @@ function formatVipDetails(entry: VipEntry, names: TaskNames): string[] {
     ...problems.map((problem) => `  ! ${problem}`),
     ...addresses.map((address) => `  ${address.ip}: ${formatKernelState([address])}${formatRejection(address)}`),
     ...table(
-      ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "LOCAL ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
+      ["BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "LOCAL ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
       backend.map((each) => formatBackendRow(each, names)),
-      [1, 5, 6, 7, 8],
+      {
+        indent: 2,
+        right: ["WEIGHT", "LOCAL ACTIVE", "TOTAL", "IN", "OUT"],
+        optional: ["OWNER", "OUT", "IN", "WEIGHT", "TOTAL"],
+      },
     ),
   ];
 }
@@ -102,11 +109,11 @@ function formatRejection({ refusal }: VipAddressEntry): string {
   return refusal === undefined ? "" : `: ${refusal}`;
 }
 
-function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackendEntry, names: TaskNames): string[] {
+function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackendEntry, names: TaskNames): Cell[] {
   const { active, total, bytesIn, bytesOut } = counters;
   const number = (value: number | undefined): string => (value === undefined ? "-" : String(value));
   return [
-    `  ${formatEndpoint(ip, port)}`,
+    formatEndpoint(ip, port),
     String(weight),
     tasks.map(({ task }) => names.get(task) ?? shortenId(task)).join(" "),
     tasks.map(formatTaskState).join(" "),

@@ -3,7 +3,7 @@ import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option
 import { EXIT } from "../../agent/cli/app.ts";
 import { parseDuration } from "../../agent/cli/arguments.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
-import { show, table } from "../../agent/cli/output.ts";
+import { type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { NetError } from "../../lib/error.ts";
 import { validate } from "../../lib/formats/schema.ts";
@@ -89,11 +89,11 @@ async function change(app: App, action: string, hostname: string, options: Chang
   if (outcomes.some(isIncomplete)) app.exitCode = EXIT.bad;
 }
 
-function formatInventory({ certificates, silentNodes }: CertificateInventory): string[] {
+function formatInventory({ certificates, silentNodes }: CertificateInventory): Line[] {
   const rows = certificates.map(({ name, source, file, state, until, renewAt, nodes }) => [
     name || "-",
     file ?? source,
-    state,
+    state === "failed" ? verdict(state, false) : state,
     formatTime(until),
     formatTime(renewAt),
     formatList(
@@ -106,7 +106,9 @@ function formatInventory({ certificates, silentNodes }: CertificateInventory): s
   return [
     ...(rows.length === 0
       ? ["no certificates"]
-      : table(["HOSTNAME", "SOURCE", "STATE", "EXPIRES (UTC)", "RENEWAL (UTC)", "NODES"], rows)),
+      : table(["HOSTNAME", "SOURCE", "STATE", "EXPIRES (UTC)", "RENEWAL (UTC)", "NODES"], rows, {
+          optional: ["RENEWAL (UTC)"],
+        })),
     ...[...groups].map(([text, group]) => {
       const objects = formatList([...new Set(group.map(({ name, file }) => file ?? name))]);
       return `${group[0]?.state === "failed" ? "!" : "note:"} ${objects}: ${text}`;

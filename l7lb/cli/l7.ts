@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatAge, show, table } from "../../agent/cli/output.ts";
+import { formatAge, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { PoolEntry } from "../api/l7.ts";
 import { endpointOf } from "../pool.ts";
@@ -28,12 +28,15 @@ async function list(app: App, options: ApiOptions): Promise<void> {
 
 /** A backend without tasks is not an error, because its application may be scaled to zero. */
 export function isServed({ failure, backends, blockedPorts = [] }: PoolEntry): boolean {
-  const isHealthy = (backend: BackendEntry): boolean => ["ok", "no tasks"].includes(summarizeBackendState(backend));
   return failure === undefined && blockedPorts.length === 0 && backends.every(isHealthy);
 }
 
+function isHealthy(backend: BackendEntry): boolean {
+  return ["ok", "no tasks"].includes(summarizeBackendState(backend));
+}
+
 /** Formats one line per service, followed by the pool's problems. */
-export function formatPools(pools: readonly PoolEntry[]): string[] {
+export function formatPools(pools: readonly PoolEntry[]): Line[] {
   if (pools.length === 0) return ["no layer 7 load balancer is running on this node (setting l7)"];
   return pools.flatMap((pool) => {
     const { name, failure, newestEvent, counters, backends, problems } = pool;
@@ -42,7 +45,7 @@ export function formatPools(pools: readonly PoolEntry[]): string[] {
       backend.name,
       backend.mode,
       `${backend.servers.filter(isInService).length}/${backend.servers.length}`,
-      summarizeBackendState(backend),
+      verdict(summarizeBackendState(backend), isHealthy(backend)),
       backend.reachedBy.join(" "),
     ]);
     return [

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { show, table } from "../../agent/cli/output.ts";
+import { type Line, show, table } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskPage } from "../../agent/http/tasks.ts";
@@ -101,7 +101,7 @@ function isHealthy({ placement, nodes, results }: PoolStatus): boolean {
   return placement === undefined && !hasClosedPorts && !results.some(isUnhealthy);
 }
 
-function formatStatus({ nodes, placement, warnings, results }: PoolStatus): string[] {
+function formatStatus({ nodes, placement, warnings, results }: PoolStatus): Line[] {
   const rows = nodes.map(({ name, address, state, ports, closedPorts }) => {
     const closed = closedPorts.length === 0 ? [] : [`(closed: ${closedPorts.join(" ")})`];
     return [name, address, state, [...ports, ...closed].join(" ")];

@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgent, WITHOUT_MAJORITY, withApi } from "../../agent/cli/api-option.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
-import { fields, show, table } from "../../agent/cli/output.ts";
+import { fields, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
 import { NetError } from "../../lib/error.ts";
@@ -167,7 +167,7 @@ function describeAccess({ isolated, closed, internal }: NetworkSpec): string {
   return isolated ? "isolated" : "open";
 }
 
-function formatNetworks(entries: readonly NetworkEntry[], local: readonly LocalNetworkEntry[]): string[] {
+function formatNetworks(entries: readonly NetworkEntry[], local: readonly LocalNetworkEntry[]): Line[] {
   const rows = entries.map((entry) => {
     const { name, subnet = "-", subnet6 = "-", state, project = "-", nodeCount, containers } = entry;
     return [name, subnet, subnet6, state, describeAccess(entry), project, String(nodeCount), String(containers)];
@@ -178,7 +178,7 @@ function formatNetworks(entries: readonly NetworkEntry[], local: readonly LocalN
   });
   const header = ["NAME", "IPV4", "IPV6", "STATE", "ACCESS", "PROJECT", "NODES", "CONTAINERS"];
   return [
-    ...table(header, [...rows, ...localRows], [6, 7]),
+    ...table(header, [...rows, ...localRows], { right: ["NODES", "CONTAINERS"], optional: ["NODES", "PROJECT"] }),
     ...local.flatMap(({ name, command, runtime }) => [
       "",
       `${runtime === "podman" ? "Podman" : "Docker"} network ${name} is local to this host. For a cluster network, remove its containers and run:`,
@@ -187,14 +187,14 @@ function formatNetworks(entries: readonly NetworkEntry[], local: readonly LocalN
   ];
 }
 
-function formatDetails(details: NetworkDetails): string[] {
+function formatDetails(details: NetworkDetails): Line[] {
   const { name, state, project, gateway, dynamic, nodes } = details;
   const rows = nodes.map((node) => [
     node.name,
     node.subnet ?? "-",
     node.subnet6 ?? "-",
     String(node.containers ?? "-"),
-    node.problem === undefined ? node.state : `${node.state}: ${node.problem}`,
+    node.problem === undefined ? node.state : verdict(`${node.state}: ${node.problem}`, false),
   ]);
   return [
     ...fields({
@@ -208,6 +208,6 @@ function formatDetails(details: NetworkDetails): string[] {
       ...(details.static && { static: details.static.join(", ") }),
     }),
     "",
-    ...table(["NODE", "IPV4", "IPV6", "CONTAINERS", "STATE"], rows, [3]),
+    ...table(["NODE", "IPV4", "IPV6", "CONTAINERS", "STATE"], rows, { right: ["CONTAINERS"] }),
   ];
 }

@@ -4,7 +4,8 @@ import type { Command } from "commander";
 import { queryAgentPages } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
-import { formatCount, show, table } from "../../agent/cli/output.ts";
+import { loadNodeNames } from "../../agent/cli/node-names.ts";
+import { formatCount, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
 import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
@@ -177,7 +178,7 @@ function formatOverlays(output: {
   readonly overlays: readonly ReturnType<typeof describeOverlay>[];
   readonly missing: readonly string[];
   readonly conflicts: readonly string[];
-}): string[] {
+}): Line[] {
   const { node, tunnel, mtu, peers, overlays, missing, conflicts } = output;
   const rows = overlays.map(({ name, subnets, here, bridge, gateways, isolated }) => [
     name,
@@ -197,23 +198,30 @@ function formatOverlays(output: {
       ? ["tunnel  none, because no overlay is enabled"]
       : formatTunnels(tunnel, output.encryption)),
     `MTU     ${mtu.reason}`,
-    ...table(["OVERLAY", "SUBNETS", "THIS NODE", "BRIDGE", "GATEWAYS", "ISOLATED"], rows),
+    ...table(["OVERLAY", "SUBNETS", "THIS NODE", "BRIDGE", "GATEWAYS", "ISOLATED"], rows, {
+      optional: ["GATEWAYS", "BRIDGE"],
+    }),
   ];
 }
 
 async function showPeers(app: App, options: Options): Promise<void> {
   const peers = buildPeerViews(await loadView(app, options));
+  const nameNode = await loadNodeNames(app, options);
   show(app.out, options.json === true, peers, (views) =>
     table(
       ["NODE", "ADDRESS", "ENDPOINT", "MAC", "SUBNETS", "KERNEL"],
       views.map(({ node, address, endpoint, mac, subnets, objects, missing }) => [
-        node,
+        nameNode(node),
         address,
         endpoint,
         mac,
         Object.values(subnets).flat().join(" "),
-        missing.length === 0 ? `all ${objects} objects` : `MISSING ${missing.join("; ")}`,
+        verdict(
+          missing.length === 0 ? `all ${objects} objects` : `MISSING ${missing.join("; ")}`,
+          missing.length === 0,
+        ),
       ]),
+      { optional: ["MAC", "ENDPOINT"] },
     ),
   );
   if (peers.some(({ missing }) => missing.length > 0)) app.exitCode = EXIT.bad;

@@ -1,6 +1,6 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { truncateList } from "../../lib/log.ts";
 import type { AuditCoverage, DenialEntry, DenialsBody, SuggestionsBody } from "../api/policy-audit.ts";
@@ -63,12 +63,14 @@ function query(app: App, options: CommonOptions, path: string, own: Record<strin
   return queryAgent(app, options, `${path}?${new URLSearchParams(pairs)}`);
 }
 
-function formatDenials(body: DenialsBody): string[] {
+function formatDenials(body: DenialsBody): Line[] {
   const { denials, total, responded } = body;
   const header = ["OUTCOME", "CLIENT", "SERVER", "PORT", "DIRECTION", "POLICY", "COUNT", "LAST SEEN"];
   const shown = denials.length < total ? `; the latest ${denials.length} are shown (see --limit)` : "";
   return [
-    ...(denials.length === 0 ? [] : table(header, denials.map(formatRow), [6])),
+    ...(denials.length === 0
+      ? []
+      : table(header, denials.map(formatRow), { right: ["COUNT"], optional: ["DIRECTION"] })),
     `${formatCount(total, "denial")} from ${formatCount(responded, "node")}${shown}`,
     ...formatGaps(body),
   ];

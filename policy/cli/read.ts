@@ -41,7 +41,10 @@ export async function listPolicies(app: App, options: ApiOptions): Promise<void>
       ];
     });
     const header = ["NAME", "MODE", "SELECTED", "INGRESS", "EGRESS", "TESTS", "TASKS"];
-    return [...(rows.length === 0 ? [] : [...table(header, rows, [2, 5]), ""]), ...formatEnforcement(body)];
+    return [
+      ...(rows.length === 0 ? [] : [...table(header, rows, { right: ["SELECTED", "TESTS"], optional: ["TESTS"] }), ""]),
+      ...formatEnforcement(body),
+    ];
   });
 }
 

@@ -1,6 +1,6 @@
 import { type ApiOptions, queryAgent } from "../../../agent/cli/api-option.ts";
 import { EXIT } from "../../../agent/cli/app.ts";
-import { formatAge, formatCount, show, table } from "../../../agent/cli/output.ts";
+import { formatAge, formatCount, type Line, show, table } from "../../../agent/cli/output.ts";
 import type { App } from "../../../agent/feature.ts";
 import {
   formatByteRate,
@@ -32,7 +32,7 @@ export async function showTraffic(app: App, options: TrafficOptions): Promise<vo
   if (report.nodes.length === 0) app.exitCode = EXIT.bad;
 }
 
-function formatTraffic(report: TrafficReport, view: TrafficOptions): string[] {
+function formatTraffic(report: TrafficReport, view: TrafficOptions): Line[] {
   const { other, history, nodes, seconds, incomplete } = report;
   const pairs = mergeReplicas(report);
   const gaps = formatMissingNodes(incomplete).map((line) => `incomplete: ${escapeControls(line)}`);
@@ -59,7 +59,7 @@ function formatTraffic(report: TrafficReport, view: TrafficOptions): string[] {
 }
 
 /** With `seconds`, the table has rates. The HTTP columns appear only if a load balancer had requests. */
-function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: number): string[] {
+function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: number): Line[] {
   if (rows.length === 0) return [];
   const columns: Column[] = [
     ["SUCCESSES", ({ successes }) => successes],
@@ -78,7 +78,10 @@ function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: nu
   return table(
     [...heads, ...columns.map(([head]) => head)],
     rows.map(([names, counts]) => [...names.map(escapeControls), ...columns.map(([, cell]) => String(cell(counts)))]),
-    columns.map((_, index) => heads.length + index),
+    {
+      right: columns.map(([head]) => head),
+      optional: ["RECEIVED", "SENT", "THROUGHPUT", "RATE", "VIRTUAL IP", "REQUESTS"],
+    },
   );
 }
 

@@ -2,7 +2,7 @@ import { Argument, type Command } from "commander";
 import { type ApiOptions, queryAgent, withApi, withForce } from "../../../agent/cli/api-option.ts";
 import { parseDuration, resolveNodeId } from "../../../agent/cli/arguments.ts";
 import { integerInRange, UsageError } from "../../../agent/cli/checked.ts";
-import { show, table } from "../../../agent/cli/output.ts";
+import { type Line, show, table, verdict } from "../../../agent/cli/output.ts";
 import type { App } from "../../../agent/feature.ts";
 import { ENCRYPTION_MODES, type EncryptionMode } from "../../../cluster/definition/kinds/encryption.ts";
 import { systemClock } from "../../../lib/clock.ts";
@@ -119,13 +119,13 @@ async function rotate(app: App, selector: string | undefined, options: RotateOpt
   show(app.out, json, { rotated }, () => []);
 }
 
-export function formatEncryption(status: EncryptionStatus): string[] {
+export function formatEncryption(status: EncryptionStatus): Line[] {
   const { mode, port, nodes, problem } = status;
   const summary = `Encryption: ${summarizeEncryption(status)}`;
   if (mode === "off" && nodes.every((node) => (node.mode ?? "off") === "off")) return [summary];
   const rows = nodes.map(({ name, self, alive, tunnel, ...node }) => [
     name,
-    alive ? "alive" : "unreachable",
+    verdict(alive ? "alive" : "unreachable", alive),
     node.mode ?? "unsupported",
     node.implementation ?? "-",
     self ? "(this node)" : tunnel === undefined ? "-" : formatPeerState(tunnel.state),
@@ -138,7 +138,7 @@ export function formatEncryption(status: EncryptionStatus): string[] {
   const problems = problem ? [problem] : tunnels.filter(({ cause }) => cause !== undefined);
   return [
     `${summary}; UDP port ${port}`,
-    ...table(["NODE", "STATUS", "MODE", "IMPLEMENTATION", "TUNNEL", "PUBLIC KEY"], rows),
+    ...table(["NODE", "STATUS", "MODE", "IMPLEMENTATION", "TUNNEL", "PUBLIC KEY"], rows, { optional: ["PUBLIC KEY"] }),
     ...nodes.flatMap(describeNat),
     ...problems.map(({ cause, remedy }) => `! ${cause}; ${remedy}`),
     ...(status.unencrypted === undefined ? [] : formatUnencrypted(status.unencrypted)),

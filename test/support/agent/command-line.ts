@@ -12,15 +12,16 @@ export interface Outcome {
   readonly notes: string;
 }
 
-/** Runs a CLI command in this process. The arguments exclude the program name. */
+/** Runs a CLI command in this process. The arguments exclude the program name. `columns` simulates a terminal. */
 export async function runCommand(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
+  columns?: number,
 ): Promise<Outcome> {
   const lines: string[] = [];
   const notes: string[] = [];
   const out = { line: (text: string) => void lines.push(text), note: (text: string) => void notes.push(text) };
-  const status = await runCommandLine(args, createApp(FEATURES, out, env));
+  const status = await runCommandLine(args, createApp(FEATURES, { ...out, columns: () => columns }, env));
   return { status, output: lines.join("\n"), notes: notes.join("\n") };
 }
 

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../agent/cli/lines.ts";
 import { formatLabStatus, type LabNodeStatus, parseLinkCounters } from "../../../lab/status.ts";
 
 const NET_DEV = `Inter-|   Receive                            |  Transmit
@@ -35,7 +36,7 @@ describe("the status of a lab", () => {
 
   it("shows problems and unhealthy hosts first", () => {
     const nodes = [node("n1", true), node("n2", false)];
-    const lines = formatLabStatus({ name: "x", healthy: false, nodes, containers: [] });
+    const lines = renderPlain(formatLabStatus({ name: "x", healthy: false, nodes, containers: [] }));
     expect(lines[0]).to.equal("n2: something is wrong");
     expect(lines[2]).to.match(/^n2 .*NOT HEALTHY/);
     expect(lines[3]).to.match(/^n1 .*healthy \(7\)/);

@@ -1,16 +1,19 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import { formatAge, formatCount, table } from "../../../../agent/cli/output.ts";
 
 describe("output", () => {
   it("pads columns, right-aligns numbers and trims trailing spaces", () => {
     expect(
-      table(
-        ["NAME", "SIZE", "NOTE"],
-        [
-          ["a", "10", ""],
-          ["longer", "5", "x"],
-        ],
-        [1],
+      renderPlain(
+        table(
+          ["NAME", "SIZE", "NOTE"],
+          [
+            ["a", "10", ""],
+            ["longer", "5", "x"],
+          ],
+          { right: ["SIZE"] },
+        ),
       ),
     ).to.deep.equal(["NAME    SIZE  NOTE", "a         10", "longer     5  x"]);
   });

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import { formatControllers } from "../../../../agent/debug/commands.ts";
 import type { ControllerList } from "../../../../agent/debug/controllers.ts";
 import { CONTROLLER_STATE, debugFeature } from "../../../../agent/debug/feature.ts";
@@ -51,7 +52,7 @@ describe("dcos-net debug controllers", () => {
   });
 
   it("shows the last run, its duration, the next run and the last error", async () => {
-    expect(formatControllers(await readAs(true))).to.deep.equal([
+    expect(renderPlain(formatControllers(await readAs(true)))).to.deep.equal([
       "FEATURE  NAME   RUNS  FAILURES  LAST RUN          DURATION  NEXT RUN  LAST ERROR",
       "agent    login     1         1  4 s ago             0.0 ms  in 6 s    4 s ago: rejected: password hunter2",
       "agent    slow      0         0  4 s ago, running         -  -         -",
@@ -62,6 +63,6 @@ describe("dcos-net debug controllers", () => {
   it("withholds error messages from a caller without write access", async () => {
     const list = await readAs(false);
     expect(JSON.stringify(list)).to.not.include("hunter2");
-    expect(formatControllers(list)[1]).to.include("4 s ago: (the message requires write access)");
+    expect(renderPlain(formatControllers(list))[1]).to.include("4 s ago: (the message requires write access)");
   });
 });

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import type { Api } from "../../../../agent/http/server.ts";
 import { formatFacts } from "../../../../bin/commands/facts.ts";
 import { sampleState } from "../../../support/agent/api-state.ts";
@@ -19,7 +20,7 @@ describe("dcos-net facts", () => {
   after(() => api.stop());
 
   it("shows each fact with its owner, version and age", () => {
-    expect(formatFacts([statusFact("m1", "dcos", 12)], 61_000)).to.deep.equal([
+    expect(renderPlain(formatFacts([statusFact("m1", "dcos", 12)], 61_000))).to.deep.equal([
       "KIND    KEY   OWNER  VERSION  AGE",
       "status  dcos  m1          12  60 s",
       "1 fact",

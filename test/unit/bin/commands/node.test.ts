@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { resolveNodeId } from "../../../../agent/cli/arguments.ts";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import type { NodeEntry } from "../../../../agent/http/nodes.ts";
 import type { Api } from "../../../../agent/http/server.ts";
 import { formatNodes } from "../../../../bin/commands/node.ts";
@@ -40,7 +41,7 @@ describe("dcos-net node", () => {
 
   it("explains a node that was restored from a backup", () => {
     const node = { id: "n9", hostname: "", private_ip: "10.0.0.9", public_ips: [], addresses: [] };
-    const [, row, note] = formatNodes([{ ...node, status: "unknown", restored: true }]);
+    const [, row, note] = renderPlain(formatNodes([{ ...node, status: "unknown", restored: true }]));
     expect(row).to.match(/^\(restored\) +n9 +- +10\.0\.0\.9/);
     expect(note).to.include("until its host joins");
   });
@@ -133,7 +134,7 @@ describe("node lookup and formatting", () => {
 
   it("lists rejected allocation requests below the table", () => {
     const node = { ...entry("a", "host"), refused: { dcos: "used up" }, refusal: "nothing left" };
-    expect(formatNodes([node]).slice(-2)).to.deep.equal([
+    expect(renderPlain(formatNodes([node])).slice(-2)).to.deep.equal([
       "! host: nothing left",
       "! host has no subnet in dcos: used up",
     ]);

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import type { WorkloadPage } from "../../../../agent/http/workloads.ts";
-import { formatTable } from "../../../../bin/commands/ps.ts";
+import { runCommand } from "../../../support/agent/command-line.ts";
 import { useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net ps", () => {
-  const { sample, run } = useSampleWorkloads();
+  const { sample, port, run } = useSampleWorkloads();
   const fetchPage = async (...args: string[]): Promise<WorkloadPage> =>
     JSON.parse((await run("ps", "--json", ...args)).output);
   const list = async (...args: string[]) => (await fetchPage(...args)).workloads.map(({ instance }) => instance);
@@ -43,13 +43,29 @@ describe("dcos-net ps", () => {
     expect(await fetchPage("nothing")).to.deep.equal({ total: 0, workloads: [] });
   });
 
-  it("shortens long names to the terminal's width, and removes control characters", async () => {
+  it("fits a terminal unless --wide is given, and removes control characters", async () => {
     const id = "orders.instance-0b5c1f0e-7d0c-4a3e-9a52-7f1d3c2b6a90._app.1";
     sample().learn(taskFact("m1", sampleTask({ id, name: "orders\u001b[2J" })));
-    const { workloads } = await fetchPage();
-    const lines = formatTable(workloads, 80);
-    expect(Math.max(...lines.map(({ length }) => length))).to.equal(80);
-    expect(lines.join("\n")).to.match(/^orders\?\[2J\.marathon +order\S*…\S*pp\.1 /m);
-    expect(formatTable(workloads, undefined).join()).to.include(id);
+    const runOnTerminal = async (...args: string[]) =>
+      (await runCommand(["ps", ...args, "--api", `127.0.0.1:${port()}`], {}, 80)).output;
+    const lines = (await runOnTerminal()).split("\n");
+    expect(lines).to.include("orders?[2J.marathon  m1.example  running  9.0.1.6  80/tcp");
+    expect(lines.at(-1)).to.equal("--wide adds INSTANCE");
+    expect(await runOnTerminal("--wide"))
+      .to.include(id)
+      .and.include("RUNTIME");
+    expect((await run("ps")).output).to.include(id);
   });
+
+  for (const [command, piped, named] of [
+    ["task ls", /^app .* 10\.\S+ +9\.0\.1\.6/m, /^app .* m1\.example +9\.0\.1\.6/m],
+    ["facts --kind node", /^node +n2 +n2 /m, /^node +n2 +n2\.example /m],
+  ] as const)
+    it(`names nodes in \`${command}\` only on a terminal`, async () => {
+      const node = nodeFact("n2", {}, 2);
+      sample().learn({ ...node, body: { ...node.body, addresses: ["10.0.0.2"] } });
+      const args = [...command.split(" "), "--api", `127.0.0.1:${port()}`];
+      expect((await runCommand(args)).output).to.match(piped);
+      expect((await runCommand(args, {}, 100)).output).to.match(named);
+    });
 });

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import { formatReport } from "../../../../bin/commands/secret.ts";
 import { describeLiveRemoval, type NodeSecrets } from "../../../../cluster/trust/commands.ts";
 
@@ -6,7 +7,7 @@ describe("the trust commands for DC/OS hosts", () => {
   it("list a host that is known only from its allocation as unmigrated", () => {
     const labels = (id: string, identity: NodeSecrets["identity"]) => {
       const node = { id, hostname: "", status: "forgotten", identity, accepted: [], allocated: true } as const;
-      const [, row = ""] = formatReport({ generation: 0, newest: "a", rotating: false, nodes: [node] });
+      const [, row = ""] = renderPlain(formatReport({ generation: 0, newest: "a", rotating: false, nodes: [node] }));
       return row.split(/ {2,}/).slice(2, 4);
     };
     expect(labels("dcos-10.0.0.2", "unknown")).to.deep.equal(["unmigrated", "-"]);

@@ -1,10 +1,12 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import type { Hop } from "../../../../diagnosis/trace/hop.ts";
 import { formatHops, summarizeHops } from "../../../../diagnosis/trace/output.ts";
 
 const ROUTE: Hop = { hop: "route", ok: true, text: "exists" };
 const CONNECT: Hop = { hop: "connect", ok: true, text: "accepted", verified: true };
-const verdict = (hops: Hop[], ...missing: string[]) => formatHops(summarizeHops(hops, missing)).slice(hops.length);
+const verdict = (hops: Hop[], ...missing: string[]) =>
+  renderPlain(formatHops(summarizeHops(hops, missing))).slice(hops.length);
 
 describe("the verdict of a trace", () => {
   it("is ok only if traffic worked and no evidence is missing", () => {

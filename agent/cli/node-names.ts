@@ -1,0 +1,33 @@
+import { NetError } from "../../lib/error.ts";
+import type { App } from "../feature.ts";
+import type { NodeEntry } from "../http/nodes.ts";
+import { type ApiOptions, queryAgent } from "./api-option.ts";
+import type { StyledText } from "./lines.ts";
+import { isTerminal } from "./output.ts";
+
+/** Returns a node's ID or address, which a terminal shows as the node's name. */
+export type NodeNamer = (idOrAddress: string) => StyledText;
+
+export const keepNodeId: NodeNamer = (text) => ({ text });
+
+export async function loadNodeNames(app: App, options: ApiOptions): Promise<NodeNamer> {
+  if (options.json === true || !isTerminal(app.out)) return keepNodeId;
+  try {
+    return nameNodes((await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
+  } catch (error) {
+    // A static cluster has no node list, and a listing is still correct with IDs.
+    if (error instanceof NetError) return keepNodeId;
+    throw error;
+  }
+}
+
+/** A reinstalled host appears twice, with one name and address, so its nodes keep their IDs. */
+export function nameNodes(nodes: readonly Pick<NodeEntry, "id" | "hostname" | "addresses">[]): NodeNamer {
+  const byName = Map.groupBy(nodes, ({ hostname }) => hostname);
+  const names = new Map<string, string>();
+  for (const { id, hostname, addresses } of nodes) {
+    if (hostname === "" || byName.get(hostname)?.length !== 1) continue;
+    for (const key of [id, ...addresses]) names.set(key, names.has(key) && key !== id ? key : hostname);
+  }
+  return (text) => ({ text, short: names.get(text) });
+}

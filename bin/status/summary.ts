@@ -1,0 +1,86 @@
+import { queryAgent } from "../../agent/cli/api-option.ts";
+import { type Cell, fields, formatCount, type Line, verdict } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
+import type { FactPage } from "../../agent/http/facts.ts";
+import type { WorkloadPage } from "../../agent/http/workloads.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
+import type { PoolEntry } from "../../l7lb/api/l7.ts";
+import { NetError } from "../../lib/error.ts";
+import { formatList } from "../../lib/log.ts";
+import { isAgentInactive, type StatusReport } from "./format.ts";
+
+/** The verdict comes from the status file, so a slow API only makes the totals unknown. */
+const QUERY_TIMEOUT_MS = 5000;
+const MAX_HOSTNAMES = 3;
+const UNKNOWN = "unknown, because the agent's API did not answer";
+
+/** The totals that the status file lacks. */
+interface Totals {
+  readonly workloads: number;
+  readonly localWorkloads: number;
+  /** The number of container addresses with published ports. */
+  readonly withPorts: number;
+  readonly hostnames: readonly string[];
+}
+
+/** Summarizes the cluster for a terminal. An agent that is not working has no current state to summarize. */
+export async function summarizeNode(app: App, { agent, findings }: StatusReport, usesApi: boolean): Promise<Line[]> {
+  if (agent === undefined || isAgentInactive(findings)) return [];
+  // A static cluster has no inventory.
+  const hasTotals = usesApi && agent.cluster !== undefined;
+  const totals = hasTotals ? await fetchTotals(app, agent.node) : undefined;
+  const unknown = hasTotals ? UNKNOWN : undefined;
+  return fields(
+    {
+      nodes: describeNodes(agent),
+      containers: totals ? `${totals.workloads} in the cluster, ${totals.localWorkloads} on this node` : unknown,
+      encryption: describeEncryption(agent),
+      published: totals ? describePublished(agent, totals) : unknown,
+    },
+    0,
+  );
+}
+
+async function fetchTotals(app: App, node: string): Promise<Totals | undefined> {
+  const query = <T>(path: string) => queryAgent(app, {}, path, undefined, QUERY_TIMEOUT_MS) as Promise<T>;
+  try {
+    const [all, local, ports, pools] = await Promise.all([
+      query<WorkloadPage>("/v1/workloads?limit=1"),
+      query<WorkloadPage>(`/v1/workloads?${new URLSearchParams({ limit: "1", node })}`),
+      query<FactPage>("/v1/facts?kind=host-ports&limit=1"),
+      query<readonly PoolEntry[]>("/v1/l7"),
+    ]);
+    const routes = pools.flatMap(({ backends }) => backends.flatMap(({ reachedBy }) => reachedBy));
+    const hostnames = [...new Set(routes.flatMap((route) => /^[^:/ ]+\.[^:/ ]+/.exec(route) ?? []))].sort();
+    return { workloads: all.total, localWorkloads: local.total, withPorts: ports.total, hostnames };
+  } catch (error) {
+    if (error instanceof NetError) return undefined;
+    throw error;
+  }
+}
+
+function describeNodes({ cluster, counts }: AgentStatus): Cell {
+  if (cluster === undefined) return `${counts.peers + 1} in the nodes file`;
+  const { alive, unreachable, left = 0, isSettled, leader } = cluster;
+  const missing = unreachable - left;
+  const text = [
+    missing === 0 ? `${alive} alive` : `${alive} alive, ${missing} unreachable`,
+    ...(isSettled ? [] : ["initial sync in progress"]),
+    ...(leader === undefined ? [] : ["this node is a master"]),
+  ].join("; ");
+  return missing === 0 ? text : verdict(text, false);
+}
+
+function describeEncryption({ encryption }: AgentStatus): Cell {
+  const text = encryption?.summary ?? "off; traffic between nodes is plaintext";
+  return encryption?.mode === "required" ? text : { text, tone: "warning" };
+}
+
+function describePublished({ vips }: AgentStatus, { hostnames, withPorts }: Totals): string {
+  const parts = [
+    ...(hostnames.length === 0 ? [] : [formatList(hostnames, MAX_HOSTNAMES)]),
+    ...(vips?.services ? [formatCount(vips.services, "virtual IP")] : []),
+    ...(withPorts === 0 ? [] : [`ports of ${formatCount(withPorts, "container")}`]),
+  ];
+  return parts.join("; ") || "nothing";
+}
