@@ -10,7 +10,7 @@ MAKEFLAGS += --no-builtin-rules
 BUN := node_modules/.bin/bun
 # Build inputs: the web UI and all TypeScript files except tests, scripts and packaging.
 SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts -o -path packaging \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
-BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts notices.ts page.ts relay.ts run.ts)
+BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts notices.ts page.ts relay.ts run.ts sbom.ts)
 
 # The name changes, and forces a rebuild, if the commit changes or a C compiler for the CNI relay becomes available.
 BUILD_STAMP := dist/.built-$(if $(shell command -v cc),with,without)-cc-$(shell scripts/source-commit)
@@ -44,7 +44,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help
 help: ## list the targets (default)
-	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/  make \1|\2/p' Makefile | awk -F'|' '{ printf "%-17s %s\n", $$1, $$2 }'
+	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/  make \1|\2/p' Makefile | awk -F'|' '{ printf "%-20s %s\n", $$1, $$2 }'
 
 .PHONY: npm
 npm:
@@ -91,6 +91,7 @@ test: test-setup ## test every feature against its real peers (as root); select 
 test-full: test-setup ## also run version matrices, long repetitions, all faults, QEMU and a fresh Debian (as root); RESUME=1 continues
 	@$(WITH) test scripts/install-beside || [ $$? -eq 3 ]
 	@[ -n "$$NOMAD" ] || scripts/install-conda nomad || [ $$? -eq 3 ]
+	@for name in linters cyclonedx; do scripts/install-conda $$name || [ $$? -eq 3 ] || exit 1; done
 	@TEST_LEVEL=full $(WITH_ONLY) test $(RUN_TESTS)
 
 .PHONY: coverage
@@ -151,10 +152,40 @@ bench: npm ## benchmark against reference implementations; BENCH=name, RUNS=200;
 dist: build ## pack the executable, CNI links, systemd unit and manual into dist/*.tar.gz
 	@$(BUN) packaging/archive.ts
 
+.PHONY: release
+release: release-notes ## build every file of a release in dist/release; TAG=v1.2.3 must match package.json
+	@rm -rf dist/release
+	@for step in packages image sbom checksums; do $(SUBMAKE) $$step || exit; done
+
+.PHONY: release-notes
+release-notes: npm ## check TAG, and write the changelog's first section to dist/release-notes.md
+	@$(BUN) packaging/release.ts notes
+
 .PHONY: packages
-packages: npm ## build the archive and the .deb and .rpm packages for x86-64 and ARM64 in dist
-	@$(WITH) packages $(SUBMAKE) dist
-	@$(WITH) packages $(BUN) packaging/packages.ts
+packages: npm ## build the archives and the .deb and .rpm packages for x86-64 and ARM64 in dist/release
+	@$(WITH) packages $(SUBMAKE) build
+	@rm -f dist/release/*.deb dist/release/*.rpm dist/release/*.tar.gz
+	@$(WITH) packages $(BUN) packaging/packages.ts --to dist/release
+
+.PHONY: image
+image: npm ## build the container images that replace marathon-lb and Mesos-DNS in dist/release
+	@$(WITH) packages $(SUBMAKE) build
+	@$(WITH) packages $(BUN) packaging/packages.ts --kind image --to dist/release
+
+.PHONY: sbom
+sbom: npm ## write the executable's software bill of materials to dist/release
+	@$(WITH) packages $(SUBMAKE) build
+	@$(BUN) packaging/release.ts sbom
+
+.PHONY: checksums
+checksums: npm ## add install.sh and SHA256SUMS to dist/release
+	@$(BUN) packaging/release.ts checksums
+
+.PHONY: lint-ci
+lint-ci: ## check the GitHub workflows and the install script; needs micromamba
+	@scripts/install-conda linters
+	.cache/linters/bin/actionlint -shellcheck .cache/linters/bin/shellcheck .github/workflows/*.yml
+	.cache/linters/bin/shellcheck packaging/install.sh
 
 .PHONY: clean
 clean: ## remove build output, benchmark results and test logs, but keep node_modules

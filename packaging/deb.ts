@@ -3,23 +3,24 @@ import { join } from "node:path";
 import manifest from "../package.json" with { type: "json" };
 import { NOTICES } from "../scripts/notices.ts";
 import { run } from "../scripts/run.ts";
-import { DESCRIPTION, type PackageOptions } from "./kinds.ts";
+import { DEBIAN_ARCHITECTURES, DESCRIPTION, type PackageOptions } from "./kinds.ts";
 import { DEB_SCRIPTS } from "./steps.ts";
 import { commitTime, DEBIAN, DOC, gzip, stage } from "./tree.ts";
 
-const ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 /**
- * Debian requires the maintainer's email address. The default is a placeholder in a reserved domain. Distributors
- * override it by setting DEBFULLNAME and DEBEMAIL.
+ * Debian requires a maintainer with an email address. Without DEBFULLNAME and DEBEMAIL, the package states that it has
+ * none. The workflow sets both variables, possibly to empty strings.
  */
-const { DEBFULLNAME = "dcos-net developers", DEBEMAIL = "dcos-net@example.org" } = process.env;
-const MAINTAINER = `${DEBFULLNAME} <${DEBEMAIL}>`;
+const { DEBFULLNAME, DEBEMAIL } = process.env;
+const MAINTAINER = DEBEMAIL
+  ? `${DEBFULLNAME || "dcos-net developers"} <${DEBEMAIL}>`
+  : `${DEBFULLNAME || "Unattributed build"} <no-address@build.invalid>`;
 
 /** Builds the .deb and returns its path. */
 export function makeDeb({ arch, executable, revision, compress, work, to }: PackageOptions): string {
   const tree = join(work, "deb");
   const version = `${manifest.version}-${revision}`;
-  const file = join(to, `dcos-net_${version}_${ARCHITECTURES[arch]}.deb`);
+  const file = join(to, `dcos-net_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`);
   stage(tree, executable, arch, DEBIAN, {
     [`${DOC}/copyright`]: { from: "packaging/copyright" },
     [`${DOC}/THIRD-PARTY-NOTICES`]: { from: NOTICES },
@@ -30,7 +31,7 @@ export function makeDeb({ arch, executable, revision, compress, work, to }: Pack
   mkdirSync(join(tree, "DEBIAN"));
   const control = `Package: dcos-net
 Version: ${version}
-Architecture: ${ARCHITECTURES[arch]}
+Architecture: ${DEBIAN_ARCHITECTURES[arch]}
 Maintainer: ${MAINTAINER}
 Installed-Size: ${Math.round(Bun.file(executable).size / 1024) + 1024}
 Depends: libc6 (>= 2.17), libnftables1

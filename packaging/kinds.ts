@@ -14,6 +14,8 @@ export interface PackageOptions {
 
 export const ARCHES = ["x64", "arm64"] as const;
 export type Arch = (typeof ARCHES)[number];
+/** Container images use the same names. */
+export const DEBIAN_ARCHITECTURES = { x64: "amd64", arm64: "arm64" } as const;
 
 /** The long description in package metadata. Debian limits its lines to 79 characters. */
 export const DESCRIPTION = `dcos-net connects containers across hosts with a VXLAN overlay network. It

@@ -2,26 +2,28 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { compile } from "../scripts/compile.ts";
+import { makeArchive } from "./archive.ts";
 import { makeDeb } from "./deb.ts";
+import { makeImage } from "./image.ts";
 import { ARCHES, type Arch } from "./kinds.ts";
 import { makeRpm } from "./rpm.ts";
 import { fetchBunRuntime } from "./runtime.ts";
 import { queryGit } from "./tree.ts";
 
-// Builds the .deb and the .rpm for each architecture. Run `make build` first.
+// Builds the archive, the .deb and the .rpm, or the container image, for each architecture. Run `make build` first.
 //
-//   bun packaging/packages.ts [--arch x64,arm64] [--kind deb,rpm] [--revision 7] [--plain] [--to dist]
+//   bun packaging/packages.ts [--arch x64,arm64] [--kind archive,deb,rpm,image] [--revision 7] [--plain] [--to dist]
 //
 // `--plain` disables compression. The default revision is the number of commits, so later builds sort as newer.
 
 const ROOT = join(import.meta.dir, "..");
 const DIST = join(ROOT, "dist");
-const KINDS = { deb: makeDeb, rpm: makeRpm };
+const KINDS = { archive: makeArchive, deb: makeDeb, rpm: makeRpm, image: makeImage };
 
 const { values } = parseArgs({
   options: {
     arch: { type: "string", default: ARCHES.join(",") },
-    kind: { type: "string", default: Object.keys(KINDS).join(",") },
+    kind: { type: "string", default: "archive,deb,rpm" },
     revision: { type: "string", default: queryGit("rev-list", "--count", "HEAD") ?? "1" },
     plain: { type: "boolean", default: false },
     to: { type: "string", default: DIST },
@@ -48,7 +50,7 @@ const to = resolve(values.to);
 mkdirSync(to, { recursive: true });
 for (const arch of parseSelection(values.arch, ARCHES)) {
   const executable = prepareExecutable(arch);
-  for (const kind of parseSelection(values.kind, ["deb", "rpm"])) {
+  for (const kind of parseSelection(values.kind, ["archive", "deb", "rpm", "image"])) {
     const work = mkdtempSync(join(DIST, "packing-"));
     try {
       const revision = Number(values.revision);

@@ -4,6 +4,8 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
+  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -16,6 +18,7 @@ import { bashCompletion, fishCompletion, zshCompletion } from "../bin/completion
 import { FEATURES } from "../bin/features.ts";
 import { OWN_PLUGINS } from "../containers/cni-install.ts";
 import { compileRelay } from "../scripts/relay.ts";
+import { run } from "../scripts/run.ts";
 import { generateManPages } from "./man-pages.ts";
 
 const FAILOVER_UNIT = "dcos-net-dns-failover.service";
@@ -49,6 +52,26 @@ export function gzip(text: string): Content {
 /** Returns the Unix time of the last commit in seconds, or 0 outside a git checkout. */
 export function commitTime(): number {
   return Number(queryGit("log", "-1", "--format=%ct") ?? 0);
+}
+
+/**
+ * Packs a directory's content as a tar file, with gzip if the name ends in .gz. The file is reproducible, and a failure
+ * leaves no partial file.
+ */
+export function packDirectory(
+  directory: string,
+  file: string,
+  entries: string[] = readdirSync(directory).sort(),
+): void {
+  const unfinished = `${file}.${process.pid}.tmp`;
+  const options = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", `--mtime=@${commitTime()}`];
+  if (file.endsWith(".gz")) options.push("--use-compress-program=gzip -n");
+  try {
+    run(["tar", "--create", `--file=${unfinished}`, ...options, ...entries], directory);
+    renameSync(unfinished, file);
+  } finally {
+    rmSync(unfinished, { force: true });
+  }
 }
 
 /** Returns the output of a git command, or undefined if git is missing or fails. */

@@ -4,9 +4,10 @@ import { PLUGIN_NAMES } from "../cni/names.ts";
 import { compile } from "./compile.ts";
 import { generateNotices, NOTICES } from "./notices.ts";
 import { buildPage } from "./page.ts";
+import { generateSbom, SBOM } from "./sbom.ts";
 
-// Builds the executable dist/dcos-net and its third-party license notices. Also creates dist/cni, which contains a link
-// to the executable for each CNI plugin name.
+// Builds the executable dist/dcos-net, its third-party license notices and its SBOM. Also creates dist/cni, which
+// contains a link to the executable for each CNI plugin name.
 
 const ROOT = join(import.meta.dir, "..");
 const EXECUTABLE = join(ROOT, "dist/dcos-net");
@@ -33,6 +34,7 @@ function link(): void {
 mkdirSync(join(ROOT, "dist"), { recursive: true });
 const bundledFiles = [...(await buildPage()), ...compile(EXECUTABLE)];
 writeFileSync(join(ROOT, NOTICES), generateNotices(bundledFiles));
+writeFileSync(join(ROOT, SBOM), generateSbom(bundledFiles));
 link();
 const megabytes = Math.round(statSync(EXECUTABLE).size / 1e6);
 console.log(`built dist/dcos-net (${megabytes} MB) and the plugin links in dist/cni: ${NAMES.join(", ")}`);

@@ -10,7 +10,8 @@ const PACKAGE_DIRECTORY = /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/;
 const LICENSE_FILE = /^(?:licen[cs]e|copying|notice)/i;
 const RULE = "=".repeat(80);
 
-interface Manifest {
+interface BundledPackage {
+  readonly directory: string;
   readonly name: string;
   readonly version: string;
   readonly license?: string;
@@ -22,18 +23,27 @@ interface Manifest {
  * contains absolute paths. Throws if a package has no license.
  */
 export function generateNotices(bundledFiles: readonly string[]): string {
-  const directories = new Set(bundledFiles.flatMap((path) => PACKAGE_DIRECTORY.exec(path)?.[0] ?? []));
-  const statement = readFileSync(BUN_STATEMENT, "utf8").replace(/^---\n.*?\n---\n/s, "");
   return [
     "The dcos-net executable contains the following third-party software.\n",
-    formatSection(`Bun ${Bun.version}`, statement),
-    ...new Set([...directories].map(describePackage).sort()),
+    formatSection(`Bun ${Bun.version}`, readBunStatement()),
+    ...new Set(listBundledPackages(bundledFiles).map(describePackage).sort()),
   ].join("\n");
 }
 
-function describePackage(directory: string): string {
+/** Lists the npm packages that contain the files, which have absolute paths. */
+export function listBundledPackages(bundledFiles: readonly string[]): BundledPackage[] {
+  const directories = new Set(bundledFiles.flatMap((path) => PACKAGE_DIRECTORY.exec(path)?.[0] ?? []));
+  return [...directories]
+    .sort()
+    .map((directory) => ({ ...JSON.parse(readFileSync(join(directory, "package.json"), "utf8")), directory }));
+}
+
+export function readBunStatement(): string {
+  return readFileSync(BUN_STATEMENT, "utf8").replace(/^---\n.*?\n---\n/s, "");
+}
+
+function describePackage({ directory, name, version, license, author }: BundledPackage): string {
   const read = (file: string): string => readFileSync(join(directory, file), "utf8");
-  const { name, version, license, author }: Manifest = JSON.parse(read("package.json"));
   const title = `${name} ${version}`;
   const files = readdirSync(directory).filter((file) => LICENSE_FILE.test(file));
   if (files.length > 0) return formatSection(title, files.sort().map(read).join("\n"));

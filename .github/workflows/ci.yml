@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # The release workflow tests the tagged commit.
+  workflow_call:
   # These two events run `make test-full`.
   schedule:
     - cron: "17 2 * * *"

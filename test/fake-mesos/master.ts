@@ -83,6 +83,7 @@ export class FakeMaster {
     const { pathname } = new URL(request.url);
     if (pathname === "/redirect") return this.#redirect("");
     if (pathname === "/health") return new Response(null, { status: 200, headers: { "content-length": "0" } });
+    if (pathname === "/master/state") return Response.json(this.state.getV0State(this.#server.url.host));
     if (pathname !== "/api/v1" && pathname !== "/master/api/v1") return new Response("", { status: 404 });
     if (request.method !== "POST") return refusal(405, `Expecting 'POST', received '${request.method}'`);
     const { authorization } = this.#options;

@@ -22,7 +22,7 @@ describe("release artifacts", function () {
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "artifacts-"));
     // lintian rejects uncompressed packages, and treats revision 1 as a first upload to Debian.
-    const options = ["--arch", process.arch, "--revision", "2", "--to", directory];
+    const options = ["--arch", process.arch, "--kind", "deb,rpm", "--revision", "2", "--to", directory];
     await Bun.$`${process.execPath} packaging/packages.ts ${options}`.cwd(TREE).quiet();
   });
   after(() => rmSync(directory, { recursive: true }));
@@ -57,6 +57,11 @@ describe("release artifacts", function () {
     const name = `dcos-net-${manifest.version}-linux-${process.arch}`;
     const notices = await Bun.$`tar -xOf dist/${name}.tar.gz ${name}/THIRD-PARTY-NOTICES`.cwd(TREE).text();
     expect(notices).to.equal(read(NOTICES));
+  });
+
+  it("let you extract only the executable from the archive", async () => {
+    const name = `dcos-net-${manifest.version}-linux-${process.arch}`;
+    await Bun.$`tar -xOf dist/${name}.tar.gz ${name}/dcos-net | cmp - ${EXECUTABLE}`.cwd(TREE).quiet();
   });
 
   it("install from the archive with the manual's commands", async () => {

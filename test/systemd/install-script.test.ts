@@ -9,6 +9,7 @@ import { ReleaseServer } from "../hosts/release-server.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/machine/needs.ts";
+import { findCommand } from "../support/manual/manual.ts";
 import { readAgentPid, readUnitState, STOPPED, usePair } from "./cluster.ts";
 
 const TREE = join(import.meta.dir, "../..");
@@ -16,7 +17,7 @@ const ARCHIVE = `dcos-net-${manifest.version}-linux-${process.arch}.tar.gz`;
 const LATER_REVISION = 1_000_000;
 
 const install = (url: string, options = ""): string =>
-  `curl -fsSL ${url}/install.sh | sh -s -- --base-url ${url} ${options}`;
+  `URL=${url}; ${findCommand("docs/start/install.md", "curl").trim()} ${options}`;
 const listChanges = (host: SystemdHost): Promise<string> =>
   host.must("dpkg-query --show; ls /usr/bin /etc/systemd/system /var/lib/apt/lists; ls -d /tmp/tmp.* || true");
 

@@ -498,6 +498,8 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "README.md: dcos-net init": "test/cluster/manual.test.ts",
   "docs/start/demo.md: make demo": "scripts/fresh-root",
   "docs/start/getting-started.md: apt": "test/install/packages.test.ts",
+  "docs/start/install.md: curl": "test/systemd/install-script.test.ts",
+  "docs/mesos/load-balancers.md: docker": "test/install/image.test.ts",
   "docs/start/install.md: install": "test/install/contents.test.ts",
   "docs/operations/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/operations/automation.md: ": "test/cluster/unattended.test.ts",
