@@ -13,6 +13,9 @@ export interface L7Labels {
 /** Stands for the omitted labels whose names do not fit in a fact either. */
 export const MORE_LABELS = "HAPROXY_MORE_LABELS";
 
+/** The group of a task that is served without a group label. */
+export const DEFAULT_GROUP = "external";
+
 /** Includes misspelled names, so that the load balancer can report them. */
 const NAME = /^(?:HAPROXY_[!-~]+|edgelb\.[\w.-]+)$/;
 /** Labels that hold credentials (`realm:user:hash`). */
@@ -55,6 +58,14 @@ export function extractL7Labels(labels: Iterable<readonly [name: string, value: 
   const sorted = Object.fromEntries(Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1)));
   if (omitted.length > LIMIT.l7Labels) omitted.splice(LIMIT.l7Labels - 1, omitted.length, MORE_LABELS);
   return omitted.length === 0 ? { values: sorted } : { values: sorted, omitted: omitted.sort() };
+}
+
+/** Returns true if the label names request a hostname, but select no load balancer. */
+export function hasHostnameWithoutGroup(names: readonly string[]): boolean {
+  return (
+    names.some((name) => /^HAPROXY_\d+_VHOST$/.test(name)) &&
+    !names.some((name) => /^HAPROXY_(?:\d+_)?GROUP$|^edgelb\./.test(name))
+  );
 }
 
 /** Returns true if the label can contain line breaks and tabs. */

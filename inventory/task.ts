@@ -239,6 +239,12 @@ export function copyIdentity(source: Task, task: Task): Task {
   return { ...task, ...(identity && { identity }), ...(executor && { executor }) };
 }
 
+/** The framework ID of a local source is `SOURCE.NODE.NAME`. */
+export function findSource({ framework, agent }: Task): string {
+  const end = framework.id.indexOf(".");
+  return end > 0 && framework.id.startsWith(`.${agent.id}.`, end) ? framework.id.slice(0, end) : "mesos";
+}
+
 /** The task source under which a node publishes its layer 7 pools. */
 export const POOL_SOURCE = "balancer";
 

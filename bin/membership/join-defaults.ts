@@ -19,6 +19,7 @@ const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
   ["l7_application_ids", /^marathon$/],
   ["l7_application_port", /^0$/],
   ["l7_forwarded_headers", /^trusted$/],
+  ["l7_group_label", /^optional$/],
   ["shortcut", /^on$/],
   ["mesos_agent", /^https?:\/\/\{address\}:[1-9]\d{0,4}$/],
   ["nomad_address", /^http:\/\/127\.0\.0\.1:4646$/],

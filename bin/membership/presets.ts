@@ -19,6 +19,7 @@ const COMMON = {
   dns_reverse_name: "instance",
   lan_access: "closed",
   l7_forwarded_headers: "trusted",
+  l7_group_label: "optional",
   shortcut: "on",
 } as const;
 

@@ -3,7 +3,7 @@ import { findAllocationId, shortenAllocationId } from "../../inventory/adapters/
 import { findPodmanIdOfTask } from "../../inventory/adapters/podman/ids.ts";
 import type { ContainerReport } from "../../inventory/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity } from "../../inventory/identity.ts";
-import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
+import { discoveryName, findSource, type RegisteredTask, type Task } from "../../inventory/task.ts";
 import { type LegacyIdentity, shortenId, type WorkloadNames } from "../../inventory/workload.ts";
 import type { AttachmentBody } from "../kinds/attachment.ts";
 
@@ -78,10 +78,4 @@ export function nameAttachment(attachment: AttachmentBody): Names {
   const { runtime = framework === "cni" || framework === "docker" ? framework : "mesos" } = attachment;
   const legacy: LegacyIdentity = { kind: "attachment", id, framework, name };
   return { runtime, group, service, instance: shortenId(id), runtimeId: id, legacy };
-}
-
-/** The framework ID of a local source is `SOURCE.NODE.NAME`. */
-function findSource({ framework, agent }: Task): string {
-  const end = framework.id.indexOf(".");
-  return end > 0 && framework.id.startsWith(`.${agent.id}.`, end) ? framework.id.slice(0, end) : "mesos";
 }

@@ -4,14 +4,14 @@ const MAX_HOSTNAME = 253;
 /** The parsed setting `l7_acme_names`. */
 export interface AcmeNames {
   readonly exact: readonly string[];
-  /** The wildcard entries without their asterisk, such as `.apps.example.com`. */
+  /** The wildcard entries without their asterisk, such as `.apps.example.com`. The entry `*` is empty. */
   readonly suffixes: readonly string[];
   readonly invalid: readonly { readonly entry: string; readonly problem: string }[];
 }
 
 export function parseAcmeNames(text: string): AcmeNames {
   const entries = [...new Set(text.toLowerCase().split(/[\s,]+/))].filter((entry) => entry !== "");
-  const isValid = (entry: string): boolean => isHostname(entry.replace(/^\*\./, "a."));
+  const isValid = (entry: string): boolean => entry === "*" || isHostname(entry.replace(/^\*\./, "a."));
   const valid = entries.filter(isValid);
   return {
     exact: valid.filter((entry) => !entry.startsWith("*")),
@@ -56,5 +56,5 @@ function describeEntry(entry: string): string {
   const start = `l7_acme_names has the invalid entry ${JSON.stringify(entry.slice(0, MAX_HOSTNAME))}`;
   if (/^[\d.]+$|^[\da-f]*:[\da-f:]*:/.test(entry)) return `${start}: IP addresses are not supported`;
   if (/\P{ASCII}/u.test(entry)) return `${start}: write international names in Punycode (xn--)`;
-  return `${start}: expected a name such as www.example.com or *.example.com`;
+  return `${start}: expected a name such as www.example.com or *.example.com, or *`;
 }

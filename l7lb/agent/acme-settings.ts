@@ -29,6 +29,10 @@ export function checkAcmeSettings({ config, log }: { readonly config: Config; re
   }
 }
 
+export function isKnownDirectory(text: string): boolean {
+  return DIRECTORIES.has(text.toLowerCase());
+}
+
 export function resolveDirectoryUrl(text: string): string {
   const url = DIRECTORIES.get(text.toLowerCase()) ?? text;
   if (URL.parse(url)?.protocol === "https:") return url;

@@ -229,7 +229,7 @@ export function createTransport(authorities: string): SessionOptions["sendReques
   };
 }
 
-function readAuthorities(path: string): string[] {
+export function readAuthorities(path: string): string[] {
   const content = readContent(path);
   const blocks = "text" in content ? decodeFile(path, content.text).blocks.filter(isCertificate) : [];
   if (blocks.length > 0) return blocks.map(({ text }) => text);

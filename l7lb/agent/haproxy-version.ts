@@ -18,11 +18,12 @@ export function hasResponseTimeouts(program: string): boolean {
 
 function hasVersion(program: string, range: string): boolean {
   const signature = fileSignature(program);
-  if (cached?.signature !== signature) cached = { signature, version: readVersion(program) };
+  if (cached?.signature !== signature) cached = { signature, version: readHaproxyVersion(program) };
   return cached.version !== undefined && Bun.semver.satisfies(`${cached.version}.0`, range);
 }
 
-function readVersion(program: string): string | undefined {
+/** Returns the major and minor version, such as `2.6`. */
+export function readHaproxyVersion(program: string): string | undefined {
   try {
     const { stdout } = Bun.spawnSync([program, "-v"], { env: childEnvironment(), timeout: TIMEOUT_MS });
     return /version (\d+\.\d+)/.exec(stdout.toString())?.[1];

@@ -206,6 +206,7 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
     usesHostPorts: config.task_reach === "declared",
     hasPlainNames: config.l7_proxy_names === "plain",
     strict: config.l7_strict === "on",
+    isGroupOptional: config.l7_group_label === "optional",
     standalone,
     addresses,
     definitionOf,

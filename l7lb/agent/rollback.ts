@@ -1,11 +1,19 @@
 import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
 import { poolKind } from "../../cluster/definition/kinds/pool.ts";
+import { isBefore } from "../../lib/releases.ts";
+import { parseAcmeNames } from "../acme/names.ts";
 import { balancerResources } from "./resources.ts";
 
 export function listRollbackEffects(context: RollbackContext): RollbackEffect[] {
   return balancerResources(context).map(({ pool }) => ({
     loss: `the layer 7 load balancer of pool ${pool}: HAProxy stops`,
   }));
+}
+
+export function listAcmeLosses({ config, release }: RollbackContext): RollbackEffect[] {
+  const selectsAll = config.l7_acme !== "" && parseAcmeNames(config.l7_acme_names).suffixes.includes("");
+  if (!selectsAll || !isBefore(release, "0.5.0")) return [];
+  return [{ loss: "the certificates that only * in l7_acme_names selects; list their hostnames to keep them" }];
 }
 
 /** Lists what layer 7 loses without the cluster definition. */

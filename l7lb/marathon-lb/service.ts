@@ -1,3 +1,4 @@
+import type { Task } from "../../inventory/task.ts";
 import type { IgnoredInputs } from "../optional-inputs.ts";
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route } from "../pool.ts";
 import { type Application, type DefinedCheck, type Definition, isMarathonTask, listTaskPorts } from "./application.ts";
@@ -10,7 +11,8 @@ import {
 } from "./audit.ts";
 import { planBasicPorts } from "./basic-edge-labels.ts";
 import { type PortPlan, planPorts } from "./edge-labels.ts";
-import { type LabelProblem, type Labels, type PortLabels, parseGroups, readPort } from "./port.ts";
+import { addDefaultGroup, listHostnameIndexes, reviewHostnamePorts, usesHostnameLabel } from "./hostname-label.ts";
+import { type LabelProblem, type Labels, type PortLabels, parseGroups, readPort, UNREADABLE } from "./port.ts";
 import { buildServers, type Instance } from "./servers.ts";
 import { resolveCertificates } from "./service-tls.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
@@ -36,6 +38,8 @@ export interface ServiceOptions {
   readonly groups: readonly string[];
   /** Serve only ports that a label explicitly enables. */
   readonly strict: boolean;
+  /** Outside Mesos, a hostname label needs no group label. */
+  readonly isGroupOptional?: boolean;
   /** Allows template labels, which contain raw configuration lines. */
   readonly templates?: boolean;
   readonly ignored?: IgnoredInputs;
@@ -81,6 +85,32 @@ interface Closure {
  * other ports.
  */
 export function buildServices(appState: ApplicationState, options: ServiceOptions): Services {
+  const { instances } = appState;
+  const isOptional = options.isGroupOptional === true && options.standalone === undefined;
+  const tasks = instances.map(({ fact }) => fact.body);
+  if (!isOptional || !usesHostnameLabel(appState.labels, tasks)) return buildPorts(appState, options);
+  const labels = addDefaultGroup(appState.labels);
+  const built = buildPorts({ ...appState, labels }, options);
+  if (!selectsGroups(labels, options.groups)) return built;
+  const isPortServed = (index: number): boolean => isServed(readPort(labels, index, ignoreProblem), options);
+  return { ...built, problems: reviewHostnamePorts(labels, instances, built.problems, isPortServed) };
+}
+
+/** Returns the valid hostnames that a task's labels request from this load balancer, even if it cannot serve them. */
+export function listRequestedHostnames(
+  task: Task,
+  options: Pick<ServiceOptions, "groups" | "strict" | "isGroupOptional">,
+): string[] {
+  const { values = {}, omitted = [] } = task.l7 ?? {};
+  const own = { ...values, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
+  const labels = options.isGroupOptional && usesHostnameLabel(own, [task]) ? addDefaultGroup(own) : own;
+  const ports = listHostnameIndexes(labels).map((index) => readPort(labels, index, ignoreProblem));
+  return ports.flatMap((port) => (isServed(port, options) ? port.hosts : []));
+}
+
+function ignoreProblem(): void {}
+
+function buildPorts(appState: ApplicationState, options: ServiceOptions): Services {
   const { labels, definition, instances } = appState;
   const [first] = instances;
   const names = first === undefined ? [] : listTaskPorts(first.fact.body).map((port) => port?.name);
@@ -139,7 +169,7 @@ function followsMarathonLb({ standalone }: ServiceOptions): boolean {
   return standalone !== undefined && standalone.hasAgentDefaults !== true;
 }
 
-function isServed({ enabled, groups }: PortLabels, options: ServiceOptions): boolean {
+function isServed({ enabled, groups }: PortLabels, options: Pick<ServiceOptions, "groups" | "strict">): boolean {
   if (!(enabled ?? !options.strict)) return false;
   return options.groups.includes("*") || groups.some((group) => options.groups.includes(group));
 }

@@ -46,7 +46,7 @@ export function buildUnitState(tasks: UnitTasks, context: UnitContext): Applicat
 }
 
 /** Returns the task's deployment group if it has one, or else its pod container or application. */
-export function resolveBalancedApplication({ body }: RegisteredTask): Application {
+export function resolveBalancedApplication({ body }: Pick<RegisteredTask, "body">): Application {
   const { framework, id } = applicationOf(body);
   const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
   if (group) return { framework, id: `/${group.replace(/^\//, "")}` };

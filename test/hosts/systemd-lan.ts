@@ -10,6 +10,8 @@ import { SystemdHost } from "./systemd-host.ts";
 const BRIDGE = "lan";
 const NETWORK = "192.168.7";
 export const GATEWAY = `${NETWORK}.1`;
+/** The gateway's DNS server watches this directory for hosts files. */
+const RECORDS = "/run/records";
 /** The DHCP reservation of the virtual machine. */
 const VM = { name: "vm", address: `${NETWORK}.10`, mac: "02:00:00:00:07:10", bridge: BRIDGE } as const;
 
@@ -49,7 +51,9 @@ export class SystemdLan {
     const setup = `
       ip link add ${BRIDGE} up address 02:00:00:00:07:01 type bridge
       ip address add ${GATEWAY}/24 dev ${BRIDGE}
-      dnsmasq --no-resolv --no-hosts --local=/#/ --host-record=${EXTERNAL_RECORD.name},${EXTERNAL_RECORD.address} \
+      mkdir ${RECORDS}
+      dnsmasq --no-resolv --no-hosts --hostsdir=${RECORDS} --local=/#/ \
+        --host-record=${EXTERNAL_RECORD.name},${EXTERNAL_RECORD.address} \
         --host-record=${FORWARDED_RECORD.name},${FORWARDED_RECORD.address} \
         --dhcp-range=${NETWORK}.0,static,infinite --dhcp-host=${VM.mac},${VM.address} --leasefile-ro`;
     try {
@@ -95,6 +99,13 @@ export class SystemdLan {
     await vm.boot();
     await this.#requireLease(vm);
     return vm;
+  }
+
+  /** Adds an A record to the gateway's DNS server. */
+  async addRecord(name: string, address: string): Promise<void> {
+    const script = `echo ${address} ${name} >${RECORDS}/${name}; chmod 644 ${RECORDS}/${name}
+      until busybox nslookup -type=a ${name} ${GATEWAY}; do sleep 0.1; done`;
+    await this.gateway.script(script, { timeoutMs: HANG_MS });
   }
 
   /** Returns the end of each host's journal, by host name. */

@@ -1,9 +1,20 @@
 import { expect } from "chai";
+import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/host/container-records.ts";
 import type { CheckBody } from "../../policy/api/policy-check.ts";
-import { waitForStatus } from "../hosts/agent.ts";
+import { changeSettings, waitForStatus } from "../hosts/agent.ts";
+import { type LanAuthority, startAuthority } from "../hosts/certificate-authority.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
-import { DOCKER, DRIVERS, type Driver, IMAGE, OVERLAY, PORT, ROOTFS } from "../support/conformance/drivers.ts";
+import {
+  DOCKER,
+  DOCKER_BRIDGE,
+  DRIVERS,
+  type Driver,
+  IMAGE,
+  OVERLAY,
+  PORT,
+  ROOTFS,
+} from "../support/conformance/drivers.ts";
 import {
   connect,
   queryWorkloads,
@@ -18,7 +29,7 @@ import {
 import { restAtFullLevel } from "../support/level.ts";
 import { imageScript } from "../support/machine/image.ts";
 import { describePeer } from "../support/machine/needs.ts";
-import { retry } from "../support/wait.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import { formCluster, listNodes, usePair } from "./cluster.ts";
 
 // The same checks for every runtime in DRIVERS. The workloads run on the worker, and are observed from the master.
@@ -27,7 +38,7 @@ const AVAILABLE = DRIVERS.filter(({ unavailable }) => unavailable === undefined)
 
 restAtFullLevel();
 
-describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap", "zstd"] }, function () {
+describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap", "zstd", "pebble"] }, function () {
   this.timeout(MAX_UPTIME_MS);
   const pair = usePair();
   /** Two Docker containers on the master. */
@@ -165,6 +176,65 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
         const trace = `dcos-net trace --from ${word} ${friend.address}:${PORT} --json`;
         await retry(async () => expect(await server.host.json(trace), word).to.include({ verified: true }));
       }
+    });
+  });
+
+  describe("with only a hostname label", () => {
+    const drivers = [...DRIVERS, DOCKER_BRIDGE];
+    const servers = new Map<Driver, Promise<Server>>();
+    let authority: LanAuthority | undefined;
+    const request = (url: string) => `curl --fail --silent --show-error --max-time ${PROBE_SECONDS} ${url}`;
+
+    before("start the workloads and a load balancer", async () => {
+      const { lan, master, worker } = pair();
+      authority = await startAuthority(lan, master);
+      await worker.must("systemctl unmask podman; systemctl start podman.socket");
+      for (const driver of drivers.filter(({ unavailable, lacks }) => !unavailable && !lacks?.labels)) {
+        const name = `${driver.title.toLowerCase().replaceAll(" ", "")}-labeled`;
+        await authority.addHostname(`${name}.example.com`);
+        servers.set(driver, startServer(worker, driver, name, { HAPROXY_0_VHOST: `${name}.example.com` }));
+      }
+      await Promise.allSettled(servers.values());
+      await changeSettings(master, { l7: "on" });
+      await master.must("systemctl restart dcos-net-agent");
+    });
+    after("stop the workloads and the load balancer", async () => {
+      authority?.stop();
+      const results = await Promise.allSettled(servers.values());
+      await stopAll(results.flatMap((result) => (result.status === "fulfilled" ? result.value : [])));
+      await pair().worker.must("systemctl stop podman.socket podman.service");
+    });
+
+    function itForEachRuntime(check: (server: Server) => Promise<void>): void {
+      for (const driver of drivers)
+        declareCell(driver, driver.lacks?.labels, async () => check((await servers.get(driver)) as Server));
+    }
+
+    async function expectUnserved({ name }: Server): Promise<void> {
+      await retry(async () => {
+        const [pool] = await pair().master.json<PoolEntry[]>("dcos-net l7 ls --json");
+        const problems = pool?.problems.filter(({ object }) => object.includes(name)).map(({ at }) => at);
+        expect(problems, JSON.stringify(pool)).to.include("HAPROXY_GROUP");
+        expect((await pair().master.run(request(`http://${name}.example.com`))).stderr).to.include("503");
+      });
+    }
+
+    describe("stays private on a load balancer with the settings of an earlier release", () => {
+      itForEachRuntime(expectUnserved);
+    });
+
+    describe("is served over HTTPS after `publish`, except on Mesos", () => {
+      before("publish", async () => {
+        const settings = { l7_group_label: "optional", l7_acme_names: "*", l7_acme_authorities: "/etc/ssl/pebble.pem" };
+        await changeSettings(pair().master, { ...settings, l7_acme: authority?.pebble.directory ?? "" });
+        await pair().master.must("systemctl restart dcos-net-agent");
+      });
+
+      itForEachRuntime(async (server) => {
+        if (server.driver.runtime === "mesos") return expectUnserved(server);
+        for (const scheme of ["http", "https"])
+          expect(await pair().worker.retry(request(`${scheme}://${server.name}.example.com`))).to.equal(server.name);
+      });
     });
   });
 

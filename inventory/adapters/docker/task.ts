@@ -1,6 +1,6 @@
 import { canonicalizeIp } from "../../../lib/address.ts";
 import { extractIdentity } from "../../identity.ts";
-import { extractL7Labels } from "../../l7-labels.ts";
+import { DEFAULT_GROUP, extractL7Labels, hasHostnameWithoutGroup } from "../../l7-labels.ts";
 import { applyPortLabels, isVipLabel } from "../../port-labels.ts";
 import type { NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../../task.ts";
 import { taskShape } from "../../task-shape.ts";
@@ -90,8 +90,8 @@ function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
 }
 
 /**
- * A hostname is enough to serve a Compose service on a closed network. Elsewhere, marathon-lb's rule applies that a
- * task without a group is not served, because users rely on that rule to keep a task private.
+ * A hostname is enough to serve a Compose service on a closed network, with a load balancer of any release. For other
+ * containers, the load balancer's `l7_group_label` decides, because a missing group can keep a task private.
  */
 function defaultL7Labels(
   container: ContainerInspection,
@@ -100,10 +100,9 @@ function defaultL7Labels(
   const names = Object.keys(container.Config.Labels ?? {});
   const needsGroup =
     names.includes("com.docker.compose.project") &&
-    names.some((name) => /^HAPROXY_\d+_VHOST$/.test(name)) &&
-    !names.some((name) => /^HAPROXY_(?:\d+_)?GROUP$|^edgelb\./.test(name)) &&
+    hasHostnameWithoutGroup(names) &&
     containerAddresses(container).some(({ address }) => overlays.find(address)?.closed === true);
-  return needsGroup ? { HAPROXY_GROUP: "external" } : {};
+  return needsGroup ? { HAPROXY_GROUP: DEFAULT_GROUP } : {};
 }
 
 function containerState(container: ContainerInspection, stopping: boolean): TaskState | undefined {

@@ -12,7 +12,7 @@ export const L7_TLS_SETTINGS = {
     l7_acme_names: list(
       "",
       4000,
-      "Hostnames that get ACME certificates. *.example.com matches each subdomain used in a label.",
+      "Hostnames that get ACME certificates. * matches each hostname in a label, and *.example.com each such subdomain.",
     ),
     l7_acme_email: text("", "Optional contact address for the ACME account. Let's Encrypt sends no expiry warnings."),
     l7_acme_authorities: optionalPath(

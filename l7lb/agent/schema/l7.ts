@@ -167,6 +167,11 @@ export const L7_SETTINGS = {
       "Senders whose X-Forwarded-*, Forwarded and X-Real-IP headers reach tasks. `trusted` means only " +
         "l7_trusted_proxies.",
     ),
+    l7_group_label: choice(
+      ["required", "optional"],
+      "required",
+      "With `optional`, a task outside Mesos that has a VHOST label and no group label is in the group `external`.",
+    ),
     l7_timeout_ms: {
       ...TIMEOUT,
       type: `${TIMEOUT.type}, or 0`,

@@ -21,7 +21,7 @@ export const IMAGE = "localhost/busybox";
 const CNI_DIRECTORY = "/etc/cni/net.d";
 const GROUP = "shop";
 
-/** A server to run on the overlay, without dcos-net labels. */
+/** A server to run on the overlay. */
 export interface Spec {
   /** Unique in the suite. */
   readonly name: string;
@@ -29,6 +29,8 @@ export interface Spec {
   readonly script: string;
   /** The host port to publish for {@link PORT}. */
   readonly hostPort: number;
+  /** Without spaces or quotes. */
+  readonly labels: Readonly<Record<string, string>>;
 }
 
 /** A started workload, with the names that the manual promises for it. */
@@ -45,7 +47,7 @@ export interface Started {
 }
 
 /** The parts of the suite that a runtime can lack. */
-export type Part = "DNS name" | "host port" | "release after a reboot";
+export type Part = "DNS name" | "host port" | "labels" | "release after a reboot";
 
 export interface Driver {
   readonly title: string;
@@ -97,7 +99,9 @@ class MesosDriver implements Driver {
     };
     const state = "TASK_RUNNING";
     const statuses = [{ state, timestamp: Date.now() / 1000, container_status }];
-    const more = { state, statuses, container: { type: "MESOS", network_infos: [info] } };
+    const labels = Object.entries(spec.labels).map(([key, value]) => ({ key, value }));
+    const labeled = labels.length > 0 && { labels: { labels } };
+    const more = { state, statuses, container: { type: "MESOS", network_infos: [info] }, ...labeled };
     const task = taskOf({ id, name, framework: "F", agent: "S", more });
     agent.launched = [...agent.launched, task];
     return {
@@ -118,7 +122,7 @@ class MesosDriver implements Driver {
   }
 }
 
-/** The server runs on another host. Each workload is a job with a Docker task and without a service. */
+/** The server runs on another host. Each workload is a job with a Docker task. Only labels add a service. */
 class NomadDriver implements Driver {
   readonly title = "Nomad";
   readonly runtime = "nomad";
@@ -135,10 +139,12 @@ class NomadDriver implements Driver {
     await host.must(asOperator(`nomad namespace apply ${GROUP}`));
   }
 
-  async start(host: SystemdHost, { name, script, hostPort }: Spec): Promise<Started> {
+  async start(host: SystemdHost, { name, script, hostPort, labels }: Spec): Promise<Started> {
     const ReservedPorts = [{ Label: "http", Value: hostPort, To: PORT }];
     const job = describeJob({ ID: name, Namespace: GROUP }, "docker", script, { ReservedPorts });
-    await submitJob(host, job);
+    const Tags = formatLabels(labels);
+    const Services = Tags.length === 0 ? [] : [{ Name: name, Provider: "nomad", PortLabel: "http", Tags }];
+    await submitJob(host, { ...job, TaskGroups: job.TaskGroups.map((group) => ({ ...group, Services })) });
     this.#jobs.add(name);
     const [allocation] = (await waitForAllocations(host, job, 1)) as [Allocation];
     const stop = async () => {
@@ -167,15 +173,22 @@ export const DOCKER: Driver = {
   start: (host, spec) => runContainer(host, "docker", spec),
 };
 
+/** Other nodes reach this container only through its published port, so it is not one of {@link DRIVERS}. */
+export const DOCKER_BRIDGE: Driver = {
+  ...DOCKER,
+  title: "Docker on its default bridge",
+  start: (host, spec) => runContainer(host, "docker", spec, "bridge"),
+};
+
 const COMPOSE: Driver = {
   title: "Compose",
   runtime: "docker",
   plugin: "docker",
-  async start(host, { name, script, hostPort }) {
+  async start(host, { name, script, hostPort, labels }) {
     const compose = `docker-compose --project-name ${GROUP} --file /root/${name}.yaml`;
     const service = { image: IMAGE, command: ["sh", "-c", script], ports: [`${hostPort}:${PORT}`] };
     const networks = { default: { name: OVERLAY, external: true } };
-    const services = { [name]: { ...service, stop_signal: "SIGKILL" } };
+    const services = { [name]: { ...service, labels, stop_signal: "SIGKILL" } };
     await host.write(`/root/${name}.yaml`, JSON.stringify({ services, networks }));
     await host.must(`${compose} up --detach`);
     const found = await host.must(
@@ -201,7 +214,7 @@ const CTR: Driver = {
   title: "containerd",
   runtime: "containerd",
   plugin: "cni",
-  lacks: { "host port": "ctr cannot publish ports" },
+  lacks: { "host port": "ctr cannot publish ports", labels: "the plugin gets no labels from ctr" },
   // ctr uses the first network in the directory, and the Podman package installs one that sorts before the overlays.
   install: (host) => host.must(`rm --force ${CNI_DIRECTORY}/*podman*`),
   async start(host, { name, script }) {
@@ -222,7 +235,7 @@ const TASK_FILE: Driver = {
   plugin: "cni",
   lacks: { "release after a reboot": "a task stays registered until its file is deleted" },
   async start(host, spec) {
-    const { name, hostPort } = spec;
+    const { name, hostPort, labels } = spec;
     const [id, path] = [`${name}-1`, `/etc/dcos-net/tasks/${name}.json`];
     const { plugins, cniVersion } = await host.json<{ plugins: object[]; cniVersion: string }>(
       `cat ${CNI_DIRECTORY}/${conflistFileName(OVERLAY)}`,
@@ -231,7 +244,8 @@ const TASK_FILE: Driver = {
     const config = { ...plugins[0], name: OVERLAY, cniVersion, runtimeConfig };
     const { result, stop } = await startInNamespace(host, spec, `script-${name}`, config);
     const addresses = (JSON.parse(result) as { ips: { address: string }[] }).ips.map((ip) => stripLength(ip.address));
-    await host.write(path, JSON.stringify({ framework: GROUP, tasks: [{ id, name, addresses }] }));
+    const labeled = Object.keys(labels).length > 0 && { labels, ports: [{ container: PORT }] };
+    await host.write(path, JSON.stringify({ framework: GROUP, tasks: [{ id, name, addresses, ...labeled }] }));
     return { ...nameTask(name, id), stop: () => host.must(`rm ${path}`).then(stop) };
   },
 };
@@ -251,9 +265,15 @@ function nameTask(name: string, id: string): Omit<Started, "stop"> {
   return { group: GROUP, service: name, instance: id, shortId: id, dnsName };
 }
 
-async function runContainer(host: SystemdHost, program: string, { name, script, hostPort }: Spec): Promise<Started> {
-  const id = await host.must(`${program} run --detach --name ${name} --stop-signal KILL --network ${OVERLAY} \
-    --publish ${hostPort}:${PORT} ${IMAGE} sh -c '${script}'`);
+function formatLabels(labels: Spec["labels"]): string[] {
+  return Object.entries(labels).map(([key, value]) => `${key}=${value}`);
+}
+
+async function runContainer(host: SystemdHost, program: string, spec: Spec, network = OVERLAY): Promise<Started> {
+  const { name, script, hostPort } = spec;
+  const labels = formatLabels(spec.labels).map((label) => `--label ${label}`);
+  const id = await host.must(`${program} run --detach --name ${name} --stop-signal KILL --network ${network} \
+    --publish ${hostPort}:${PORT} ${labels.join(" ")} ${IMAGE} sh -c '${script}'`);
   const stop = () => host.must(`${program} stop ${name}`);
   return { group: program, service: name, instance: name, shortId: id.slice(0, 12), dnsName: name, stop };
 }

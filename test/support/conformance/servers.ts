@@ -3,7 +3,7 @@ import type { WorkloadEntry, WorkloadPage } from "../../../agent/http/workloads.
 import type { SystemdHost } from "../../hosts/systemd-host.ts";
 import { PLUGIN_PATH } from "../machine/machine.ts";
 import { PROBE_SECONDS, retry } from "../wait.ts";
-import { type Driver, PORT, type Started } from "./drivers.ts";
+import { type Driver, PORT, type Spec, type Started } from "./drivers.ts";
 
 // Starts and observes the suite's workloads in the same way for every runtime.
 
@@ -23,11 +23,16 @@ export interface Server extends Started {
   readonly address: string;
 }
 
-export async function startServer(host: SystemdHost, driver: Driver, name: string): Promise<Server> {
+export async function startServer(
+  host: SystemdHost,
+  driver: Driver,
+  name: string,
+  labels: Spec["labels"] = {},
+): Promise<Server> {
   const command = `busybox httpd -f -p ${PORT} -h /tmp/${name}`;
   const script = `mkdir -p /tmp/${name}; echo ${name} >/tmp/${name}/index.html; exec ${command}`;
   const hostPort = nextHostPort++;
-  const started = await driver.start(host, { name, script, hostPort });
+  const started = await driver.start(host, { name, script, hostPort, labels });
   const pid = await host.retry(`pgrep --full --exact '${command}'`);
   const address = await host.retry(
     `nsenter --target ${pid} --net ip -4 address show scope global | grep -oP 'inet \\K[\\d.]+'`,

@@ -15,6 +15,8 @@ export interface PebbleOptions {
   /** Requires external account binding with one of these base64url keys, by key ID. */
   readonly bindingKeys?: Readonly<Record<string, string>>;
   readonly isNewer?: boolean;
+  /** Runs in the network namespace of a process, at an address whose port 53 resolves the hostnames. */
+  readonly network?: { readonly pid: string; readonly address: string };
 }
 
 /** A real ACME server on free ports that resolves hostnames to configured addresses. */
@@ -31,22 +33,28 @@ export class Pebble {
     return `${this.#directory}/root.pem`;
   }
 
+  /** Serves the root of the issued certificates. */
+  get rootUrl(): string {
+    return `${this.#management}/roots/0`;
+  }
+
   /** `httpPort` is the target port for HTTP-01 challenges. */
   async start(
     httpPort: number,
     addresses: readonly string[],
-    { bindingKeys, isNewer }: PebbleOptions = {},
+    { bindingKeys, isNewer, network }: PebbleOptions = {},
   ): Promise<void> {
-    const { certificate, key } = this.#authority.issue(["localhost"]);
+    const [name, address] = network ? [network.address, network.address] : ["localhost", "127.0.0.1"];
+    const { certificate, key } = this.#authority.issue([name]);
     writeFileSync(this.authorities, this.#authority.root);
     writeFileSync(`${this.#directory}/server.pem`, certificate + this.#authority.intermediate);
     writeFileSync(`${this.#directory}/server.key`, key);
     const [port, management, dns, names, tls] = await Promise.all(Array.from({ length: 5 }, freePort));
-    this.directory = `https://localhost:${port}/dir`;
-    this.#management = `https://localhost:${management}`;
+    this.directory = `https://${name}:${port}/dir`;
+    this.#management = `https://${name}:${management}`;
     const settings = {
-      listenAddress: `127.0.0.1:${port}`,
-      managementListenAddress: `127.0.0.1:${management}`,
+      listenAddress: `${address}:${port}`,
+      managementListenAddress: `${address}:${management}`,
       certificate: `${this.#directory}/server.pem`,
       privateKey: `${this.#directory}/server.key`,
       httpPort,
@@ -57,18 +65,24 @@ export class Pebble {
       retryAfter: { authz: 1, order: 1 },
     };
     writeFileSync(`${this.#directory}/pebble.json`, JSON.stringify({ pebble: settings }));
+    const env = { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "20", PEBBLE_AUTHZREUSE: "0" };
+    const program = isNewer === true ? `${NEWER_DIRECTORY}pebble` : "pebble";
+    const words = ["-config", `${this.#directory}/pebble.json`, "-dnsserver"];
+    if (network !== undefined) {
+      this.#run("nsenter", [`--net=/proc/${network.pid}/ns/net`, program, ...words, `${address}:53`], env);
+      return this.#waitForStart();
+    }
     const off = ["-http01", "", "-https01", "", "-tlsalpn01", "", "-defaultIPv4", "", "-defaultIPv6", ""];
     this.#run("pebble-challtestsrv", ["-dns01", `127.0.0.1:${dns}`, "-management", `127.0.0.1:${names}`, ...off], {});
-    const env = { PEBBLE_VA_NOSLEEP: "1", PEBBLE_WFE_NONCEREJECT: "20", PEBBLE_AUTHZREUSE: "0" };
-    this.#run(
-      isNewer === true ? `${NEWER_DIRECTORY}pebble` : "pebble",
-      ["-config", `${this.#directory}/pebble.json`, "-dnsserver", `127.0.0.1:${dns}`],
-      env,
-    );
+    this.#run(program, [...words, `127.0.0.1:${dns}`], env);
     this.#addHost = async (host) => {
       const body = JSON.stringify({ host, addresses });
       await fetch(`http://127.0.0.1:${names}/add-a`, { method: "POST", body });
     };
+    await this.#waitForStart();
+  }
+
+  async #waitForStart(): Promise<void> {
     await until(
       () => /ACME directory available/.test(this.log) && /management/i.test(this.log),
       () => this.log,

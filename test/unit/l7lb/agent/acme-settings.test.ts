@@ -21,9 +21,10 @@ function listWarnings(settings: Partial<Config>): string[] {
 describe("ACME settings check", () => {
   it("warns about each invalid name", () => {
     expect(listWarnings({ l7_acme_names: "A.example, *.b.example *.test,xn--bcher-kva.example," })).to.deep.equal([]);
+    expect(listWarnings({ l7_acme_names: "*" })).to.deep.equal([]);
     const invalid = [
       "shop",
-      "*",
+      "*example",
       "a.*.example",
       "a.example.",
       "a.example:443",
