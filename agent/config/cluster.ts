@@ -19,16 +19,18 @@ export const CLUSTER_SETTINGS = {
       reload: "live",
       // Adding or removing the secret switches between gossip and a static cluster.
       fixedPart: (config: { cluster_secret_file: string }) => config.cluster_secret_file === "",
+      hazard: "disconnects this node unless the file has the cluster's secret",
     }),
     old_cluster_secret_file: optionalPath({
       doc: "File with a second secret to accept during secret rotation, if the file exists.",
       reload: "live",
     }),
-    cluster_identity: text(
-      "",
-      "Optional cluster name. Nodes with a different or missing name are rejected. Instead of the DC/OS value " +
+    cluster_identity: text("", {
+      doc:
+        "Optional cluster name. Nodes with a different or missing name are rejected. Instead of the DC/OS value " +
         "`true`, set the same name on all nodes.",
-    ),
+      hazard: "disconnects this node from all nodes that have another value",
+    }),
     join: list("", 4000, {
       doc:
         "Nodes to join through, usually the masters, as HOST[:PORT] with an IP address or hostname. The default " +
@@ -40,7 +42,10 @@ export const CLUSTER_SETTINGS = {
       "IPv4 or IPv6 address that other nodes connect to. If empty, the source address of the route to them is used.",
     ),
     gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
-    gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
+    gossip_port: integer(62_501, "port", 1, 65_535, {
+      doc: "Gossip port (UDP and TCP).",
+      hazard: "also changes the port on which this node contacts the addresses in join",
+    }),
     overlay_network_file: optionalPath({
       doc: "Masters only. A DC/OS configuration, or its dcos_overlay_network. If empty, the DC/OS defaults apply.",
       file: { keys: ["overlays"], what: "a list of overlays" },
@@ -54,8 +59,12 @@ export const CLUSTER_SETTINGS = {
     ),
     overlay_store: text(
       "file",
-      "Masters only. Allocation store: `file` for a single master, or an `etcd://` or `zk://` URL; " +
-        "`store move` overrides it. On a migrated host, `zk-1.zk` to `zk-5.zk` stand for the DC/OS masters.",
+      {
+        doc:
+          "Masters only. Allocation store: `file` for a single master, or an `etcd://` or `zk://` URL; " +
+          "`store move` overrides it. On a migrated host, `zk-1.zk` to `zk-5.zk` stand for the DC/OS masters.",
+        hazard: "does not move the allocations, as `dcos-net store move` does",
+      },
       4000,
     ),
     overlay_mtu: integer(0, "bytes", 0, 65_535, {
@@ -93,6 +102,7 @@ export const CLUSTER_SETTINGS = {
     secret_passphrase: choice(["on", "off"], "on", {
       doc: "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
       inherited: { value: "off", keeps: "a secret that starts with scrypt: produces the same key as before" },
+      hazard: "disconnects this node if the secret is a passphrase",
     }),
   }),
   ...since("0.5.0", {

@@ -9,12 +9,12 @@ export type MigrationMode = "dcos" | "full";
 
 /** Settings for hosts that were migrated from DC/OS. `dcos-net migrate` sets them. */
 export const MIGRATION_SETTINGS = since("0.3.0", {
-  migration_mode: choice(
-    ["none", "dcos", "full"],
-    "none",
-    "Mode of a host migrated from DC/OS: `dcos` replaces only the DC/OS daemon, and `full` also its bridges " +
+  migration_mode: choice(["none", "dcos", "full"], "none", {
+    doc:
+      "Mode of a host migrated from DC/OS: `dcos` replaces only the DC/OS daemon, and `full` also its bridges " +
       "and CNI plugins. `dcos-net migrate` sets it and the other DC/OS settings.",
-  ),
+    hazard: "skips the steps of `dcos-net migrate`",
+  }),
   dcos_masters: list("", 4000, {
     doc: "Addresses of all DC/OS masters, migrated or not, if the list is static.",
     reload: "live",

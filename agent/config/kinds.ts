@@ -28,6 +28,8 @@ interface SettingTraits {
   readonly scope?: "cluster" | "cluster-default";
   /** Set if `config set` must not change the cluster's value. */
   readonly managed?: { readonly by: string; readonly remedy: string };
+  /** Makes `config set` require `--force`. Completes the sentence "changing KEY ...". */
+  readonly hazard?: string;
   /** Set if the default could break a host that worked with an earlier release. */
   readonly inherited?: InheritedValue;
   /** Recognizes the setting's file by any of its top-level keys, if a user passes it as the configuration file. */

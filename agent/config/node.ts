@@ -9,25 +9,26 @@ const LEVELS: readonly Level[] = ["debug", "info", "warn", "error"];
 export const NODE_SETTINGS = {
   ...since("eb7dac5", {
     node: text("", "Node name. Must match the nodes file in a static cluster. If empty, the hostname is used."),
-    role: choice(
-      ROLES,
-      "agent",
-      "Node role. A `master` can become the leader and allocate subnets, and `agent` means a node that is not " +
+    role: choice(ROLES, "agent", {
+      doc:
+        "Node role. A `master` can become the leader and allocate subnets, and `agent` means a node that is not " +
         "a master. `node promote` and `node demote` override this setting.",
-    ),
+      hazard: "bypasses the checks of `dcos-net node promote` and `dcos-net node demote`",
+    }),
     log_level: choice(LEVELS, "info", {
       doc: "Minimum log level: debug, info, warn or error.",
       scope: "cluster-default",
     }),
-    run_dir: path(
-      "/run/dcos-net",
-      "Directory for the agent's status and lock files, which need not survive a reboot. Only one agent can " +
+    run_dir: path("/run/dcos-net", {
+      doc:
+        "Directory for the agent's status and lock files, which need not survive a reboot. Only one agent can " +
         "use it.",
-    ),
-    state_dir: path(
-      "/var/lib/dcos-net",
-      "Directory for the node ID, the identity key and the saved cluster state. Must survive a reboot.",
-    ),
+      hazard: "hides the running containers' records from the agent",
+    }),
+    state_dir: path("/var/lib/dcos-net", {
+      doc: "Directory for the node ID, the identity key and the saved cluster state. Must survive a reboot.",
+      hazard: "gives this node a new identity unless you have copied the directory",
+    }),
     kernel_poll_ms: integer(500, "ms", 50, 5000, "Interval between checks for kernel changes."),
     resync_ms: integer(30_000, "ms", 1000, 3_600_000, "Maximum interval between full reconciliation passes."),
     api_address: text("127.0.0.1", "HTTP API listen address. If empty, the API is disabled."),
@@ -42,11 +43,12 @@ export const NODE_SETTINGS = {
         "runtimes. DC/OS uses /opt/mesosphere/etc/dcos/network/cni.",
       file: { keys: ["cniVersion"], what: "a CNI configuration", remedy: "move it to cni_dir" },
     }),
-    data_dir: path(
-      "/var/lib/cni/networks",
-      "Directory for address leases, compatible with the reference host-local plugin. DC/OS uses " +
+    data_dir: path("/var/lib/cni/networks", {
+      doc:
+        "Directory for address leases, compatible with the reference host-local plugin. DC/OS uses " +
         "/var/run/dcos/cni/networks.",
-    ),
+      hazard: "loses the address leases of running containers",
+    }),
   }),
   ...since("a5a9f4e", {
     api_names: list("", 4000, {

@@ -11,7 +11,7 @@ export type Scope = "cluster" | "cluster-default" | "node";
 /** The settings in the cluster definition. A newer release may have stored keys that this release does not know. */
 export type ClusterValues = ReadonlyMap<string, SettingValue>;
 
-/** Lists the settings that `config set` can change. */
+/** Lists the settings that `config set` changes for the whole cluster. */
 export function listClusterKeys(schema: Schema): Key[] {
   return listKeys(schema).filter((key) => schema[key].scope !== undefined && schema[key].managed === undefined);
 }
@@ -23,7 +23,7 @@ export function requireClusterKey(schema: Schema, key: string, tried: string): K
     throw new NetError("invalid", { tried, said: `${key} is managed by ${managed.by}`, remedy: managed.remedy });
   if (isKey(schema, key) && schema[key].scope !== undefined) return key;
   const reason = isKey(schema, key)
-    ? `${key} is a per-node setting, so you must change it in each node's configuration file`
+    ? `${key} is a per-node setting, so you must run \`dcos-net config set\` on each node`
     : `unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`;
   throw new NetError("invalid", {
     tried,

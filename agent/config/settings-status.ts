@@ -2,7 +2,7 @@ import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import type { Config, Settings } from "./config.ts";
 import type { SettingValue } from "./kinds.ts";
 import type { RunningSettings } from "./running-settings.ts";
-import { type Key, listKeys, needsRestart } from "./schema.ts";
+import { type Key, listKeys, needsRestart, type Schema } from "./schema.ts";
 import { CLUSTER_ORIGIN, isSetLocally } from "./scope.ts";
 
 interface ValueWithOrigin {
@@ -67,19 +67,23 @@ export function withAgentOverrides(settings: Settings, { values }: SettingsStatu
   return { ...settings, config, origins };
 }
 
+/** Returns all values that a running agent uses, without passwords. */
+export function readRunningConfig(schema: Schema, { values }: SettingsStatus): Config {
+  return Object.fromEntries(listKeys(schema).map((key) => [key, values[key]?.value ?? schema[key].fallback])) as Config;
+}
+
 /**
  * Lists the differences between a running agent's settings and the settings on disk. `effective` is `local` merged with
  * the cluster-wide values.
  */
 export function findChanges(
-  { values }: SettingsStatus,
+  status: SettingsStatus,
   local: Settings,
   effective: Settings,
   isLeader: boolean,
 ): PendingChange[] {
-  const config = Object.fromEntries(
-    listKeys(local.schema).map((key) => [key, values[key]?.value ?? local.schema[key].fallback]),
-  ) as Config;
+  const { values } = status;
+  const config = readRunningConfig(local.schema, status);
   return listKeys(local.schema).flatMap((key): PendingChange[] => {
     const running = config[key];
     if (local.schema[key].scope === "cluster" && effective.origins[key] === CLUSTER_ORIGIN) {

@@ -34,5 +34,10 @@ export interface DiagnosisRule<Input> {
    * suppresses only findings with the same scope.
    */
   readonly suppresses?: readonly string[];
+  /**
+   * Set if the agent cannot provide a service that its settings enable, as opposed to a fault that it observes
+   * elsewhere. `config set` undoes a change that causes such a finding.
+   */
+  readonly isOwnFailure?: true;
   find(observations: Input): Iterable<RuleMatch>;
 }

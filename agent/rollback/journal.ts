@@ -1,4 +1,4 @@
-import { accessSync, chmodSync, chownSync, constants, existsSync, realpathSync, statSync } from "node:fs";
+import { accessSync, constants, realpathSync } from "node:fs";
 import { dirname } from "node:path";
 import * as v from "valibot";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -10,6 +10,7 @@ import { replaceDurably } from "../../lib/storage/durable.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { formatJson } from "../../lib/storage/json-file.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
+import { replaceOperatorFile } from "../host/operator-file.ts";
 
 // The journal holds the original content of each file that `dcos-net rollback` rewrote for an earlier release. That
 // release ignores the journal, and the next newer agent restores the files.
@@ -83,7 +84,7 @@ export async function recordEdits(
 }
 
 export async function applyEdit(files: Files, { path, before, after }: FileEdit): Promise<void> {
-  if (Bun.deepEquals(readContent(files, path), before)) return writeContent(files, path, after);
+  if (Bun.deepEquals(readContent(files, path), before)) return replaceOperatorFile(files, path, after);
   const remedy = "run the command again";
   throw new NetError("conflict", { tried: `change ${path}`, said: "another program changed the file", remedy });
 }
@@ -99,13 +100,13 @@ async function restoreJournal(files: Files, journal: string, log: Log): Promise<
     if (current === undefined || before?.equals(current)) continue;
     if (after.equals(current)) {
       if (before === undefined) files.remove(path);
-      else await writeContent(files, path, before);
+      else await replaceOperatorFile(files, path, before);
       log.info("file restored after a rollback", { path });
     } else if (before !== undefined) {
       const original = `${path}.before-rollback`;
       await replaceDurably(files, original, before);
       const merged = mergeKeys(path, before, after, current);
-      if (merged !== undefined) await writeContent(files, path, merged);
+      if (merged !== undefined) await replaceOperatorFile(files, path, merged);
       log.warn("file changed since the rollback", { path, remedy: `compare the file with ${original}` });
     }
   }
@@ -137,18 +138,4 @@ export function tryParseObject(bytes: Buffer, path: string): Record<string, unkn
 export function readContent(files: Files, path: string): Buffer | undefined {
   const bytes = files.read(path, MAX_BYTES);
   return bytes && Buffer.from(bytes);
-}
-
-/** Follows a symbolic link, and keeps the file's mode and, if possible, its owner. */
-async function writeContent(files: Files, path: string, content: Buffer): Promise<void> {
-  if (!existsSync(path)) return replaceDurably(files, path, content);
-  const target = realpathSync(path);
-  const { mode, uid, gid } = statSync(target);
-  await replaceDurably(files, target, content, mode & 0o777);
-  chmodSync(target, mode & 0o777);
-  try {
-    chownSync(target, uid, gid);
-  } catch {
-    // The agent's unit does not grant CAP_CHOWN.
-  }
 }

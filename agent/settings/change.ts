@@ -93,7 +93,7 @@ function parseValue(schema: Schema, key: Key, given: SettingValue, tried: string
 
 function requireChangeable({ source, isStatic }: ChangeContext, { needsLeader }: SettingCheck, tried: string): void {
   if (isStatic) {
-    const remedy = "edit the configuration file or the nodes file on each node";
+    const remedy = "pass --local on each node, or edit the nodes file";
     throw new NetError("unsupported", { tried, said: "the nodes of a static cluster share no settings", remedy });
   }
   requireSynced(source, tried);

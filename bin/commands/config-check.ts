@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { checkFeatures } from "../../agent/check.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { type Line, show, table } from "../../agent/cli/output.ts";
 import type { Settings } from "../../agent/config/config.ts";
@@ -10,8 +9,8 @@ import { findChanges, type PendingChange, withAgentOverrides } from "../../agent
 import type { App } from "../../agent/feature.ts";
 import { isAlive } from "../../agent/host/process.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
-import type { Fields, Log } from "../../lib/log.ts";
-import { FEATURES, KEYS } from "../features.ts";
+import { KEYS } from "../features.ts";
+import { runAgentChecks } from "../settings/check.ts";
 
 interface CheckResult {
   readonly valid: boolean;
@@ -50,7 +49,9 @@ async function check(app: App): Promise<CheckResult> {
     ...listShadowedKeys(loaded, local).map((key) => `${key}: the agent's ${local.origins[key]} overrides the file`),
   ];
   // Invalid values have been replaced with defaults, so further checks could report problems that do not exist.
-  const problems = local.problems.length > 0 ? local.problems : await runChecks(app, local, warnings);
+  const report = local.problems.length > 0 ? { ...local, warnings: [] } : await runAgentChecks(app, local);
+  const { problems } = report;
+  warnings.push(...report.warnings);
   const valid = problems.length === 0;
   if (!valid || running === undefined) return { valid, problems, warnings };
   const isLeader = status?.cluster?.leader?.leads === true;
@@ -60,14 +61,6 @@ async function check(app: App): Promise<CheckResult> {
 
 function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
   return KEYS.filter((key) => isSetLocally(loaded, key) && loaded.config[key] !== local.config[key]);
-}
-
-async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {
-  const warn = (event: string, fields: Fields = {}): void =>
-    void warnings.push(String(fields["problem"] ?? [event, ...Object.values(fields)].join(": ")));
-  const log: Log = { debug: () => {}, info: () => {}, warn, error: warn };
-  const isStatic = config.cluster_secret_file === "" || origins.nodes_file === "--nodes";
-  return checkFeatures(FEATURES, { config, files, kernel, log, isStatic });
 }
 
 function formatResult({ valid, problems, warnings, changes }: CheckResult): Line[] {

@@ -1,51 +1,134 @@
 import type { Command } from "commander";
-import { queryAgent, WITHOUT_MAJORITY, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
-import { withUsageErrors } from "../../agent/cli/checked.ts";
+import { queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
+import { EXIT } from "../../agent/cli/app.ts";
+import { UsageError } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
-import { listClusterKeys, requireClusterKey } from "../../agent/config/scope.ts";
+import type { SettingValue } from "../../agent/config/kinds.ts";
+import { isKey } from "../../agent/config/schema.ts";
+import { listClusterKeys } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
 import type { SettingChange } from "../../agent/http/settings.ts";
 import { formatList } from "../../lib/log.ts";
 import { SCHEMA } from "../features.ts";
+import type { NodeChange } from "../settings/change.ts";
+
+interface Options extends WriteOptions {
+  readonly local?: boolean;
+}
+
+/** A key and its new value. Undefined restores the default. */
+type Assignment = readonly [key: string, value: string | undefined];
+
+const AFTER_HELP = `
+A cluster-wide setting changes on all nodes; \`dcos-net config explain KEY\` shows a setting's scope.
+Any other setting changes in this node's file. The command then reloads or restarts the agent, and
+undoes the change if the agent fails or reports a new problem. Container traffic continues.`;
+
+const PENDING_REASONS: Readonly<Record<NonNullable<NodeChange["pending"]>["reason"], string>> = {
+  "agent-stopped": "The agent is not running, and will read the file when it starts",
+  "manual-restart": "The agent needs a restart, but belongs to a terminal or another supervisor",
+  "invalid-settings": "The agent keeps its current settings, because other settings are invalid",
+};
 
 export function addConfigSet(config: Command, app: App): void {
   withChangeOptions(config.command("set"))
-    .description("change a cluster-wide setting on all nodes")
-    .argument("<value>", "the new value")
-    .action((key: string, value: string, options: WriteOptions) => change(app, { action: "set", key, value }, options));
+    .description("change a setting and apply it")
+    .argument("[value...]", "the new value, followed by any further KEY VALUE pairs; KEY=VALUE also works")
+    .action((key: string, rest: string[], options: Options) => change(app, parseAssignments([key, ...rest]), options));
   withChangeOptions(config.command("unset"))
-    .description("restore the default of a cluster-wide setting on all nodes")
-    .action((key: string, options: WriteOptions) => change(app, { action: "unset", key }, options));
-}
-
-function withChangeOptions(command: Command): Command {
-  const parseKey = withUsageErrors((key) => requireClusterKey(SCHEMA, key, "change the setting for the cluster"));
-  return withApi(command)
-    .argument("<key>", listClusterKeys(SCHEMA).join(", "), parseKey)
-    .option("--dry-run", "check the value on all nodes without applying it")
-    .option(
-      "--force",
-      `apply the value even if a node reports a conflict, cannot check it or would be disconnected, ${WITHOUT_MAJORITY}`,
+    .description("restore the default of a setting and apply it")
+    .argument("[keys...]", "further keys")
+    .action((key: string, rest: string[], options: Options) =>
+      change(
+        app,
+        [key, ...rest].map((each) => [each, undefined]),
+        options,
+      ),
     );
 }
 
-async function change(app: App, request: object, options: WriteOptions): Promise<void> {
+function withChangeOptions(command: Command): Command {
+  return withApi(command)
+    .argument("<key>", "a key that `config show` lists")
+    .option("--local", "change a cluster-wide setting only in this node's file")
+    .option("--dry-run", "check the change without making it")
+    .option("--force", "make the change despite a conflict, a risk, a new problem or a missing majority")
+    .addHelpText("after", AFTER_HELP);
+}
+
+function parseAssignments([word, ...rest]: readonly string[]): Assignment[] {
+  if (word === undefined) return [];
+  const [key = "", inline] = word.split(/=(.*)/s, 2);
+  if (inline !== undefined) return [[key, inline], ...parseAssignments(rest)];
+  if (rest.length > 0) return [[key, rest[0]], ...parseAssignments(rest.slice(1))];
+  const said = isKey(SCHEMA, key) ? `${key} has no value` : "the last argument is not part of a KEY VALUE pair";
+  throw usageError(said, "separate the entries of a list with commas, and quote a value that contains spaces");
+}
+
+function usageError(said: string, remedy: string): UsageError {
+  return new UsageError("invalid", { tried: "change the settings", said, remedy });
+}
+
+async function change(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {
+  const keys = assignments.map(([key]) => key);
+  const repeated = keys.find((key, index) => keys.indexOf(key) !== index);
+  if (repeated !== undefined) throw usageError(`${repeated} is given twice`, "give each setting once");
+  const shared = options.local ? undefined : assignments.find(([key]) => isKey(SCHEMA, key) && SCHEMA[key].scope);
+  if (shared === undefined) return changeNode(app, assignments, options);
+  if (assignments.length === 1) return changeCluster(app, shared, options);
+  const remedy = "change it with a separate command, or pass --local to change it only on this node";
+  throw usageError(`${shared[0]} is a cluster-wide setting, which cannot change together with others`, remedy);
+}
+
+async function changeCluster(app: App, [key, value]: Assignment, options: Options): Promise<void> {
+  const managed = isKey(SCHEMA, key) ? SCHEMA[key].managed : undefined;
+  if (managed !== undefined) throw usageError(`${key} is managed by ${managed.by}`, managed.remedy);
   const { dryRun, force } = options;
-  const result = (await queryAgent(app, options, "/v1/settings", { ...request, dryRun, force })) as SettingChange;
+  const request = { action: value === undefined ? "unset" : "set", key, value, dryRun, force };
+  const result = (await queryAgent(app, options, "/v1/settings", request)) as SettingChange;
   show(app.out, options.json === true, result, formatChange);
+}
+
+async function changeNode(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {
+  if (options.api !== undefined) {
+    const said = `--api can change only the cluster's value of ${listClusterKeys(SCHEMA).join(", ")}`;
+    throw usageError(said, "to change a node's own setting, run the command on that node without --api");
+  }
+  const { changeNodeSettings } = await import("../settings/change.ts");
+  const result = await changeNodeSettings(app, Object.fromEntries(assignments), options);
+  show(app.out, options.json === true, result, formatNodeChange);
+  if (result.pending?.reason === "invalid-settings") app.exitCode = EXIT.bad;
+}
+
+function formatValue(value: SettingValue): SettingValue {
+  return value === "" ? "(empty)" : value;
+}
+
+function formatNodeChange({ file, dryRun, changes, isFileChanged, appliedBy, pending }: NodeChange): string[] {
+  const [changed, removed] = dryRun ? ["would change", "would remove"] : ["changed", "removed"];
+  const lines = changes.map(({ key, before, value }) => {
+    if (before === undefined || value === undefined) return `${removed} the unknown setting ${key}`;
+    if (before !== value) return `${changed} ${key} from ${formatValue(before)} to ${formatValue(value)} on this node`;
+    return `${key} is ${isFileChanged ? "" : "already "}${formatValue(value)} on this node`;
+  });
+  if (isFileChanged) lines.push(`${dryRun ? "Would update" : "Updated"} ${file}.`);
+  if (appliedBy !== "nothing")
+    lines.push(dryRun ? `Would ${appliedBy} the agent.` : `The agent has ${appliedBy}ed and uses these settings.`);
+  if (pending !== undefined) lines.push(`${PENDING_REASONS[pending.reason]}; ${pending.remedy}.`);
+  return lines;
 }
 
 function formatChange({ key, before, value, dryRun, overriddenOn, restartOn, pendingOn }: SettingChange): string[] {
   const listNodes = (text: string, names: readonly string[]) =>
     names.length === 0 ? [] : [`${text}: ${formatList(names)}`];
-  const [from, to] = [before, value].map((each) => (each === "" ? "(empty)" : each));
+  const [from, to] = [before, value].map(formatValue);
   const isOverridden = overriddenOn.length > 0;
   return [
     before === value
       ? `${isOverridden ? "the cluster-wide value of " : ""}${key} is already ${to}`
       : `${dryRun ? "would change" : "changed"} ${key} from ${from} to ${to}`,
     ...listNodes("These nodes keep the value from their own configuration", overriddenOn),
-    ...(isOverridden ? [`To apply the value there, remove ${key} from config.json and reload the agent.`] : []),
+    ...(isOverridden ? [`To apply the value there, run \`dcos-net config unset ${key} --local\` on each.`] : []),
     ...listNodes("These nodes need an agent restart to apply the value", restartOn),
     ...listNodes("These nodes have not stored the change yet, and will do so automatically", pendingOn),
     ...(["vxlan_port", "vxlan_vni"].includes(key) && before !== value && pendingOn.length > 0

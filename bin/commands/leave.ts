@@ -117,7 +117,7 @@ export async function leaveCluster(app: App, force: boolean): Promise<Departure>
     // Each step runs only if the earlier steps have succeeded. The settings and the state outlive the resources, so
     // that a repeated command can find the remaining resources, or a restarted agent can restore the removed ones.
     record(await cleanResources(app, { dryRun: false, force }));
-    record(removeAll(files, membership).map((what) => ({ what, did: "removed" })));
+    record((await removeAll(files, membership)).map((what) => ({ what, did: "removed" })));
     // Remove the status file, or `dcos-net status` would report that the agent has failed.
     files.remove(statusPath(config.run_dir));
     files.remove(historyPath(config.run_dir));

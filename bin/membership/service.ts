@@ -10,6 +10,8 @@ import { DCOS_UNIT } from "../../dcos/host/migration.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
+import { readText } from "../../lib/storage/text-file.ts";
+import type { Launch } from "./launch.ts";
 
 const UNIT = "dcos-net-agent";
 /** Exists only if systemd is the init system; see sd_booted(3). */
@@ -44,7 +46,8 @@ export async function startService(configFile: string, findPid: () => number | u
     // The agent always counts as running, because systemd restarts it indefinitely.
     return { kind: "unit", wasRunning, how: `unit ${UNIT}`, log: `journalctl -u ${UNIT}`, isRunning: () => true };
   }
-  const pid = runningPid ?? spawnAgent(configFile);
+  const command = [executable(), "--config", configFile, "agent"];
+  const pid = runningPid ?? spawnAgent({ command, cwd: "/", env: { PATH: process.env["PATH"] ?? PATH } }, LOG);
   const agent = identifyProcess(pid);
   // Accept any running agent. An interrupted `init` or `join` may have started an agent that locks the run directory
   // first, in which case the new process exits.
@@ -52,16 +55,11 @@ export async function startService(configFile: string, findPid: () => number | u
   return { kind: "process", wasRunning, how: `process ${pid}`, log: `tail ${LOG}`, isRunning };
 }
 
-function spawnAgent(configFile: string): number {
-  mkdirSync(dirname(LOG), { recursive: true, mode: 0o750 });
-  const log = openSync(LOG, "a", 0o640);
+function spawnAgent({ command, cwd, env }: Omit<Launch, "log">, logFile: string): number {
+  mkdirSync(dirname(logFile), { recursive: true, mode: 0o750 });
+  const log = openSync(logFile, "a", 0o640);
   try {
-    const child = Bun.spawn([executable(), "--config", configFile, "agent"], {
-      cwd: "/",
-      env: { PATH: process.env["PATH"] ?? PATH },
-      stdio: ["ignore", log, log],
-      detached: true,
-    });
+    const child = Bun.spawn([...command], { cwd, env, stdio: ["ignore", log, log], detached: true });
     child.unref();
     return child.pid;
   } finally {
@@ -89,14 +87,60 @@ export async function stopService(agent: ProcessId | undefined): Promise<void> {
 export async function pauseService(configFile: string, agent: ProcessId | undefined): Promise<void> {
   const unit = isSystemdHost() ? await findUnit(configFile, agent) : undefined;
   if (unit !== undefined) await systemctl("stop", unit);
-  else if (agent !== undefined && isAlive(agent)) process.kill(agent.pid, "SIGTERM");
+  await (unit === undefined ? terminate(agent) : waitForExit(agent));
+}
+
+/** Restarts an agent in the way that it was started, even after a restart has failed. */
+export interface Restarter extends Pick<Service, "how" | "log"> {
+  /** `findCurrent` returns the agent that holds the run directory. Resolves to a test of whether an agent still runs. */
+  restart(findCurrent: () => ProcessId | undefined): Promise<() => boolean>;
+}
+
+/** Returns undefined if a terminal or a supervisor other than systemd owns the agent. */
+export async function findRestarter(agent: ProcessId, launch: Launch | undefined): Promise<Restarter | undefined> {
+  const unit = isSystemdHost() ? await findOwnUnit(agent) : undefined;
+  if (unit !== undefined) {
+    return {
+      how: `unit ${unit}`,
+      log: `journalctl -u ${unit}`,
+      async restart(findCurrent) {
+        if ((await run("restart", unit)).status !== 0) throw new Error("the agent did not start");
+        const started = findCurrent();
+        // A unit without `Type=notify` counts as started before the agent has locked the run directory.
+        return () => started === undefined || isAlive(started);
+      },
+    };
+  }
+  if (launch?.log === undefined) return undefined;
+  const { log } = launch;
+  let last: ProcessId | undefined = agent;
+  return {
+    how: "a detached process",
+    log: `tail ${log}`,
+    async restart(findCurrent) {
+      for (const each of [last, findCurrent()]) await terminate(each);
+      const started = identifyProcess(spawnAgent(launch, log));
+      last = started;
+      return () => (started !== undefined && isAlive(started)) || findCurrent() !== undefined;
+    },
+  };
+}
+
+async function terminate(agent: ProcessId | undefined): Promise<void> {
+  if (agent !== undefined && isAlive(agent)) process.kill(agent.pid, "SIGTERM");
   await waitForExit(agent);
 }
 
 /** Returns the unit that runs the agent, or that may be about to restart a crashed agent. */
 async function findUnit(configFile: string, agent: ProcessId | undefined): Promise<string | undefined> {
   if (agent === undefined) return configFile === DEFAULT_CONFIG_FILE && (await hasUnit()) ? UNIT : undefined;
-  for (const unit of [UNIT, DCOS_UNIT]) {
+  return findOwnUnit(agent);
+}
+
+async function findOwnUnit(agent: ProcessId): Promise<string | undefined> {
+  // The cgroup also names a unit that the operator wrote.
+  const named = /\/([^/\n]+\.service)$/m.exec(readText(`/proc/${agent.pid}/cgroup`) ?? "")?.[1];
+  for (const unit of [UNIT, DCOS_UNIT, ...(named === undefined ? [] : [named])]) {
     const { stdout } = await runSystemProgram("systemctl", ["show", "--property=MainPID", unit]);
     if (stdout.trim() === `MainPID=${agent.pid}`) return unit;
   }

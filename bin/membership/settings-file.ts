@@ -1,11 +1,11 @@
-import { statSync } from "node:fs";
 import * as v from "valibot";
+import { CLUSTER_SETTINGS } from "../../agent/config/cluster.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { Key } from "../../agent/config/schema.ts";
+import { editSettingsText, parseSettingsText } from "../../agent/config/settings-text.ts";
 import { membershipCopyPath, membershipPath } from "../../agent/host/membership-files.ts";
+import { readMode, replaceOperatorFile } from "../../agent/host/operator-file.ts";
 import { NetError } from "../../lib/error.ts";
-import { parseFileContent, syntaxForPath } from "../../lib/formats/document.ts";
-import { replaceDurably } from "../../lib/storage/durable.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { formatJson } from "../../lib/storage/json-file.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
@@ -53,8 +53,8 @@ export function planSettings(files: Files, path: string, needed: Settings, offer
     ...Object.entries(offered).filter(isMissing),
     ...Object.entries(needed).filter((entry) => isMissing(entry) && !isDefault(entry)),
   ]);
-  const content = formatJson({ ...present, ...added });
-  const mode = files.stat(path) === undefined ? 0o644 : statSync(path).mode & 0o777;
+  const content = editSettingsText(files.read(path), path, added);
+  const mode = readMode(path) ?? 0o644;
   return { file: { path, content, mode, isUnchanged: Object.keys(added).length === 0 }, added };
 }
 
@@ -139,7 +139,7 @@ export async function writeAll(
   await openRecord(files, membershipPath(config.state_dir)).writeDurably({ ...changes, ...(setup && { setup }) });
   for (const { path, content, mode } of [{ path: copy, content: formatJson(changes), mode: 0o600 }, ...missing]) {
     files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
-    await replaceDurably(files, path, content, mode);
+    await replaceOperatorFile(files, path, content, mode);
   }
 }
 
@@ -149,6 +149,28 @@ export async function markComplete(files: Files, config: Config): Promise<void> 
   if (membership?.setup?.isComplete !== false) return;
   const setup = { ...membership.setup, isComplete: true };
   await openRecord(files, membershipPath(config.state_dir)).writeDurably({ ...membership, setup });
+}
+
+/**
+ * Records the new values of settings with which `init` or `join` tied this host to its cluster, such as `join`. `leave`
+ * then still removes these settings, which would obstruct the next `join`.
+ */
+export async function updateMembership(
+  files: Files,
+  config: Config,
+  values: Readonly<Record<string, string | number | undefined>>,
+): Promise<void> {
+  const record = openRecord(files, membershipPath(config.state_dir));
+  const membership = record.readOr(() => undefined);
+  if (membership === undefined) return;
+  const isTie = (key: string): boolean =>
+    key in membership.settings && key in CLUSTER_SETTINGS && SCHEMA[key as Key].scope === undefined;
+  const changed = Object.entries(values).filter(([key, value]) => isTie(key) && value !== undefined);
+  if (changed.length === 0) return;
+  const updated = { ...membership, settings: { ...membership.settings, ...Object.fromEntries(changed) } };
+  await record.writeDurably(updated);
+  const { setup: _, ...copy } = updated;
+  await openRecord(files, membershipCopyPath(membership.configFile)).writeDurably(copy);
 }
 
 /** Reads the record saved by {@link writeAll}. Returns undefined if this host was set up manually. */
@@ -180,33 +202,22 @@ export async function restoreMembership(
 }
 
 /** Undoes {@link writeAll}, keeping modified settings and preexisting files. Returns a description of each removal. */
-export function removeAll(files: Files, { configFile, settings, files: createdFiles }: Membership): string[] {
+export async function removeAll(files: Files, membership: Membership): Promise<string[]> {
+  const { configFile, settings, files: createdFiles } = membership;
   const present = readSettings(files, configFile);
   const addedKeys = (Object.keys(settings) as Key[]).filter((key) => key in present && present[key] === settings[key]);
-  const remaining = Object.fromEntries(Object.entries(present).filter(([key]) => !addedKeys.includes(key as Key)));
-  const isEmpty = Object.keys(remaining).length === 0;
+  const isEmpty = Object.keys(present).length === addedKeys.length;
   const removed = createdFiles.filter((path) => (path !== configFile || isEmpty) && files.remove(path));
   const { task_dir } = settings;
   // Task files belong to the user, so remove the directory only if it is empty.
   if (typeof task_dir === "string" && files.list(task_dir).length === 0) files.removeDirectory(task_dir);
   if (removed.includes(configFile) || addedKeys.length === 0) return removed;
-  files.replace(configFile, formatJson(remaining), statSync(configFile).mode & 0o777);
+  const removals = Object.fromEntries(addedKeys.map((key) => [key, undefined]));
+  await replaceOperatorFile(files, configFile, editSettingsText(files.read(configFile), configFile, removals));
   return [...removed, `${addedKeys.join(", ")} in ${configFile}`];
 }
 
-/**
- * Reads a settings file that was validated at startup. Throws a NetError `unsupported` for YAML, because rewriting the
- * file would lose its comments.
- */
+/** Reads a settings file that was validated at startup. */
 function readSettings(files: Files, path: string): Settings {
-  if (syntaxForPath(path) === "yaml") {
-    const remedy = "convert the settings to JSON, and pass that file with --config";
-    throw new NetError("unsupported", {
-      tried: `change ${path}`,
-      said: "YAML files cannot be updated automatically",
-      remedy,
-    });
-  }
-  const text = files.read(path);
-  return text === undefined ? {} : (parseFileContent(text, path) as Settings);
+  return parseSettingsText(files.read(path), path) as Settings;
 }

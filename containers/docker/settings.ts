@@ -12,7 +12,10 @@ export const DOCKER_SETTINGS = {
       "/run/docker/plugins/dcos.sock",
       "Plugin socket. Its file name determines the driver name.",
     ),
-    docker_dir: path("/var/lib/dcos-net/docker", "Directory for Docker network and endpoint records."),
+    docker_dir: path("/var/lib/dcos-net/docker", {
+      doc: "Directory for Docker network and endpoint records.",
+      hazard: "loses the records of Docker's networks and containers",
+    }),
   }),
   ...since("0.4.0", {
     docker_internal_services: choice(["on", "off"], "on", {

@@ -1,10 +1,10 @@
 import { resolve } from "node:path";
 import type { Role } from "../../agent/config/node.ts";
+import { followLink } from "../../agent/host/operator-file.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { ETC, readEnvironmentFile, readJsonEntries } from "./dcos-files.ts";
 import type { KeyOutcome } from "./dcos-keys.ts";
 import type { PlanIssue } from "./mode.ts";
-import { followLink } from "./settings-file.ts";
 
 // The network configuration of Mesos, and the operator's scripts. The migration changes none of these files.
 

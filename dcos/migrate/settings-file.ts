@@ -1,9 +1,9 @@
-import { existsSync, realpathSync } from "node:fs";
-import { parseDocument } from "yaml";
 import { readConfig } from "../../agent/config/config.ts";
+import { editSettingsText, parseSettingsText } from "../../agent/config/settings-text.ts";
 import type { App } from "../../agent/feature.ts";
+import { followLink } from "../../agent/host/operator-file.ts";
 import { tryOr } from "../../lib/error.ts";
-import { readDocument, syntaxForPath } from "../../lib/formats/document.ts";
+import { syntaxForPath } from "../../lib/formats/document.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { readTextFile } from "./dcos-files.ts";
 import { type Journal, type JournalNotes, readPermissions, type SettingValues, writeFile } from "./journal.ts";
@@ -98,18 +98,9 @@ export async function restoreSettings(
   report(`kept the later changes to ${path}`);
 }
 
-/** Returns the file behind a symbolic link, so that writing the settings keeps the link. */
-export function followLink(path: string): string {
-  return existsSync(path) ? realpathSync(path) : path;
-}
-
 function formatSettings(current: string | undefined, path: string, settings: GivenSettings): string {
-  if (syntaxForPath(path) === "json") return `${JSON.stringify(settings, null, 2)}\n`;
-  const document = parseDocument(current ?? "");
-  const present = parseSettings(current, path);
-  for (const key of Object.keys(present)) if (!(key in settings)) document.delete(key);
-  for (const [key, value] of Object.entries(settings)) if (present[key] !== value) document.set(key, value);
-  return document.toString({ lineWidth: 0 });
+  const removed = Object.keys(parseSettings(current, path)).map((key) => [key, undefined]);
+  return editSettingsText(current, path, { ...Object.fromEntries(removed), ...settings });
 }
 
 /** Returns the settings that `removed` does not contain with the same value. */
@@ -126,5 +117,5 @@ function hasPassword(settings: GivenSettings): boolean {
 }
 
 function parseSettings(text: string | undefined, path: string): SettingValues {
-  return text === undefined ? {} : { ...(readDocument(text, syntaxForPath(path)).value as SettingValues) };
+  return parseSettingsText(text, path) as SettingValues;
 }

@@ -1,5 +1,6 @@
 import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { basename, dirname } from "node:path";
+import { followLink } from "../../agent/host/operator-file.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { OWN_PLUGINS } from "../../containers/cni-install.ts";
@@ -10,7 +11,6 @@ import { PUBLISHER_API_PORT, PUBLISHER_UNIT } from "../host/publisher.ts";
 import { INSTALLED_EXECUTABLE } from "./executable.ts";
 import type { PlanIssue } from "./mode.ts";
 import { AGENT_PATHS, hasOverlay } from "./settings.ts";
-import { followLink } from "./settings-file.ts";
 import type { MigrationHost, Survey } from "./survey.ts";
 import { isSwitched } from "./switch.ts";
 import {

@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from "node:fs";
 import type { Role } from "../../agent/config/node.ts";
+import { followLink } from "../../agent/host/operator-file.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
@@ -23,7 +24,7 @@ import type { ChangedFile, Journal } from "./journal.ts";
 import { describeLinkChanges, readLiveState } from "./live-state.ts";
 import { describeKeptState, hasRevokedKey } from "./revocation.ts";
 import { AGENT_PATHS, hasOverlay } from "./settings.ts";
-import { differsFromFile, findLegacySettings, followLink, restoreSettings, writeSettings } from "./settings-file.ts";
+import { differsFromFile, findLegacySettings, restoreSettings, writeSettings } from "./settings-file.ts";
 import type { Report, Step, StepContext, UndoContext } from "./step.ts";
 import {
   hasOutdatedUnitFiles,

@@ -49,6 +49,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "dns-process",
     severity: "failing",
+    isOwnFailure: true,
     *find({ dns }) {
       if (dns?.processProblem === undefined) return;
       yield {
@@ -63,6 +64,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "dns-address",
     severity: "failing",
+    isOwnFailure: true,
     *find({ dns }) {
       for (const { address, holder } of dns?.unboundAddresses ?? []) {
         yield {

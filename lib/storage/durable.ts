@@ -3,13 +3,14 @@ import type { Files } from "./files.ts";
 /**
  * Replaces a file atomically and durably, creating parent directories as needed. A power failure leaves either the old
  * or the new content. Once the promise resolves, the new content is on disk. Only one process may replace a given file
- * at a time.
+ * at a time. `prepare` can change the new file's metadata before it becomes visible.
  */
 export async function replaceDurably(
   files: Files,
   path: string,
   content: string | Uint8Array,
   mode = 0o600,
+  prepare?: (temporaryPath: string) => void,
 ): Promise<void> {
   const temporaryPath = `${path}.part`;
   const directory = parentDirectory(path);
@@ -18,6 +19,7 @@ export async function replaceDurably(
     // A leftover temporary file could be a hard link to the target.
     files.remove(temporaryPath);
     files.create(temporaryPath, content, mode);
+    prepare?.(temporaryPath);
     // Flush first, or the rename could reach the disk without the content.
     await files.flush(temporaryPath);
     // Newly created parent directories must also reach the disk, or the file is lost with them.

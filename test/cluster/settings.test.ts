@@ -71,7 +71,7 @@ describeLab("settings and networks in a running cluster", function () {
   });
 
   it("rejects values that would break a node", async () => {
-    expect(await fails(2, "config set dns_port 54")).to.include("per-node setting");
+    expect(await fails(2, "config set vxlan_vni 9 --local")).to.include("must match on all nodes");
     expect(await fails(2, "config set vxlan_port 62501")).to.include("on n3, UDP port 62501 is in use");
     expect(await fails(2, "config set dns_upstreams 198.51.100.1 --force")).to.include("forwarding loop");
     expect(await fails(2, "config set dns_forward_zones corp.example=127.0.0.1:5399")).to.include("does not respond");

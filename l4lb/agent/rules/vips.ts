@@ -43,6 +43,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   {
     kind: "vips-failing",
     severity: "failing",
+    isOwnFailure: true,
     *find({ vips }) {
       if (vips?.problem === undefined) return;
       yield {

@@ -41,6 +41,7 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
   {
     kind: "l7-failing",
     severity: "failing",
+    isOwnFailure: true,
     *find({ balancers = [] }) {
       for (const { pool, problem } of balancers) {
         if (problem === undefined) continue;

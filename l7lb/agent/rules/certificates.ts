@@ -63,6 +63,7 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
   {
     kind: "admin-router",
     severity: "failing",
+    isOwnFailure: true,
     *find({ tls }) {
       if (tls?.adminRouter === undefined) return;
       yield {

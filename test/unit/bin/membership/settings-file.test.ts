@@ -38,7 +38,7 @@ describe("settings written by join", () => {
     writeFileSync(path, JSON.stringify({ ...content(), docker: "off" }));
     const membership = readMembership(linuxFiles, config());
     if (membership === undefined) throw new Error("nothing was noted");
-    removeAll(linuxFiles, membership);
+    await removeAll(linuxFiles, membership);
     // The user has since changed `docker`, so it is kept.
     expect(content()).to.deep.equal({ log_level: "debug", task_dir: "/tasks", docker: "off" });
     expect(readdirSync(dir).sort()).to.deep.equal(["config.json", "state"]);
@@ -54,7 +54,7 @@ describe("settings written by join", () => {
     await writeAll(linuxFiles, config(), planSettings(linuxFiles, path, { join: "10.0.0.1" }, {}), []);
     const membership = readMembership(linuxFiles, config());
     if (membership === undefined) throw new Error("nothing was noted");
-    expect(removeAll(linuxFiles, membership)).to.deep.equal([path, join(dir, ".membership.json")]);
+    expect(await removeAll(linuxFiles, membership)).to.deep.equal([path, join(dir, ".membership.json")]);
   });
 
   it("can be removed after the state directory is lost, but only on a host that is still in a cluster", async () => {
@@ -67,7 +67,7 @@ describe("settings written by join", () => {
     const restored = await restoreMembership(linuxFiles, { ...config(), ...settings }, path);
     if (restored === undefined) throw new Error("the record was not restored");
     expect(restored).to.deep.equal(recorded);
-    removeAll(linuxFiles, restored);
+    await removeAll(linuxFiles, restored);
     expect(readdirSync(dir)).to.deep.equal(["state"]);
   });
 
