@@ -1,15 +1,19 @@
 import { mkdirSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
+import type { Page } from "playwright-core";
 import { startApi } from "../agent/http/server.ts";
 import { FEATURES } from "../bin/features.ts";
 import { systemClock } from "../lib/clock.ts";
-import { createJsonLog } from "../lib/log.ts";
 import { ANYONE } from "../test/support/agent/api-state.ts";
-import { openBrowser } from "../test/support/web/browser.ts";
+import { SILENT_LOG } from "../test/support/cluster/definition.ts";
+import { ClusterLab } from "../test/support/lab/cluster.ts";
+import { type BrowserOptions, openBrowser } from "../test/support/web/browser.ts";
 import { PageCluster } from "../test/support/web/page-cluster.ts";
 import { sampleTraffic } from "../test/support/web/sample-traffic.ts";
+import { startShop } from "../test/support/web/shop-scene.ts";
+import type { WorkloadsView } from "../web/api/shape.ts";
 
-// Takes web UI screenshots of a simulated cluster with a few failures:
+// Takes web UI screenshots of a lab with Docker containers, and of a larger simulated cluster. It needs root.
 //
 //   bun scripts/screenshots.ts          the manual's images, into docs/images
 //   bun scripts/screenshots.ts --all    every view, light and dark, wide and on a phone, into dist/screenshots
@@ -17,24 +21,10 @@ import { sampleTraffic } from "../test/support/web/sample-traffic.ts";
 // The images are for manual review. No test compares them.
 
 const ROOT = join(import.meta.dir, "..");
+const WANTS_ALL = process.argv.includes("--all");
 const WIDE = { width: 1280, height: 760 };
 const PHONE = { width: 390, height: 844 };
 const BROKEN = "vips/images.marathon.l4lb.thisdcos.directory%3A8082/tcp";
-const VIEWS: Readonly<Record<string, string>> = {
-  now: "now",
-  nodes: "nodes",
-  node: "nodes/a5",
-  tasks: "tasks",
-  networks: "networks",
-  network: "networks/dcos",
-  vips: "vips",
-  vip: BROKEN,
-  names: "names?name=cart.marathon.containerip.dcos.thisdcos.directory",
-  traffic: "traffic",
-  "traffic-large": "traffic?minutes=60",
-  history: "history",
-  search: "search?search=cart",
-};
 
 interface Screenshot {
   readonly file: string;
@@ -43,14 +33,9 @@ interface Screenshot {
   readonly size: typeof WIDE;
 }
 
-const MANUAL: readonly Screenshot[] = [
-  { file: "docs/images/page-now.png", view: "now", colorScheme: "light", size: WIDE },
-  { file: "docs/images/page-vip.png", view: BROKEN, colorScheme: "dark", size: WIDE },
-  { file: "docs/images/page-traffic.png", view: "traffic", colorScheme: "light", size: { ...WIDE, height: 1000 } },
-];
-
-function allScreenshots(): Screenshot[] {
-  return Object.entries(VIEWS).flatMap(([name, view]) =>
+/** Lists each view in every layout. `views` has the URL fragments by file name. */
+function listLayouts(views: Readonly<Record<string, string>>): Screenshot[] {
+  return Object.entries(views).flatMap(([name, view]) =>
     (["light", "dark"] as const).flatMap((colorScheme) => [
       { file: `dist/screenshots/${name}-${colorScheme}.png`, view, colorScheme, size: WIDE },
       { file: `dist/screenshots/${name}-${colorScheme}-phone.png`, view, colorScheme, size: PHONE },
@@ -58,57 +43,118 @@ function allScreenshots(): Screenshot[] {
   );
 }
 
+async function capture(
+  options: BrowserOptions,
+  screenshots: readonly Screenshot[],
+  prepare?: (page: Page) => Promise<unknown>,
+): Promise<void> {
+  const browser = await openBrowser(options);
+  try {
+    const page = await browser.context.newPage();
+    await prepare?.(page);
+    let shown: string | undefined;
+    for (const { file, view, colorScheme, size } of screenshots) {
+      await page.setViewportSize(size);
+      await page.emulateMedia({ colorScheme });
+      if (view !== shown) {
+        await page.goto("about:blank");
+        await page.goto(`ui/#/${view}`);
+        await page.locator("main h1").first().waitFor();
+        await page.getByText("Querying the nodes").first().waitFor({ state: "detached" });
+        shown = view;
+      }
+      await Bun.sleep(150);
+      mkdirSync(dirname(join(ROOT, file)), { recursive: true });
+      await page.screenshot({ path: join(ROOT, file), fullPage: WANTS_ALL });
+      console.log(file);
+    }
+  } finally {
+    await browser.close();
+  }
+}
+
+async function captureLab(): Promise<void> {
+  const lab = new ClusterLab();
+  const onHost = (host: number): BrowserOptions => ({
+    netns: lab.path(host, "netns"),
+    baseURL: "http://127.0.0.1:62080/",
+  });
+  try {
+    await startShop(lab);
+    if (!WANTS_ALL) {
+      await capture(onHost(1), [{ file: "docs/images/page-now.png", view: "now", colorScheme: "light", size: WIDE }]);
+      return;
+    }
+    const [db] = (await lab.api<WorkloadsView>(3, "/ui/data/tasks?service=db")).rows;
+    const lists = [
+      "now",
+      "services",
+      "tasks",
+      "l7",
+      "certificates",
+      "vips",
+      "policies",
+      "traffic",
+      "nodes",
+      "networks",
+    ];
+    // n3 has no load balancer, so its routes and certificates come from the other nodes.
+    const views = {
+      ...Object.fromEntries(lists.map((name) => [name, name])),
+      task: `tasks/${encodeURIComponent(db?.key ?? "")}`,
+      route: "l7/shop.example.com",
+      "route-invalid": "l7/admin.example.com",
+      policy: "policies/shop-db",
+      names: "names?name=web.shop.containerip.dcos.thisdcos.directory",
+      network: "networks/dcos",
+      history: "history",
+      search: "search?search=shop",
+    };
+    await capture(onHost(3), listLayouts(views));
+  } finally {
+    await lab.close();
+  }
+}
+
 /** Injects failures and task changes, so that the UI has findings and history to show. */
 async function injectEvents(cluster: PageCluster): Promise<void> {
   cluster.lose("a5");
   cluster.change(3, "unhealthy");
   for (let index = 7; index < 60; index += 10) cluster.change(index, "unhealthy");
-  for (const index of [10, 21, 32]) {
-    cluster.end(index);
-    await Bun.sleep(300);
-    cluster.change(index);
-  }
   // Wait for the unhealthy backends to drain.
   await Bun.sleep(6000);
 }
 
-const cluster = new PageCluster({ nodes: 12, tasks: 60, vips: 10 });
-const log = createJsonLog(
-  "api",
-  "error",
-  () => new Date(),
-  (line) => void process.stderr.write(line),
-);
-const { state } = cluster;
-const api = await startApi({
-  extensions: FEATURES,
-  state,
-  access: ANYONE,
-  address: "127.0.0.1",
-  port: 0,
-  clock: systemClock,
-  log,
-});
-const browser = await openBrowser();
-try {
-  await injectEvents(cluster);
-  const page = await browser.context.newPage();
-  // The last hour shows a cluster of 150 services.
-  await page.route(/\/v1\/traffic\?/, (route) =>
-    route.fulfill({ json: sampleTraffic(route.request().url().includes("minutes=60") ? 10 : 1) }),
-  );
-  for (const directory of ["docs/images", "dist/screenshots"]) mkdirSync(join(ROOT, directory), { recursive: true });
-  for (const { file, view, colorScheme, size } of process.argv.includes("--all") ? allScreenshots() : MANUAL) {
-    await page.setViewportSize(size);
-    await page.emulateMedia({ colorScheme });
-    await page.goto(`http://127.0.0.1:${api.port}/ui/#/${view}`);
-    await page.locator("main h1").first().waitFor();
-    await Bun.sleep(300);
-    await page.screenshot({ path: join(ROOT, file) });
-    console.log(file);
+async function captureSimulation(): Promise<void> {
+  const cluster = new PageCluster({ nodes: 12, tasks: 60, vips: 10 });
+  const options = { extensions: FEATURES, access: ANYONE, address: "127.0.0.1", port: 0, clock: systemClock };
+  const api = await startApi({ ...options, state: cluster.state, log: SILENT_LOG });
+  const manual: Screenshot[] = [
+    { file: "docs/images/page-vip.png", view: BROKEN, colorScheme: "dark", size: WIDE },
+    { file: "docs/images/page-traffic.png", view: "traffic", colorScheme: "light", size: { ...WIDE, height: 1000 } },
+  ];
+  const all = listLayouts({
+    "now-failing": "now",
+    "services-failing": "services",
+    node: "nodes/a5",
+    vip: BROKEN,
+    "traffic-large": "traffic?minutes=60",
+    "l7-empty": "l7",
+    "policies-empty": "policies",
+  });
+  try {
+    await injectEvents(cluster);
+    // The last hour shows a cluster of 150 services.
+    await capture({ baseURL: `http://127.0.0.1:${api.port}/` }, WANTS_ALL ? all : manual, (page) =>
+      page.route(/\/v1\/traffic\?/, (route) =>
+        route.fulfill({ json: sampleTraffic(route.request().url().includes("minutes=60") ? 10 : 1) }),
+      ),
+    );
+  } finally {
+    await api.stop();
+    await cluster.stop();
   }
-} finally {
-  await browser.close();
-  await api.stop();
-  await cluster.stop();
 }
+
+await captureLab();
+await captureSimulation();

@@ -43,9 +43,7 @@ function Finding({ problem, isSelected }: { readonly problem: Problem; readonly 
           </span>
         </p>
         {impact !== undefined && <p>{impact}</p>}
-        <p class="remedy">
-          {remedy.split("`").map((part, index) => (index % 2 === 1 ? <Command key={part} text={part} /> : part))}
-        </p>
+        <Remedy text={remedy} />
         <p class="links">
           {links.map(({ text, link }) => (
             <a key={link + text} href={`#/${link}`}>
@@ -55,6 +53,15 @@ function Finding({ problem, isSelected }: { readonly problem: Problem; readonly 
         </p>
       </div>
     </li>
+  );
+}
+
+/** Renders a suggested fix, whose commands are in backticks. */
+export function Remedy({ text }: { readonly text: string }) {
+  return (
+    <p class="remedy">
+      {text.split("`").map((part, index) => (index % 2 === 1 ? <Command key={part} text={part} /> : part))}
+    </p>
   );
 }
 

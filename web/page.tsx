@@ -11,6 +11,7 @@ import { createSubscription, type Responses, useResponses } from "./stream.ts";
 import { Age, browserNow, toAgentTime } from "./time.tsx";
 import { TRAFFIC } from "./traffic/view.tsx";
 import type { View } from "./view.ts";
+import { CERTIFICATES } from "./views/certificates.tsx";
 import { HISTORY } from "./views/history.tsx";
 import { L7 } from "./views/l7.tsx";
 import { NAMES } from "./views/names.tsx";
@@ -18,35 +19,51 @@ import { NETWORK, NETWORKS } from "./views/networks.tsx";
 import { NODE } from "./views/node.tsx";
 import { NODES } from "./views/nodes.tsx";
 import { OVERVIEW } from "./views/overview.tsx";
+import { POLICIES } from "./views/policies.tsx";
+import { POLICY } from "./views/policy.tsx";
 import { ROUTE } from "./views/route.tsx";
 import { SEARCH } from "./views/search.tsx";
+import { SERVICES } from "./views/services.tsx";
 import { VIP, VIPS } from "./views/vips.tsx";
 import { WORKLOAD } from "./views/workload.tsx";
 import { WORKLOADS } from "./views/workloads.tsx";
 
-/** The views in the navigation bar, keyed by the first path segment. */
+/** The views without an object, keyed by the first path segment. */
 const LISTS: Readonly<Record<string, View>> = {
   now: OVERVIEW,
-  nodes: NODES,
-  tasks: WORKLOADS,
-  networks: NETWORKS,
-  vips: VIPS,
-  traffic: TRAFFIC,
-  l7: L7,
-  names: NAMES,
   history: HISTORY,
+  services: SERVICES,
+  tasks: WORKLOADS,
+  l7: L7,
+  certificates: CERTIFICATES,
+  vips: VIPS,
+  names: NAMES,
+  policies: POLICIES,
+  traffic: TRAFFIC,
+  nodes: NODES,
+  networks: NETWORKS,
 };
+/** The tabs of the navigation bar. A tab opens its first view, and lists its views in a second row. */
+const TABS: readonly { readonly title: string; readonly views: readonly [string, ...string[]] }[] = [
+  { title: "Overview", views: ["now"] },
+  { title: "Workloads", views: ["services", "tasks"] },
+  { title: "Routing", views: ["l7", "certificates", "vips", "names"] },
+  { title: "Policies", views: ["policies"] },
+  { title: "Traffic", views: ["traffic"] },
+  { title: "Cluster", views: ["nodes", "networks", "history"] },
+];
 const DETAILS: Readonly<Record<string, View>> = {
   nodes: NODE,
   networks: NETWORK,
   vips: VIP,
   tasks: WORKLOAD,
   l7: ROUTE,
+  policies: POLICY,
 };
 
-/** Returns the navigation entries. Layer 7 appears only if the node runs a load balancer. */
-function listNavigationViews(frame: Frame | undefined): (readonly [string, View])[] {
-  return Object.entries(LISTS).filter(([name]) => name !== "l7" || frame?.hasL7 === true);
+/** Returns the key in {@link LISTS} to which an address belongs. The search belongs to none. */
+function findList({ view }: Address): string {
+  return Object.hasOwn(LISTS, view) ? view : view === "search" ? "" : "now";
 }
 
 function selectView({ view, parts }: Address): View {
@@ -72,8 +89,7 @@ function Page() {
   const view = selectView(address);
   const answers = useResponses([FRAME, ...view.subscriptions(address)]);
   const frame = answers.of(FRAME);
-  const views = listNavigationViews(frame);
-  const isHelpOpen = useKeys(views.map(([name]) => name).join());
+  const isHelpOpen = useKeys(TABS.map(({ views: [first] }) => first).join());
   const object = address.parts[0];
   const problemCount = (frame?.failing ?? 0) + (frame?.degraded ?? 0);
   useEffect(() => {
@@ -84,20 +100,21 @@ function Page() {
   return (
     <ExplanationPanel>
       <Header address={address} frame={frame} />
+      <TabViews current={findList(address)} />
       <main id="main" tabIndex={-1} class={isStale(answers) ? "stale" : undefined}>
         {isStale(answers) && <StaleNotice answers={answers} />}
         <ApiErrors subscriptions={view.subscriptions(address)} answers={answers} />
-        <Body address={address} answers={answers} />
+        <Body address={address} answers={answers} frame={frame} />
       </main>
       <Footer answers={answers} frame={frame} />
       <Announcer frame={frame} />
-      {isHelpOpen && <KeyHelp views={views.map(([, { title }]) => title)} />}
+      {isHelpOpen && <KeyHelp views={TABS.map(({ title }) => title)} />}
     </ExplanationPanel>
   );
 }
 
 function Header({ address, frame }: { readonly address: Address; readonly frame: Frame | undefined }) {
-  const current = Object.hasOwn(LISTS, address.view) ? address.view : address.view === "search" ? "" : "now";
+  const current = findList(address);
   return (
     <header>
       <button type="button" class="skip" onClick={() => document.getElementById("main")?.focus()}>
@@ -108,17 +125,17 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
         <UserText text={frame?.node.name ?? "dcos-net"} />
       </a>
       <nav aria-label="Views">
-        {listNavigationViews(frame).map(([name, { title }]) => (
-          <a key={name} href={linkTo([name])} aria-current={name === current ? "page" : undefined}>
+        {TABS.map(({ title, views }) => (
+          <a key={title} href={linkTo([views[0]])} aria-current={views.includes(current) ? "true" : undefined}>
             {title}
-            {name === "now" && frame !== undefined && frame.failing > 0 && <Badge count={frame.failing} />}
+            {views[0] === "now" && frame !== undefined && frame.failing > 0 && <Badge count={frame.failing} />}
           </a>
         ))}
       </nav>
       <input
         type="search"
         id="search"
-        aria-label="Search for an address, hostname, workload, node or virtual IP"
+        aria-label="Search for an address, hostname, workload, policy or node"
         placeholder="Search  /"
         value={address.view === "search" ? (address.query.get("search") ?? "") : ""}
         onInput={({ currentTarget }) => {
@@ -126,6 +143,20 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
         }}
       />
     </header>
+  );
+}
+
+function TabViews({ current }: { readonly current: string }) {
+  const tab = TABS.find(({ views }) => views.includes(current));
+  if (tab === undefined || tab.views.length === 1) return null;
+  return (
+    <nav class="tab-views" aria-label={`${tab.title} views`}>
+      {tab.views.map((name) => (
+        <a key={name} href={linkTo([name])} aria-current={name === current ? "page" : undefined}>
+          {LISTS[name]?.title}
+        </a>
+      ))}
+    </nav>
   );
 }
 

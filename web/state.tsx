@@ -1,5 +1,5 @@
 import { type ComponentChildren, Fragment } from "preact";
-import type { Condition, OptionalLink } from "./api/shape.ts";
+import type { Condition, OptionalLink, ServiceLink } from "./api/shape.ts";
 
 /** Each condition has its own icon (dot, triangle, crossed square, broken ring), so color is never the only cue. */
 const SHAPES: Readonly<Record<Condition, string>> = {
@@ -32,7 +32,7 @@ export function State({ is, children }: { readonly is: Condition; readonly child
 export function UserText({ text }: { readonly text: string }) {
   if (text.length < 12 || /^[\d.:/]+$/.test(text)) return <bdi>{text}</bdi>;
   // Allow long names to wrap after dots. Addresses stay in one piece.
-  const parts = text.split(/(?<=\.)/);
+  const parts = text.split(/(?<=\.)(?!\d)/);
   return (
     <bdi>
       {parts.map((part, index) => (
@@ -50,20 +50,53 @@ export function LinkList({ links, total = 0 }: { readonly links: readonly Option
   if (links.length === 0) return <span class="none">–</span>;
   return (
     <>
-      {links.map(({ text, link }) => (
-        <span class="item" key={`${link} ${text}`}>
-          {link === undefined ? (
-            <UserText text={text} />
-          ) : (
-            <a href={`#/${link}`}>
+      {links.map(({ text, link }, index) => (
+        <Fragment key={`${link} ${text}`}>
+          {index > 0 && " "}
+          <span class="item">
+            {link === undefined ? (
               <UserText text={text} />
-            </a>
-          )}
-        </span>
+            ) : (
+              <a href={`#/${link}`}>
+                <UserText text={text} />
+              </a>
+            )}
+          </span>
+        </Fragment>
       ))}
       {total > links.length && <span class="item more">+{total - links.length}</span>}
     </>
   );
+}
+
+/** Renders virtual IPs and hostnames with their conditions. */
+export function ServiceLinks({
+  links,
+  maxItems,
+}: {
+  readonly links: readonly ServiceLink[];
+  readonly maxItems: number;
+}) {
+  if (links.length === 0) return <span class="none">–</span>;
+  return (
+    <>
+      {links.slice(0, maxItems).map(({ text, link, condition }) => (
+        <span class="item" key={link}>
+          <State is={condition}>
+            <a href={`#/${link}`}>
+              <UserText text={text} />
+            </a>
+          </State>
+        </span>
+      ))}
+      {links.length > maxItems && <span class="item more">+{links.length - maxItems}</span>}
+    </>
+  );
+}
+
+/** Formats a number with a noun whose plural ends in `s`. */
+export function formatCount(count: number, noun: string): string {
+  return `${count.toLocaleString()} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Renders the first few items of a list, followed by a count of the rest. */

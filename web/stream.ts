@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Views } from "./api/shape.ts";
+import type { Views } from "./api/shape-views.ts";
 import { browserNow, setAgentClock } from "./time.tsx";
 
 /** A subscription to a view's data. `Name` determines the response type. */

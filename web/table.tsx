@@ -1,4 +1,4 @@
-import type { ComponentChildren } from "preact";
+import { type ComponentChildren, Fragment } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Address, linkTo } from "./address.ts";
 import type { FactSource, Rows } from "./api/shape.ts";
@@ -39,6 +39,8 @@ export interface TableProps<Row> {
   readonly empty: string;
   /** The current URL. If set, the headers of sortable columns are links that change its `sort` parameter. */
   readonly sorting?: Address;
+  /** Inserts a heading wherever the section of the rows changes. */
+  readonly sections?: { readonly of: (row: Row) => string; readonly heading: (section: string) => ComponentChildren };
 }
 
 /**
@@ -46,7 +48,7 @@ export interface TableProps<Row> {
  * leaves.
  */
 export function Table<Row>(props: TableProps<Row>) {
-  const { caption, columns, keyOf, empty, sorting } = props;
+  const { caption, columns, keyOf, empty, sorting, sections } = props;
   const [isHovered, setHovered] = useState(false);
   const shown = useRef<readonly Row[]>(props.rows);
   const rows = isHovered ? preserveOrder(shown.current, props.rows, keyOf) : props.rows;
@@ -69,9 +71,21 @@ export function Table<Row>(props: TableProps<Row>) {
           </tr>
         </thead>
         <tbody onPointerEnter={() => setHovered(true)} onPointerLeave={() => setHovered(false)}>
-          {rows.slice(0, limit).map((row) => {
-            const key = keyOf(row);
-            return <TableRow key={key} row={row} isGone={isHovered && !present.has(key)} {...props} />;
+          {rows.slice(0, limit).map((row, index) => {
+            const [key, previous] = [keyOf(row), rows[index - 1]];
+            const startsSection = sections && (previous === undefined || sections.of(previous) !== sections.of(row));
+            return (
+              <Fragment key={key}>
+                {startsSection && (
+                  <tr class="section">
+                    <th scope="rowgroup" colSpan={columns.length + 1}>
+                      {sections.heading(sections.of(row))}
+                    </th>
+                  </tr>
+                )}
+                <TableRow row={row} isGone={isHovered && !present.has(key)} {...props} />
+              </Fragment>
+            );
           })}
         </tbody>
       </table>
@@ -215,7 +229,8 @@ export function Pager({
         onInput={({ currentTarget }) => navigate(linkTo(path, { ...others, search: currentTarget.value }), true)}
       />
       <span>
-        {total === 0 ? `no ${noun}` : `${from + 1}–${from + rows.length} of ${total.toLocaleString()} ${noun}`}
+        {rows.length < total && `${from + 1}–${from + rows.length} of `}
+        {total === 0 ? "no" : total.toLocaleString()} {total === 1 ? noun.replace(/s$/, "").replace(/ie$/, "y") : noun}
       </span>
       {from > 0 && <a href={to(Math.max(0, from - step))}>Previous</a>}
       {from + rows.length < total && <a href={to(from + step)}>Next</a>}

@@ -96,6 +96,8 @@ export interface TrafficService {
   readonly group?: string;
   /** `SERVICE.GROUP`, if `service` is set. */
   readonly qualifiedName?: string;
+  /** Set if the service is the task that stands for this layer 7 pool. */
+  readonly pool?: string;
 }
 
 export interface TrafficReport {

@@ -22,11 +22,13 @@ export const l7lbFeature: Feature = {
     const { config, retries, log } = context;
     const { source } = context.get(clusterFeature);
     if (config.l7_acme === "") source.facts.withdrawStale(["certificate"]);
-    const [{ RunningL7 }, { servePoolResults }, { serveCertificateRequests }] = await Promise.all([
-      import("./start.ts"),
-      import("./pool-rpc.ts"),
-      import("./certificate-rpc.ts"),
-    ]);
+    const [{ RunningL7 }, { servePoolResults }, { serveCertificateRequests }, { serveBalancerQueries }] =
+      await Promise.all([
+        import("./start.ts"),
+        import("./pool-rpc.ts"),
+        import("./certificate-rpc.ts"),
+        import("./balancer-rpc.ts"),
+      ]);
     const l7 = new RunningL7({
       ...context,
       source,
@@ -35,6 +37,7 @@ export const l7lbFeature: Feature = {
         retries.attempt("stop obsolete load balancers", () => removeObsoleteBalancers(context, log, isDesired)),
     });
     context.own(...servePoolResults(source, l7), ...serveCertificateRequests(source, l7));
+    context.own(...serveBalancerQueries(source.rpc, config, l7));
     return {
       state: { ...L7_STATE.provide(() => l7), ...TLS_STATE.provide(() => l7.tls()) },
       reload: () => l7.reload(),

@@ -58,7 +58,7 @@ const ZERO_METRICS: BalancerMetrics = {
 const EMPTY_REQUEST = { isTls: false, host: "", port: 80, path: "/" };
 
 /** Handles `GET /v1/l7/trace`, which traces `url` through the local load balancers. */
-export function buildL7TraceBody(api: ApiState, query: URLSearchParams): L7Trace {
+export function buildL7TraceBody(api: object, query: URLSearchParams): L7Trace {
   const { url: text = "" } = readQuery(query, ["url"]);
   const state = L7_STATE.read(api);
   if (state === undefined)

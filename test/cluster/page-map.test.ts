@@ -71,7 +71,7 @@ describe("the service map with 150 services", function () {
 
   it("draws every arrow, labels only problems, and selects a group", async () => {
     await open(1280);
-    await page.getByText("150 services, 291 of 292 arrows, 5 with problems").waitFor();
+    await page.getByText("150 services, 291 arrows, 4 with failures, 1 denied").waitFor();
     expect(await page.locator("path.arrow").count()).to.equal(291);
     expect(await page.locator(".arrow-label").allInnerTexts()).to.have.members([
       "8% failed",
@@ -82,7 +82,7 @@ describe("the service map with 150 services", function () {
     ]);
     expect(await page.locator(".chart", { hasText: "Failures per minute" }).innerText()).not.to.include("denied");
     await page.locator(".map-group").getByRole("link", { name: MARKUP }).click();
-    await page.getByText("6 services, 5 of 292 arrows").waitFor();
+    await page.getByText("6 services, 5 of 291 arrows").waitFor();
     expect(await page.locator("main img").count()).to.equal(0);
   });
 
@@ -131,12 +131,20 @@ describe("the service map with 150 services", function () {
     await waitForScroll();
   });
 
+  it("starts at the clients on a phone", async () => {
+    await open(390);
+    const [card, frame] = [await measure(".card.visitors"), await measure(".map-frame")];
+    expect([card.x - frame.x, frame.x + frame.width - card.x - card.width].map(Math.sign)).to.deep.equal([1, 1]);
+    expect([card.y - frame.y, frame.y + frame.height - card.y - card.height].map(Math.sign)).to.deep.equal([1, 1]);
+  });
+
   it("pans to a card that receives the keyboard focus", async () => {
     await open(390);
     await page.locator(".map-frame").press("Tab");
-    await page.locator(".card.visitors").focus();
+    const far = '.card[title^="index.wiki"]';
+    await page.locator(far).focus();
     const isInFrame = async () => {
-      const [card, frame] = [await measure(".card.visitors"), await measure(".map-frame")];
+      const [card, frame] = [await measure(far), await measure(".map-frame")];
       return card.x >= frame.x && card.x + card.width <= frame.x + frame.width;
     };
     await eventually(HANG_MS, isInFrame, Boolean);

@@ -7,7 +7,7 @@ import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, eventually } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
 
 // One test for each task that an operator does in the web UI, against real faults in one shared lab. The browser shows
@@ -15,6 +15,18 @@ import { browserPath, openBrowser, type TestBrowser } from "../support/web/brows
 
 const SERVE = ["--", "dcos-net", "lab", "serve", "--port", "80"];
 const UPSTREAM = "127.0.0.9";
+/** The tab that contains each view. */
+const TABS: Readonly<Record<string, string>> = {
+  Services: "Workloads",
+  Workloads: "Workloads",
+  "Layer 7": "Routing",
+  Certificates: "Routing",
+  "Virtual IPs": "Routing",
+  DNS: "Routing",
+  Nodes: "Cluster",
+  Networks: "Cluster",
+  History: "Cluster",
+};
 /** If set, a directory for screenshots of the faults, for manual review. */
 const SCREENSHOTS = process.env["PAGE_SCREENSHOTS"];
 
@@ -86,7 +98,14 @@ describeLab("operator tasks in the web UI", function () {
   const main = (): Locator => page.locator("main");
   const row = (name: string): Locator => main().locator("tbody tr", { has: page.locator("th", { hasText: name }) });
   const follow = (name: string | RegExp): Promise<void> => main().getByRole("link", { name }).first().click();
-  const openTab = (name: string): Promise<void> => page.locator("nav").getByRole("link", { name }).click();
+
+  async function openTab(name: string): Promise<void> {
+    await page
+      .locator("header nav")
+      .getByRole("link", { name: TABS[name] ?? name })
+      .click();
+    if (name in TABS) await page.locator(".tab-views").getByRole("link", { name }).click();
+  }
 
   /** Waits until the element's text, with white space collapsed, matches. */
   function shows(pattern: RegExp, element = main()): Promise<string> {
@@ -116,7 +135,7 @@ describeLab("operator tasks in the web UI", function () {
   }
 
   it("shows which certificate expires next", async () => {
-    await openTab("Layer 7");
+    await openTab("Certificates");
     const table = main().getByRole("table", { name: "TLS certificates" });
     await shows(/soon\.test.*late\.test.*spare\.test/, table);
     // A new five-day certificate is not overdue, so the UI warns no more than `status` does.
@@ -196,9 +215,10 @@ describeLab("operator tasks in the web UI", function () {
     expect((await lab.tryCommand(1, "trace", "l7", "cart.test")).stdout).to.include("routes to lab:cart.0");
     await capture("hostname");
     await openTab("Layer 7");
-    await shows(/ ok web\.test 1 of 1/, row("web"));
+    await shows(/ ok web\.test no certificate 1 of 1 n1 n2 /, row("web"));
     await capture("l7");
-    await row("cart").getByRole("link", { name: "cart", exact: true }).click();
+    await follow("cart.lab");
+    await follow(/ on n2$/);
     await shows(/Backend of .*cart\.test/);
   });
 
@@ -210,6 +230,30 @@ describeLab("operator tasks in the web UI", function () {
     await shows(/^cart .*web$/, names);
     await sort();
     await shows(/^web .*cart$/, names);
+  });
+
+  it("leads from a group to a policy, its denials and the denied client", async () => {
+    await openTab("Policies");
+    await shows(/No policies yet.*dcos-net policy apply/);
+    const ingress = [{ from: "nodes" }];
+    await lab.api(1, "/v1/policies", { apply: [{ name: "front", tasks: { service: "web.lab" }, ingress }] });
+    lab.defer(() => lab.api(1, "/v1/policies", { remove: ["front"] }));
+    const request = ["curl", "-s", "--max-time", `${PROBE_SECONDS}`, `http://${await lab.addressOf("web")}/`];
+    await eventually(
+      HANG_MS,
+      () => lab.labs.exec({ name: "cart" }, ...request),
+      ({ status }) => status === 7,
+    );
+    await shows(/enforce service: web\.lab 1 1 rule unrestricted 1 path/, row("front"));
+    await search("lab", /Group lab 2 services/);
+    await main().getByRole("link", { name: "lab", exact: true }).click();
+    await shows(/Services of lab.*2 workloads on 1 node/);
+    await row("web").getByRole("link", { name: "front" }).click();
+    await shows(/ingress 1 from nodes any.*cart\.lab web\.lab tcp\/80 refused.*Selected workloads.* web lab /);
+    await capture("policy");
+    await follow("cart.lab");
+    await follow(/^cart$/);
+    await shows(/Policies –.*Recent denials.*cart\.lab web\.lab tcp\/80 refused ingress front/);
   });
 
   // These tests wait for polls, detection deadlines and restarts.
@@ -302,5 +346,21 @@ describeLab("operator tasks in the web UI", function () {
     await lab.restart(1);
     await openTab("History");
     await shows(/Agent started on n1.*Certificate spare\.pem removed.*Agent started on n1/);
+  });
+
+  it("shows another node's routes, label errors and certificates, or that the node is missing", async () => {
+    await lab.restart(1, { l7: "off" });
+    await run(1, "admin", ...exposed("admin"), "--label", "HAPROXY_0_AUTH=hunter2", ...SERVE);
+    await openTab("Layer 7");
+    await shows(/ ok web\.test no certificate 1 of 1 n2 /, row("web"));
+    await shows(/not served: HAPROXY_0_AUTH .* admin\.test/, row("admin"));
+    await follow("admin.test");
+    expect(await shows(/Reported by n2 .*fails at the label hop on n2/)).not.to.include("hunter2");
+    await openTab("Certificates");
+    await shows(/valid .* soon\.pem n2/, row("soon.test"));
+    await lab.signal(2, "SIGKILL");
+    await shows(/Incomplete: n2: the node is unreachable/);
+    await openTab("Layer 7");
+    await shows(/Incomplete: n2: the node is unreachable.* web\.lab not served by the load balancers that responded/);
   });
 });

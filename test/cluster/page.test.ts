@@ -17,7 +17,11 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.mi
 const VIEWS = [
   "now",
   "nodes",
+  "services",
   "tasks",
+  "l7",
+  "certificates",
+  "policies",
   "networks",
   "networks/dcos",
   "vips/web.lab.l4lb.thisdcos.directory%3A80/tcp",
@@ -137,7 +141,7 @@ describeLab("the web UI in a browser", function () {
 
   it("can be operated with only a keyboard", async () => {
     await show("now");
-    await page.keyboard.press("2");
+    await page.keyboard.press("6");
     await shows("n1");
     await page.keyboard.press("j");
     await page.keyboard.press("e");

@@ -44,7 +44,7 @@ const PACKET_PATH_MODEL = /^kernel\/packet-path\/(?:identifiers\.ts|hooks\.ts|ra
 /** The model of a workload, without the adapters that fill it, and the helper that interprets drains. */
 const MODEL = /^(?:inventory\/(?!adapters\/)|facts\/drained\.ts$)/;
 /** The web UI is compiled for browsers, so it shares only these types and formats with the agent. */
-const PAGE_TYPES = "web/api/shape.ts";
+const PAGE_TYPES = /^web\/api\/shape(?:-\w+)?\.ts$/;
 const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 
 /** The flow cache is an optimization, and must stay easy to remove. */
@@ -107,7 +107,7 @@ function mayImport(path: string, target: string, { typeOnly }: Import): boolean 
   if (target.startsWith("overlay/flow-cache/") && !FLOW_CACHE_USERS.test(path)) return false;
   const allowed = CORE_IMPORTS[from];
   if (allowed === undefined || WIRING.test(path)) return true;
-  if (from === to) return !WIRING.test(target) || (target === PAGE_TYPES && typeOnly);
+  if (from === to) return !WIRING.test(target) || (PAGE_TYPES.test(target) && typeOnly);
   if (from === "web") return SHARED_WITH_PAGE.test(target);
   return to === "lib" || allowed.some((prefix) => target.startsWith(prefix)) || isSharedModel(path, target, typeOnly);
 }

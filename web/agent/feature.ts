@@ -5,6 +5,7 @@ import { pageRoutes } from "../api/routes.ts";
 import { releaseWorkloadIndex } from "../api/workload-index.ts";
 import { HISTORY_STATE } from "./history.ts";
 import { HistoryFile } from "./history-file.ts";
+import { QUERY_CACHE, QueryCache } from "./query-cache.ts";
 import { RunningHistory } from "./recorder.ts";
 
 /** The web UI, and its history of recent changes. */
@@ -21,7 +22,11 @@ export const webFeature: Feature = {
       get(diagnosisFeature).latestFindings,
       file,
     );
-    return { state: HISTORY_STATE.provide(() => changes.history), stop: () => changes.stop() };
+    const queries = new QueryCache(clock);
+    return {
+      state: { ...HISTORY_STATE.provide(() => changes.history), ...QUERY_CACHE.provide(() => queries) },
+      stop: () => changes.stop(),
+    };
   },
   routes: (state) => pageRoutes(state).map((route) => ({ ...route, isUnlisted: route.path !== "/ui/" })),
   releaseCaches: releaseWorkloadIndex,

@@ -68,7 +68,14 @@ export class LocalChanges {
     this.#certificates = this.#indexCertificates();
     const describe = ({ file, names }: CertificateReport, verb: string, condition: Change["condition"]): Change => {
       const text = `${verb} (${formatList(names, MAX_LISTED_OBJECTS) || "no hostname"})`;
-      return { kind: "certificate", object: `Certificate ${file}`, text, link: "l7", where: this.#where, condition };
+      return {
+        kind: "certificate",
+        object: `Certificate ${file}`,
+        text,
+        link: "certificates",
+        where: this.#where,
+        condition,
+      };
     };
     for (const [file, certificate] of this.#certificates) {
       const previous = before.get(file);

@@ -1,200 +1,167 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
-import { L7_STATE, TLS_STATE } from "../../l7lb/agent/state.ts";
-import { buildL7TraceBody } from "../../l7lb/api/l7.ts";
+import { shortenId } from "../../inventory/workload.ts";
+import { traceRoute } from "../../l7lb/api/balancer-description.ts";
+import { type RouteTrace, TRACE_ROUTE } from "../../l7lb/api/balancer-query.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
-import {
-  type BackendEntry,
-  explainOutage,
-  explainServer,
-  isInService,
-  listBackendEntries,
-  type PoolReport,
-  type ServerEntry,
-} from "../../l7lb/report.ts";
 import { compareText } from "../../lib/text/compare.ts";
-import { buildLink } from "./link.ts";
-import { indexTasksById, toProblems } from "./problems.ts";
-import type { Hop, L7RouteView, L7Row, L7View, OptionalLink, ServerRow } from "./shape.ts";
-import {
-  type Assessment,
-  assessAs,
-  assessBackends,
-  assessFindings,
-  combine,
-  OK,
-  rankCondition,
-  toVerdict,
-  Verdicts,
-} from "./verdicts.ts";
+import { QUERY_CACHE, type QueryResult } from "../agent/query-cache.ts";
+import { type Application, formatProblem, isServing, listApplications, NO_POOL, type Server } from "./applications.ts";
+import type { BalancerNode, SharedProblem } from "./balancers.ts";
+import { findCertificates, readCertificates } from "./certificates.ts";
+import { buildLink, linkNodes } from "./link.ts";
+import { toProblems } from "./problems.ts";
+import type { Hop, OptionalLink } from "./shape.ts";
+import type { CertificateRow, L7Problem, L7RouteView, L7Row, L7View, ServerRow } from "./shape-l7.ts";
+import { assessAs, assessFindings, combine, OK, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, WINDOW_KEYS } from "./window.ts";
 
-const MAX_LISTED_TASKS = 3;
 const MAX_LISTED_SERVERS = 200;
+const MAX_LISTED_WORKLOADS = 20;
+const MAX_LISTED_PROBLEMS = 20;
 
-interface Server {
-  readonly entry: ServerEntry;
-  readonly fact: RegisteredTask | undefined;
-  readonly assessment: Assessment;
-}
-
-interface Application {
-  readonly row: L7Row;
-  readonly assessment: Assessment;
-  readonly servers: readonly Server[];
-}
-
-/** Lists the local layer 7 backends, failing ones first. */
-export function listApplications(state: ApiState, verdicts: Verdicts): Application[] {
-  return [...(L7_STATE.read(state)?.pools() ?? [])]
-    .flatMap((pool) => listBackendEntries(pool).map((backend) => toApplication(pool, backend, state, verdicts)))
-    .sort((a, b) => rankCondition(a.row) - rankCondition(b.row) || compareText(a.row.backend, b.row.backend));
-}
-
-export function l7View(state: ApiState, query: URLSearchParams): L7View {
+export async function l7View(state: ApiState, query: URLSearchParams): Promise<L7View> {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const verdicts = new Verdicts(state);
-  const found = listApplications(state, verdicts).filter(({ row: { backend, pool, routes }, servers }) =>
+  const [{ applications, balancers, otherProblems }, certificates] = await Promise.all([
+    listApplications(state, verdicts),
+    readCertificates(state, verdicts),
+  ]);
+  const found = applications.filter(({ name, backend, pool, routes, tasks, nodes }) =>
     hasWords(window.words, [
-      backend,
-      pool,
+      ...[name, backend, pool],
       ...routes.map(({ text }) => text),
-      ...servers.map(({ entry }) => entry.task),
+      ...tasks.map(({ body }) => body.id),
+      ...nodes.map((node) => node.name),
     ]),
   );
   const sorted = sortRows(found, window, {
-    name: ({ row }) => row.backend,
-    state: ({ row }) => rankCondition(row),
-    routes: ({ row }) => row.routes[0]?.text ?? "",
-    servers: ({ row }) => row.ready,
-    pool: ({ row }) => row.pool,
+    name: ({ name }) => name,
+    state: ({ assessment }) => rankCondition(assessment),
+    routes: ({ routes }) => routes[0]?.text ?? "",
+    servers: countReady,
+    pool: ({ pool }) => pool,
   });
-  const tls = TLS_STATE.read(state);
-  const pools = [...(L7_STATE.read(state)?.pools() ?? [])];
   return {
-    ...paginateRows(sorted, window, ({ row }) => row),
-    certificates: (tls?.certificates ?? [])
-      .map(({ file, names, until }) => {
-        return { file, names, until, ...toVerdict(assessFindings(verdicts.about("certificate", file))) };
-      })
-      .sort((a, b) => a.until - b.until),
-    problems: [
-      ...pools.flatMap((pool) => [...pool.problems()].filter(({ isNote }) => isNote !== true)),
-      ...(tls?.problems ?? []).map(({ file, problem, remedy }) => ({ object: file, problem, remedy })),
-    ].map(({ object, problem, remedy }) => ({ object, problem, remedy })),
+    ...paginateRows(sorted, window, (application) => toRow(application, certificates.rows)),
+    balancers: linkNodes(balancers.nodes),
+    coverage: { ...balancers.coverage, isPending: balancers.coverage.isPending || certificates.coverage.isPending },
+    problems: mergeProblems(otherProblems),
   };
 }
 
 /** Returns the applications that serve `url` with a trace of the request, or the one named by `pool` and `backend`. */
-export function l7RouteView(state: ApiState, query: URLSearchParams): L7RouteView {
+export async function l7RouteView(state: ApiState, query: URLSearchParams): Promise<L7RouteView> {
   const { url, pool, backend } = readQuery(query, ["url", "pool", "backend"]);
   const verdicts = new Verdicts(state);
-  const trace = url === undefined ? undefined : traceRoute(state, url);
-  const host = url?.replace(/^https?:\/\//, "").split(/[:/]/)[0];
-  const found = listApplications(state, verdicts).filter(({ row }) =>
-    trace === undefined ? row.pool === pool && row.backend === backend : row.backend === trace.backend,
+  const [{ applications, balancers }, certificates] = await Promise.all([
+    listApplications(state, verdicts),
+    readCertificates(state, verdicts),
+  ]);
+  const host = url
+    ?.replace(/^https?:\/\//, "")
+    .split(/[:/]/)[0]
+    ?.toLowerCase();
+  const claiming = applications.filter((application) =>
+    host === undefined
+      ? application.pool === pool && application.backend === backend
+      : listHosts(application).includes(host),
   );
+  const isAlive = ({ id }: BalancerNode): boolean =>
+    id === state.self.id || state.facts().nodes.get(id)?.liveness === "alive";
+  const tracer = url && [...claiming.flatMap(({ nodes }) => nodes), ...balancers.nodes].find(isAlive);
+  const { value: trace, error } = tracer ? await readTrace(state, tracer, url) : {};
+  const isTracePending = Boolean(tracer) && trace === undefined && error === undefined;
+  const routed = applications.filter((application) => application.backend === trace?.backend);
+  const found = routed.length > 0 ? routed : claiming;
   const broken = trace?.hops.find(({ ok }) => !ok);
   const assessment = combine(
     ...found.map((each) => each.assessment),
-    assessFindings(verdicts.about("hostname", host?.toLowerCase() ?? "")),
+    assessFindings(verdicts.about("hostname", host ?? "")),
     broken === undefined ? OK : assessAs("failing", broken.text),
-    found.length === 0 && broken === undefined ? assessAs("unknown", "not served by this node") : OK,
+    found.length === 0 && broken === undefined ? assessAs("unknown", "not served by any load balancer") : OK,
   );
+  const { gaps, isPending } = balancers.coverage;
   return {
     ...toVerdict(assessment),
     findings: toProblems(assessment.findings, state),
-    hops: (trace?.hops ?? []).map((hop) => applyFindings(hop, found)),
-    applications: found.map(({ row, servers }) => ({
-      ...row,
-      serverRows: servers
+    problems: mergeProblems(found.flatMap(({ problems }) => problems)),
+    coverage: {
+      isPending: isPending || isTracePending || certificates.coverage.isPending,
+      gaps: tracer && error ? [...gaps, `${tracer.name}: no trace: ${error}`] : gaps,
+    },
+    ...(tracer && trace && { trace: { node: tracer.name, hops: trace.hops.map((hop) => applyFindings(hop, found)) } }),
+    certificates: findCertificates(certificates.rows, host === undefined ? found.flatMap(listHosts) : [host]),
+    applications: found.map((application) => ({
+      ...toRow(application, certificates.rows),
+      serverRows: application.servers
         .toSorted((a, b) => rankCondition(a.assessment) - rankCondition(b.assessment))
         .slice(0, MAX_LISTED_SERVERS)
-        .map(toServerRow),
+        .map((server) => toServerRow(server, state)),
+      workloads: application.tasks.slice(0, MAX_LISTED_WORKLOADS).map((task) => linkTask(task, state)),
     })),
   };
+}
+
+async function readTrace(state: ApiState, { id }: BalancerNode, url: string): Promise<QueryResult<RouteTrace>> {
+  if (id === state.self.id) return { value: traceRoute(state, url) };
+  const run = (): Promise<RouteTrace> => state.rpc().call(id, TRACE_ROUTE, { url });
+  return QUERY_CACHE.get(state).read({ key: `trace ${id} ${url}`, run, pauseMs: () => 0 });
 }
 
 /** Without a health check, HAProxy counts a task as in service even if a finding shows that it cannot be reached. */
 function applyFindings(hop: Hop, applications: readonly Application[]): Hop {
   if (hop.hop !== "task" || !hop.ok) return hop;
-  const servers = applications.flatMap(({ row, servers: all }) => (row.condition === "failing" ? all : []));
+  const servers = applications.flatMap((each) => (each.assessment.condition === "failing" ? each.servers : []));
   const server = servers.find(({ entry }) => hop.text.split(/[\s,]/).includes(endpointOf(entry)));
   const { condition, state } = server?.assessment ?? OK;
   return condition === "failing" ? { ...hop, ok: false, text: `${hop.text}: ${state}` } : hop;
 }
 
-/** Without a scheme or port, uses the first port and scheme on which this node routes the hostname. */
-function traceRoute(state: ApiState, url: string): ReturnType<typeof buildL7TraceBody> {
-  const trace = (target: string) => buildL7TraceBody(state, new URLSearchParams({ url: target }));
-  const [, host, path = ""] = /^([^:/]+)(\/.*)?$/.exec(url) ?? [];
-  if (host === undefined) return trace(url);
-  const traces = [...(L7_STATE.read(state)?.pools() ?? [])]
-    .flatMap(({ pool }) => pool().frontends.filter(({ by }) => by === "routes" || by === "rules"))
-    .map(({ tls, port }) => trace(`${tls === undefined ? "http" : "https"}://${host}:${port}${path}`));
-  return traces.find(({ backend }) => backend !== undefined) ?? traces[0] ?? trace(url);
+function listHosts({ routes }: Application): string[] {
+  return routes.flatMap(({ text }) => /^[\w*][\w.-]*(?=\/|$)/.exec(text)?.[0] ?? []);
 }
 
-function toApplication(pool: PoolReport, backend: BackendEntry, state: ApiState, verdicts: Verdicts): Application {
-  const servers = backend.servers.map((entry): Server => {
-    const candidates = indexTasksById(state.facts().tasks).get(entry.task) ?? [];
-    const fact =
-      candidates.find(({ body }) => body.addresses.some(({ address }) => address === entry.ip)) ?? candidates[0];
-    const own = isServing(entry)
-      ? OK
-      : assessAs(entry.health === "down" ? "failing" : "degraded", explainServer(entry));
-    return { entry, fact, assessment: combine(fact === undefined ? OK : verdicts.assessBackend(fact), own) };
-  });
-  const routes = backend.reachedBy.map(toRoute);
-  const hostnames = routes.flatMap(({ text, link }) => (link === undefined ? [] : (text.split("/")[0] ?? [])));
-  // A server that HAProxy has marked down still counts, unlike one that was taken out of service on purpose.
-  const wanted = servers.filter(({ entry }) => isServing(entry) || (entry.weight > 0 && entry.health === "down"));
-  const assessment = combine(
-    assessBackends(wanted.map((server) => server.assessment)),
-    assessHaproxy(pool, backend),
-    assessFindings(verdicts.about("hostname", ...hostnames)),
-  );
-  const tasks = [...new Map(servers.map((server) => [server.entry.task, server])).values()];
-  const working = servers.filter(({ entry, assessment: { condition } }) => isServing(entry) && condition !== "failing");
-  const row = {
-    pool: pool.name,
-    backend: backend.name,
+function countReady({ servers }: Application): number {
+  return servers.filter(({ entry, assessment }) => isServing(entry) && assessment.condition !== "failing").length;
+}
+
+function toRow(application: Application, certificates: readonly CertificateRow[]): L7Row {
+  const { pool, backend, name, routes, assessment, servers, tasks, nodes } = application;
+  const own = pool === NO_POOL ? [] : findCertificates(certificates, listHosts(application));
+  const [worst] = own.sort((a, b) => rankCondition(a) - rankCondition(b));
+  return {
+    pool,
+    backend,
+    name,
     routes,
     ...toVerdict(assessment),
-    ready: working.length,
-    servers: servers.length,
-    tasks: tasks.slice(0, MAX_LISTED_TASKS).map(linkTask),
-    taskCount: tasks.length,
+    isServed: pool !== NO_POOL,
+    ready: countReady(application),
+    servers: pool === NO_POOL ? tasks.length : servers.length,
+    nodes: linkNodes(nodes.toSorted((a, b) => compareText(a.name, b.name))),
+    ...(worst && { certificate: { condition: worst.condition, state: worst.summary, name: worst.name } }),
   };
-  return { row, assessment, servers };
 }
 
-function isServing(server: ServerEntry): boolean {
-  return isInService(server) && server.haproxy !== "unknown";
+/** This node's problems are listed separately from the equal problems of its peers. */
+function mergeProblems(problems: readonly SharedProblem[]): L7Problem[] {
+  const groups = Map.groupBy(new Set(problems), (each) => `${each.object}\n${formatProblem(each)}`);
+  return [...groups.values()].slice(0, MAX_LISTED_PROBLEMS).flatMap((group) => {
+    const nodes = linkNodes(group.flatMap((each) => each.nodes));
+    return group
+      .slice(0, 1)
+      .map((each) => ({ object: each.object, problem: formatProblem(each), remedy: each.remedy, nodes }));
+  });
 }
 
-function assessHaproxy({ balancer }: PoolReport, backend: BackendEntry): Assessment {
-  const { servers } = backend;
-  if (servers.length === 0) return assessAs("failing", "no running tasks");
-  if (!servers.some(isServing)) return assessAs("failing", explainOutage(backend) ?? "not configured in HAProxy");
-  const failure = balancer()?.failure;
-  if (failure !== undefined) return assessAs("degraded", failure);
-  const isUpdatePending = servers.some(({ haproxy }) => haproxy === "missing" || haproxy === "differs");
-  return isUpdatePending ? assessAs("degraded", "HAProxy update pending") : OK;
+function linkTask(task: RegisteredTask, state: ApiState): OptionalLink {
+  const { instance, nodeName } = state.facts().inventory.ofTask(task);
+  return { text: `${shortenId(instance)} on ${nodeName}`, link: buildLink("tasks", task.key) };
 }
 
-/** Links a route that has a hostname. A route of a pool definition starts with its listener: `:80 shop.example`. */
-function toRoute(route: string): OptionalLink {
-  const text = route.split(" ").at(-1) ?? route;
-  return /^[\w.-]+(?:\/|$)/.test(text) ? { text, link: buildLink("l7", text) } : { text: route };
-}
-
-function linkTask({ entry, fact }: Server): OptionalLink {
-  return fact === undefined ? { text: entry.task } : { text: fact.body.name, link: buildLink("tasks", fact.key) };
-}
-
-function toServerRow(server: Server): ServerRow {
-  const { entry, assessment } = server;
-  return { address: endpointOf(entry), weight: entry.weight, task: linkTask(server), ...toVerdict(assessment) };
+function toServerRow({ entry, fact, assessment }: Server, state: ApiState): ServerRow {
+  const task = fact === undefined ? { text: entry.task } : linkTask(fact, state);
+  return { address: endpointOf(entry), weight: entry.weight, task, ...toVerdict(assessment) };
 }

@@ -1,8 +1,21 @@
 import type { Workload } from "../../inventory/workload.ts";
+import type { Link, Links } from "./shape.ts";
+
+const MAX_LISTED_NODES = 2;
 
 /** Returns the path of a view within the web UI, such as `nodes/n1-0b5c`. */
 export function buildLink(...segments: readonly string[]): string {
   return segments.map(encodeURIComponent).join("/");
+}
+
+/** Links the first few nodes. */
+export function linkNodes(nodes: readonly { readonly id: string; readonly name: string }[]): Links {
+  const links = nodes.slice(0, MAX_LISTED_NODES).map(({ id, name }) => ({ text: name, link: buildLink("nodes", id) }));
+  return { links, total: nodes.length };
+}
+
+export function linkPolicy(name: string): Link {
+  return { text: name, link: buildLink("policies", name) };
 }
 
 /** Identifies a workload in links. A backend knows only its task's key, so that key is used if there is one. */

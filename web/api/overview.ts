@@ -1,18 +1,21 @@
 import { findLeader } from "../../agent/http/nodes.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { listDnsAddresses } from "../../cluster/networks/name-servers.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
-import { L7_STATE } from "../../l7lb/agent/state.ts";
+import { formatIp } from "../../lib/address.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import { VERSION } from "../../lib/version.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
-import { listApplications } from "./l7.ts";
+import { labelApplication, linkApplication, listApplications } from "./applications.ts";
 import { buildLink } from "./link.ts";
 import { listNetworks } from "./networks.ts";
 import { countStates, listNodes } from "./nodes.ts";
+import { listPolicies } from "./policies.ts";
 import { toProblems } from "./problems.ts";
+import { groupWorkloads, summarizeGroup } from "./services.ts";
 import type { AttentionItem, Frame, OverviewView, Verdict } from "./shape.ts";
 import { rankCondition, Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
@@ -22,6 +25,7 @@ import { assessIndexedWorkload, listWorkloads } from "./workloads.ts";
 
 const MAX_ATTENTION_ITEMS = 20;
 const CHANGES_SHOWN = 12;
+const GROUPS_SHOWN = 6;
 const HEARTBEAT_MS = 2000;
 
 /** Returns the header and footer data that all views share. */
@@ -35,19 +39,22 @@ export function frame(state: ApiState, query: URLSearchParams): Frame {
     version: VERSION,
     failing: countFindings("failing"),
     degraded: countFindings("degraded"),
-    hasL7: [...(L7_STATE.read(state)?.pools() ?? [])].length > 0,
+    dnsAddresses: listDnsAddresses(state.config).map(formatIp),
     heartbeat: Math.floor(state.now() / HEARTBEAT_MS),
   };
 }
 
 /** Returns the overview: findings, totals and recent changes. */
-export function overviewView(state: ApiState, query: URLSearchParams): OverviewView {
+export async function overviewView(state: ApiState, query: URLSearchParams): Promise<OverviewView> {
   readQuery(query, []);
   const verdicts = new Verdicts(state);
+  const { applications, balancers } = await listApplications(state, verdicts);
   const nodes = listNodes(state, verdicts);
   const workloads = listWorkloads(state, verdicts);
   const networks = listNetworks(state, verdicts).map(({ row }) => row);
   const vips = listLocalVips(state, verdicts);
+  const groups = groupWorkloads(workloads);
+  const policies = listPolicies(state);
   const leader = findLeader(state);
   const items: AttentionItem[] = [
     ...nodes
@@ -59,10 +66,10 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
       // The list is sorted by condition, so later entries cannot appear among the items.
       .slice(0, MAX_ATTENTION_ITEMS)
       .map((vip) => toItem("vip", vip.label, linkVip(vip), vip)),
-    ...listApplications(state, verdicts).map(({ row }) => {
-      const name = row.routes.find(({ link }) => link !== undefined)?.text ?? row.backend;
-      return toItem("hostname", name, buildLink("l7", row.pool, row.backend), row);
-    }),
+    // Another program may serve an application whose state is unknown.
+    ...applications
+      .filter(({ assessment }) => assessment.condition !== "unknown")
+      .map((each) => toItem("hostname", labelApplication(each), linkApplication(each), each.assessment)),
     ...groupFailingWorkloads(workloads, verdicts),
   ].filter(({ condition }) => condition !== "ok");
   const history = HISTORY_STATE.get(state);
@@ -79,6 +86,11 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
     tasks: countConditions(workloads),
     ...(VIP_STATE.read(state)?.current() && { vips: countConditions(vips) }),
     ...(dns && { dns: { names, listening: dns.listening.length, waiting: dns.waiting.length } }),
+    routes: countConditions(applications.map(({ assessment }) => assessment)),
+    routeCoverage: balancers.coverage,
+    policies: { total: policies.length, audit: policies.filter(({ mode }) => mode === "audit").length },
+    groups: groups.slice(0, GROUPS_SHOWN).map(summarizeGroup),
+    groupCount: groups.length,
     networks: countConditions(networks),
     sources: Array.from(state.sources(), ({ name, tasks, problem }) => {
       return { name, tasks, ...(problem !== undefined && { problem }) };

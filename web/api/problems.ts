@@ -47,7 +47,7 @@ function linkSubject({ type, id }: Subject, state: Pick<ApiState, "facts" | "now
     case "hostname":
       return { text: `Hostname ${id}`, link: buildLink("l7", id) };
     case "certificate":
-      return { text: "Certificates", link: "l7" };
+      return { text: "Certificates", link: "certificates" };
     case "upstream":
       return { text: `Upstream ${id}`, link: "names" };
   }

@@ -4,11 +4,15 @@ import type { Snapshot } from "../../facts/view.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
 import { listAddressOwners, parseAddressQuery } from "./address-owners.ts";
-import { listApplications } from "./l7.ts";
-import { buildLink } from "./link.ts";
+import { type Application, listApplications } from "./applications.ts";
+import { readCertificates } from "./certificates.ts";
+import { buildLink, linkPolicy } from "./link.ts";
 import { listNetworkRows } from "./networks.ts";
 import { listNodes, nodeSearchTerms } from "./nodes.ts";
+import { listPolicies, listPolicySearchTerms } from "./policies.ts";
+import { groupWorkloads } from "./services.ts";
 import type { SearchResult, SearchView } from "./shape.ts";
+import type { CertificateRow } from "./shape-l7.ts";
 import { Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
 import { groupAddresses, linkVip } from "./vips.ts";
@@ -24,7 +28,7 @@ type Match = readonly [rank: number, build: () => SearchResult];
  * Finds the owners of an address, or the objects that match every word of `search`. Exact matches rank first, followed
  * by prefix matches.
  */
-export function searchView(state: ApiState, query: URLSearchParams): SearchView {
+export async function searchView(state: ApiState, query: URLSearchParams): Promise<SearchView> {
   const params = readQuery(query, WINDOW_KEYS);
   const { words: typed, limit } = readWindow(params);
   if (typed.length === 0) return { found: [], total: 0 };
@@ -34,9 +38,15 @@ export function searchView(state: ApiState, query: URLSearchParams): SearchView 
   const address = parseAddressQuery(words.join(" "));
   const owners = address === undefined ? [] : listAddressOwners(state, listLocalVips(state, verdicts), address);
   if (owners.length > 0) return { found: owners.slice(0, limit), total: owners.length };
+  const [{ applications }, certificates] = await Promise.all([
+    listApplications(state, verdicts),
+    readCertificates(state, verdicts),
+  ]);
   const ranked = [
+    ...rankCandidates(words, listRouteCandidates(applications, certificates.rows)),
     ...rankCandidates(words, listCandidates(state, verdicts)),
     ...rankWorkloads(words, findNamedIds(state.facts(), params.search), state, verdicts),
+    ...rankCandidates(words, listPolicyCandidates(state)),
     ...rankCandidates(words, listEndedCandidates(state)),
   ];
   ranked.sort(([a], [b]) => a - b);
@@ -47,7 +57,7 @@ function* rankCandidates(words: readonly string[], candidates: Iterable<Candidat
   for (const [terms, build] of candidates) if (hasWords(words, terms)) yield [rankMatch(words, terms), build];
 }
 
-/** The workloads in `named` precede the other workloads, whose terms merely contain the words. */
+/** The workloads outside `named` rank lower, so that a large group does not bury its policies and hostnames. */
 function* rankWorkloads(
   words: readonly string[],
   named: ReadonlySet<string>,
@@ -59,7 +69,8 @@ function* rankWorkloads(
   for (const entry of index.sorted) if (named.has(entry.id)) yield [0, describe(entry)];
   for (const entry of index.sorted) {
     const text = index.readSearchText(entry);
-    if (!named.has(entry.id) && hasWords(words, [text])) yield [rankMatch(words, text.split("\n")), describe(entry)];
+    if (!named.has(entry.id) && hasWords(words, [text]))
+      yield [1 + rankMatch(words, text.split("\n")), describe(entry)];
   }
 }
 
@@ -80,15 +91,37 @@ function* listCandidates(state: ApiState, verdicts: Verdicts): Generator<Candida
     const text = [...ranges, formatCount(tasks, "workload")].join(", ");
     yield [[name, ...ranges], () => ({ kind: "network", name, text, link: buildLink("networks", name) })];
   }
-  for (const { row } of listApplications(state, verdicts))
-    for (const name of row.routes.flatMap(({ text, link }) => (link === undefined ? [] : text))) {
-      const text = `${row.backend}, ${row.state}`;
-      yield [[name], () => ({ kind: "hostname", name, text, link: buildLink("l7", name) })];
-    }
+  for (const { name, services, workloads } of groupWorkloads(getWorkloadIndex(state).sorted)) {
+    const text = `${formatCount(services.length, "service")}, ${formatCount(workloads.length, "workload")}`;
+    yield [[name], () => ({ kind: "group", name, text, link: `services?${new URLSearchParams({ group: name })}` })];
+  }
   for (const vip of listLocalVips(state, verdicts)) {
     const addresses = groupAddresses(vip);
     const text = `${addresses.join(" ")}, ${vip.state}`;
     yield [[vip.name, vip.label, ...addresses], () => ({ kind: "vip", name: vip.name, text, link: linkVip(vip) })];
+  }
+}
+
+function* listRouteCandidates(
+  applications: readonly Application[],
+  certificates: readonly CertificateRow[],
+): Generator<Candidate> {
+  for (const { name: service, routes, assessment } of applications)
+    for (const { text: name, link } of routes)
+      if (link !== undefined)
+        yield [[name], () => ({ kind: "hostname", name, text: `${service}, ${assessment.state}`, link })];
+  for (const { name, source, summary } of certificates) {
+    if (source === "") continue;
+    const link = `certificates?${new URLSearchParams({ search: name || source })}`;
+    yield [[name, source], () => ({ kind: "certificate", name: name || source, text: `${source}, ${summary}`, link })];
+  }
+}
+
+function* listPolicyCandidates(state: ApiState): Generator<Candidate> {
+  for (const policy of listPolicies(state)) {
+    const { name, mode, description } = policy;
+    const text = description === undefined ? mode : `${mode}; ${description}`;
+    yield [listPolicySearchTerms(policy), () => ({ kind: "policy", name, text, link: linkPolicy(name).link })];
   }
 }
 

@@ -25,6 +25,20 @@ export interface Link {
 /** The name of an object that may have no view. */
 export type OptionalLink = Pick<Link, "text"> & Partial<Link>;
 
+/** The first few of `total` objects. */
+export interface Links {
+  readonly links: readonly OptionalLink[];
+  readonly total: number;
+}
+
+/** The completeness of data that comes from other nodes. */
+export interface Coverage {
+  /** True until the first query has ended. */
+  readonly isPending: boolean;
+  /** The missing nodes and the cause, with one line for each cause. */
+  readonly gaps: readonly string[];
+}
+
 /** Identifies the fact behind a value and the time at which it was observed. */
 export interface FactSource {
   readonly kind: string;
@@ -50,8 +64,8 @@ export interface Frame {
   /** Finding counts by severity. */
   readonly failing: number;
   readonly degraded: number;
-  /** True if this node runs a layer 7 load balancer. */
-  readonly hasL7: boolean;
+  /** The addresses at which each node serves DNS. */
+  readonly dnsAddresses: readonly string[];
   /** Changes every two seconds, so that the browser can tell an idle agent from a frozen one. */
   readonly heartbeat: number;
 }
@@ -80,6 +94,13 @@ export interface OverviewView {
   /** Omitted if DNS is disabled. */
   readonly dns?: { readonly names: number; readonly listening: number; readonly waiting: number };
   readonly networks: Readonly<Record<Condition, number>>;
+  /** The layer 7 applications. */
+  readonly routes: Readonly<Record<Condition, number>>;
+  readonly routeCoverage: Coverage;
+  readonly policies: { readonly total: number; readonly audit: number };
+  /** The first few of `groupCount` groups. */
+  readonly groups: readonly GroupSummary[];
+  readonly groupCount: number;
   /** Number of live nodes that are failing. */
   readonly failingNodes: number;
   readonly sources: readonly { readonly name: string; readonly tasks: number; readonly problem?: string }[];
@@ -178,6 +199,40 @@ export interface WorkloadRow extends Verdict {
   readonly fact?: FactSource;
 }
 
+export interface WorkloadsView extends Rows<WorkloadRow> {
+  /** Set for the workloads of a policy. */
+  readonly coverage?: Coverage;
+}
+
+/** A Compose project, Mesos framework or namespace. */
+export interface GroupSummary {
+  readonly name: string;
+  /** The condition of the most urgent workload. */
+  readonly condition: Condition;
+  readonly services: Links;
+  readonly workloads: number;
+  readonly nodes: number;
+}
+
+/** The replicas of one service, with the state of the most urgent one. */
+export interface ServiceRow extends Verdict {
+  readonly group: string;
+  readonly name: string;
+  /** The name, which for the task of a layer 7 pool states its purpose. */
+  readonly label: string;
+  readonly link: string;
+  readonly ready: number;
+  readonly replicas: number;
+  readonly nodes: Links;
+  readonly frontends: readonly ServiceLink[];
+  readonly policies: readonly Link[];
+}
+
+export interface ServicesView extends Rows<ServiceRow> {
+  /** The groups of `rows`. */
+  readonly groups: readonly GroupSummary[];
+}
+
 /** A virtual IP or layer 7 application. */
 export interface ServiceLink extends Link {
   readonly condition: Condition;
@@ -208,6 +263,9 @@ export interface WorkloadView {
     /** The container's names, qualified by their network. */
     readonly shortNames: readonly string[];
     readonly services: readonly ServiceLink[];
+    readonly policies: readonly (Link & { readonly effect: string })[];
+    /** The denials of all replicas. Omitted if the cluster has no policies. */
+    readonly denials?: DenialList;
     readonly findings: readonly Problem[];
   };
   readonly ended?: EndedWorkload;
@@ -350,7 +408,17 @@ export interface HistoryView {
 }
 
 export interface SearchResult {
-  readonly kind: "node" | "task" | "ended" | "vip" | "network" | "hostname" | "dns";
+  readonly kind:
+    | "node"
+    | "task"
+    | "ended"
+    | "vip"
+    | "network"
+    | "hostname"
+    | "dns"
+    | "group"
+    | "policy"
+    | "certificate";
   readonly name: string;
   /** Details that distinguish this result from others. */
   readonly text: string;
@@ -425,60 +493,23 @@ export interface NamesView {
   readonly forwarded: readonly { readonly zone: string; readonly upstreams: readonly Upstream[] }[];
 }
 
-/** An application served by a local layer 7 load balancer. */
-export interface L7Row extends Verdict {
-  readonly pool: string;
-  readonly backend: string;
-  /** The hostnames, paths and ports that route to the application. */
-  readonly routes: readonly OptionalLink[];
-  /** Number of working servers. */
-  readonly ready: number;
-  readonly servers: number;
-  /** The first few of `taskCount` tasks. */
-  readonly tasks: readonly OptionalLink[];
-  readonly taskCount: number;
+/** Traffic that policies refused or audited. The replicas of a service are one client or server. */
+export interface DenialRow {
+  readonly key: string;
+  readonly client: OptionalLink;
+  readonly server: OptionalLink;
+  readonly port: string;
+  readonly direction: string;
+  /** Also states the outcome under the current policies, if that differs. */
+  readonly outcome: string;
+  readonly policies: readonly Link[];
+  readonly count: number;
+  readonly lastAt: number;
 }
 
-export interface ServerRow extends Verdict {
-  readonly address: string;
-  readonly weight: number;
-  readonly task: OptionalLink;
-}
-
-/** The details of a hostname or an application. */
-export interface L7RouteView extends Verdict {
-  readonly findings: readonly Problem[];
-  /** The trace of a request for the hostname. Empty for an application. */
-  readonly hops: readonly Hop[];
-  readonly applications: readonly (L7Row & { readonly serverRows: readonly ServerRow[] })[];
-}
-
-export interface L7View extends Rows<L7Row> {
-  readonly certificates: readonly (Verdict & {
-    readonly file: string;
-    readonly names: readonly string[];
-    /** Expiry time. */
-    readonly until: number;
-  })[];
-  readonly problems: readonly { readonly object: string; readonly problem: string; readonly remedy: string }[];
-}
-
-/** The response type of each `/ui/data/<name>` route. */
-export interface Views {
-  readonly frame: Frame;
-  readonly now: OverviewView;
-  readonly nodes: NodesView;
-  readonly node: NodeView;
-  readonly tasks: Rows<WorkloadRow>;
-  readonly task: WorkloadView;
-  readonly networks: NetworksView;
-  readonly network: NetworkView;
-  readonly vips: VipsView;
-  readonly vip: VipView;
-  readonly l7: L7View;
-  readonly route: L7RouteView;
-  readonly names: NamesView;
-  readonly name: NameView;
-  readonly history: HistoryView;
-  readonly search: SearchView;
+/** The latest of `total` denials. */
+export interface DenialList {
+  readonly rows: readonly DenialRow[];
+  readonly total: number;
+  readonly coverage: Coverage;
 }

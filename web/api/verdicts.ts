@@ -160,13 +160,13 @@ export class Verdicts {
     return combine(assessFindings(findings), relayed === undefined ? OK : assessAs("failing", relayed.cause));
   }
 
-  /** Assesses a task as a backend on one of its ports. */
-  assessBackend(fact: RegisteredTask): Assessment {
+  /** Assesses a task as a backend on one of its ports. The path to it matters only if this node is the client. */
+  assessBackend(fact: RegisteredTask, isLocalClient = true): Assessment {
     if (!this.mayAffectWorkloads) return OK;
     const node = this.findNode(fact);
     const own = this.#assessOwnFindings(fact.body.id, node);
     // Clients reach tasks in host and bridge mode at the node's address, without the tunnel.
-    const path = fact.body.mode === "container" ? this.assessPath(node) : OK;
+    const path = isLocalClient && fact.body.mode === "container" ? this.assessPath(node) : OK;
     if (own === OK) return path;
     // A finding names no port, so the task's other ports may still work.
     const hasSeveralPorts = new Set(fact.body.ports.map(({ container, host }) => container ?? host)).size > 1;

@@ -2,13 +2,17 @@ import { readNumber, readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
+import { certificatesView } from "./certificates.ts";
 import { l7RouteView, l7View } from "./l7.ts";
 import { namesView, nameView } from "./names.ts";
 import { networksView, networkView } from "./networks.ts";
 import { nodesView, nodeView } from "./nodes.ts";
 import { frame, overviewView } from "./overview.ts";
+import { policiesView, policyView } from "./policies.ts";
 import { searchView } from "./search.ts";
-import type { HistoryView, Views } from "./shape.ts";
+import { servicesView } from "./services.ts";
+import type { HistoryView } from "./shape.ts";
+import type { Views } from "./shape-views.ts";
 import { vipsView, vipView } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
 import { workloadView } from "./workload.ts";
@@ -23,6 +27,7 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   now: overviewView,
   nodes: nodesView,
   node: nodeView,
+  services: servicesView,
   tasks: workloadsView,
   task: workloadView,
   networks: networksView,
@@ -31,6 +36,9 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   vip: vipView,
   l7: l7View,
   route: l7RouteView,
+  certificates: certificatesView,
+  policies: policiesView,
+  policy: policyView,
   names: namesView,
   name: nameView,
   history: historyView,

@@ -8,7 +8,8 @@ import { workloadKey } from "./link.ts";
 import type { Condition } from "./shape.ts";
 
 /** The fields that sort, filter and assess a workload. Whole workloads would take several megabytes. */
-export interface IndexedWorkload extends Pick<Workload, "id" | "service" | "group" | "node" | "state" | "health"> {
+export interface IndexedWorkload
+  extends Pick<Workload, "id" | "runtime" | "service" | "group" | "node" | "state" | "health"> {
   /** The result of {@link workloadKey}. */
   readonly key: string;
   /** The ID by which findings name the workload. */
@@ -138,11 +139,12 @@ export function summarizeWorkload(
   workload: Workload,
   networks: readonly string[] = listNetworkNames(workload),
 ): IndexedWorkload {
-  const { id, service, group, node, state, health, legacy, runtimeId, addresses, tasks } = workload;
+  const { id, runtime, service, group, node, state, health, legacy, runtimeId, addresses, tasks } = workload;
   return {
     id,
     key: workloadKey(workload),
     subject: legacy?.id ?? runtimeId,
+    runtime,
     service,
     group,
     node,

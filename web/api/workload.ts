@@ -5,21 +5,23 @@ import { TYPE } from "../../dns/codes.ts";
 import { listWorkloadNames } from "../../dns/workload-names.ts";
 import { withoutSecrets } from "../../inventory/l7-labels.ts";
 import { formatService, type Workload } from "../../inventory/workload.ts";
+import { listSelectingPolicies } from "../../policy/api/selecting.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
-import { listApplications } from "./l7.ts";
-import { buildLink } from "./link.ts";
+import { listApplications } from "./applications.ts";
+import { toDenialList } from "./denials.ts";
+import { buildLink, linkPolicy } from "./link.ts";
+import { listPolicies } from "./policies.ts";
 import { toProblems } from "./problems.ts";
-import type { ServiceLink, WorkloadView } from "./shape.ts";
+import { indexFrontends } from "./services.ts";
+import type { WorkloadView } from "./shape.ts";
 import { Verdicts } from "./verdicts.ts";
-import { listLocalVips } from "./vip-list.ts";
-import { linkVip } from "./vips.ts";
 import { summarizeWorkload } from "./workload-index.ts";
 import { assessIndexedWorkload, toWorkloadRow } from "./workloads.ts";
 
 const CHANGES_SHOWN = 20;
 
 /** Returns the details of the workload whose ID or task key is `key`, or its last known state if it has ended. */
-export function workloadView(state: ApiState, query: URLSearchParams): WorkloadView {
+export async function workloadView(state: ApiState, query: URLSearchParams): Promise<WorkloadView> {
   const { key = "" } = readQuery(query, ["key"]);
   const history = HISTORY_STATE.get(state);
   const snapshot = state.facts();
@@ -36,6 +38,11 @@ export function workloadView(state: ApiState, query: URLSearchParams): WorkloadV
   const { runtimeId, tasks } = workload;
   const l7 = tasks[0]?.body.l7;
   const labels = { ...workload.labels, ...(l7 && withoutSecrets(l7).values) };
+  const [{ applications }, denials] = await Promise.all([
+    listApplications(state, verdicts),
+    listPolicies(state).length === 0 ? undefined : toDenialList(state, { task: formatService(workload) }),
+  ]);
+  const frontends = indexFrontends(new Set(keys), applications, state, verdicts);
   return {
     task: {
       ...toWorkloadRow(workload, snapshot, verdicts),
@@ -45,25 +52,16 @@ export function workloadView(state: ApiState, query: URLSearchParams): WorkloadV
       labels: Object.entries(labels).map(([name, value]) => `${name}=${value}`),
       names: listTaskNames(workload, state),
       shortNames: listWorkloadNames({ ...workload, tasks: [] }),
-      services: listServices(new Set(keys), state, verdicts),
+      services: [...new Set([...frontends.values()].flat())],
+      policies: listSelectingPolicies(state, workload).map(({ name, mode, directions }) => ({
+        ...linkPolicy(name),
+        effect: `${mode === "audit" ? "audits" : "restricts"} ${directions.join(" and ")}`,
+      })),
+      ...(denials && { denials }),
       findings: toProblems(assessIndexedWorkload(summarizeWorkload(workload), verdicts).findings, state),
     },
     changes,
   };
-}
-
-/** Lists the virtual IPs and layer 7 applications that have one of the tasks as a backend. */
-function listServices(taskKeys: ReadonlySet<string>, state: ApiState, verdicts: Verdicts): ServiceLink[] {
-  const vips = listLocalVips(state, verdicts)
-    .filter(({ rows }) => rows.some(({ members }) => members.some(({ fact }) => taskKeys.has(fact.key))))
-    .map((vip) => ({ text: vip.label, link: linkVip(vip), condition: vip.condition }));
-  const applications = listApplications(state, verdicts)
-    .filter(({ servers }) => servers.some(({ fact }) => fact !== undefined && taskKeys.has(fact.key)))
-    .map(({ row: { pool, backend, routes, condition } }) => {
-      const text = routes.find(({ link }) => link !== undefined)?.text ?? backend;
-      return { text, link: buildLink("l7", pool, backend), condition };
-    });
-  return [...vips, ...applications];
 }
 
 /** Lists the task names that this node's DNS server currently answers. */

@@ -6,10 +6,14 @@ import type { Snapshot } from "../../facts/view.ts";
 import { matchWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
 import type { Workload } from "../../inventory/workload.ts";
-import type { Rows, WorkloadRow } from "./shape.ts";
+import { toCoverage } from "./gaps.ts";
+import { readSelection } from "./policies.ts";
+import type { WorkloadRow, WorkloadsView } from "./shape.ts";
 import { type Assessment, assessAs, combine, OK, toVerdict, Verdicts } from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
 import { getWorkloadIndex, type IndexedWorkload, SORT_RANK, summarizeWorkload } from "./workload-index.ts";
+
+const FILTERS = ["node", "network", "group", "service", "policy"] as const;
 
 /** Returns all workloads, most urgent first, with conditions that include the findings. */
 export function listWorkloads(state: ApiState, verdicts: Verdicts): readonly IndexedWorkload[] {
@@ -40,32 +44,37 @@ export function findNamedIds({ inventory }: Snapshot, search = ""): Set<string> 
   return new Set(word === "" ? [] : matchWorkloads(inventory, word).map(({ id }) => id));
 }
 
-/** Lists workloads, most urgent first. Supports the filters `node` (ID) and `network` (name). */
-export function workloadsView(state: ApiState, query: URLSearchParams): Rows<WorkloadRow> {
-  const params = readQuery(query, [...WINDOW_KEYS, "node", "network"]);
+/** Lists workloads, most urgent first. The filter `node` is an ID, and the other filters are names. */
+export async function workloadsView(state: ApiState, query: URLSearchParams): Promise<WorkloadsView> {
+  const params = readQuery(query, [...WINDOW_KEYS, ...FILTERS]);
   const window = readWindow(params);
+  const selection = params.policy === undefined ? undefined : await readSelection(state, params.policy);
   const snapshot = state.facts();
-  const { network, node } = params;
+  const { network, node, group, service } = params;
   const verdicts = new Verdicts(state);
   const index = getWorkloadIndex(state);
   const all = listWorkloads(state, verdicts);
   const named = findNamedIds(snapshot, params.search);
   const matchesFilters = (entry: IndexedWorkload): boolean =>
     (node === undefined || entry.node === node) &&
+    (group === undefined || entry.group === group) &&
+    (service === undefined || entry.service === service) &&
+    (selection === undefined || selection.value?.has(entry.id) === true) &&
     (network === undefined || entry.networks.includes(network)) &&
     (window.words.length === 0 || named.has(entry.id) || hasWords(window.words, [index.readSearchText(entry)]));
-  const isUnfiltered = node === undefined && network === undefined && window.words.length === 0;
+  const isUnfiltered = FILTERS.every((name) => params[name] === undefined) && window.words.length === 0;
   const sorted = sortRows(isUnfiltered ? all : all.filter(matchesFilters), window, {
-    name: ({ service }) => service,
+    name: (entry) => entry.service,
     state: ({ condition }) => SORT_RANK[condition],
     node: (entry) => snapshot.nodes.get(entry.node)?.fact.body.name ?? "",
     address: ({ address = "" }) => address,
-    group: ({ group }) => group,
+    group: (entry) => entry.group,
     // Links from earlier releases sort by this name.
-    framework: ({ group }) => group,
+    framework: (entry) => entry.group,
   });
   const page = paginateRows(sorted, window, ({ id }) => snapshot.inventory.get(id));
-  return { ...page, rows: page.rows.flatMap((each) => (each ? toWorkloadRow(each, snapshot, verdicts) : [])) };
+  const rows = page.rows.flatMap((each) => (each ? toWorkloadRow(each, snapshot, verdicts) : []));
+  return { ...page, rows, ...(selection && { coverage: toCoverage(selection, () => []) }) };
 }
 
 export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: Verdicts): WorkloadRow {

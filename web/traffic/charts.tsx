@@ -1,8 +1,9 @@
 import { formatBytes, formatMissingNodes } from "../../diagnosis/traffic/format.ts";
 import type { Counts, TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { formatTrafficCommand } from "../commands.ts";
+import { CoverageNotes } from "../coverage.tsx";
 import { lazy } from "../lazy.ts";
-import { State, UserText } from "../state.tsx";
+import { State } from "../state.tsx";
 import { Table } from "../table.tsx";
 import { formatTime } from "../time.tsx";
 import { Chart, type ChartKind } from "./chart.tsx";
@@ -94,13 +95,7 @@ export function Gaps({ report, problem }: Polled) {
           </State>
         </p>
       )}
-      {formatMissingNodes(report?.incomplete ?? []).map((line) => (
-        <p class="problem-notice" key={line}>
-          <State is="degraded">
-            <UserText text={`Incomplete: ${line}`} />
-          </State>
-        </p>
-      ))}
+      <CoverageNotes coverage={{ isPending: false, gaps: formatMissingNodes(report?.incomplete ?? []) }} />
     </>
   );
 }

@@ -7,6 +7,7 @@ import {
   type TrafficService,
   VISITORS,
 } from "../../diagnosis/traffic/report.ts";
+import { isBackground, nameBalancer } from "./parties.ts";
 
 /** All traffic from one party to another. `from` and `to` are the keys of cards. */
 export interface Arrow extends Counts {
@@ -37,7 +38,7 @@ export function isVisitors({ kind, name }: TrafficParty): boolean {
   return kind === "external" && name === VISITORS;
 }
 
-/** Traffic within one service counts toward its card, and has no arrow. */
+/** Traffic within one service counts toward its card, and has no arrow. Background traffic is omitted. */
 export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs" | "services">): ServiceGraph {
   const known = new Map(services.map((service) => [service.qualifiedName ?? service.name, service]));
   const cards = new Map<string, Card>();
@@ -49,6 +50,7 @@ export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs"
     return card;
   };
   for (const pair of pairs) {
+    if (isBackground(pair)) continue;
     const [{ key: from }, { key: to, ports, incoming }] = [addCard(pair.client), addCard(pair.server)];
     addCounts(incoming, pair);
     if (!ports.includes(formatPairPort(pair))) ports.push(formatPairPort(pair));
@@ -62,20 +64,11 @@ export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs"
 function nameParty(party: TrafficParty, known: ReadonlyMap<string, TrafficService>): Pick<Card, "name" | "group"> {
   const { kind, name } = party;
   if (isVisitors(party)) return { name: "Visitors", group: undefined };
+  if (kind === "balancer") return { name: nameBalancer(name), group: undefined };
   if (kind !== "service" || !name.includes(".")) return { name, group: undefined };
   // Only the name remains of a service that has ended.
   const { framework = name.slice(name.lastIndexOf(".") + 1), project, service, group } = known.get(name) ?? {};
   return { name: service ?? name.slice(0, -framework.length - 1), group: group ?? project ?? framework };
-}
-
-/** Removes the DNS server, and the clients that have no other traffic. */
-export function hideDns({ cards, arrows }: ServiceGraph): ServiceGraph {
-  const servers = new Set(
-    cards.filter(({ party, ports }) => party.kind !== "dns" && ports.length > 0).map(({ key }) => key),
-  );
-  const kept = arrows.filter(({ to }) => servers.has(to));
-  const clients = new Set(kept.map(({ from }) => from));
-  return { cards: cards.filter(({ key }) => servers.has(key) || clients.has(key)), arrows: kept };
 }
 
 /** Keeps the selected cards, their arrows and their neighbors. */

@@ -2,18 +2,11 @@ import { useMemo, useState } from "preact/hooks";
 import { weigh } from "../../diagnosis/traffic/pairs.ts";
 import { linkTo } from "../address.ts";
 import { navigate } from "../navigate.ts";
+import { formatCount } from "../state.tsx";
 import { Arrows, VERDICTS } from "./arrows.tsx";
 import { PartyCard } from "./card.tsx";
 import { type Box, findCenter, toStyle } from "./geometry.ts";
-import {
-  buildGraph,
-  failureShare,
-  hideDns,
-  isVisitors,
-  judgeTraffic,
-  type ServiceGraph,
-  selectNeighborhood,
-} from "./graph.ts";
+import { buildGraph, failureShare, isVisitors, judgeTraffic, type ServiceGraph, selectNeighborhood } from "./graph.ts";
 import { type Layout, layOut } from "./layout.ts";
 import type { Filter } from "./poll.ts";
 import type { ReportProps } from "./tables.tsx";
@@ -24,13 +17,8 @@ const MIN_CARDS_TO_GROUP = 40;
 
 /** Draws the traffic between all parties, or between one group and its neighbors. */
 export function ServiceMap({ report, filter, group }: ReportProps & { readonly group: string | undefined }) {
-  // Nearly every service uses DNS, so its arrows would cross all others.
-  const [showsDns, setShowsDns] = useState(false);
   const [wantsGroups, setWantsGroups] = useState<boolean | undefined>(undefined);
-  const complete = buildGraph(report);
-  const withoutDns = hideDns(complete);
-  const canHideDns = withoutDns.cards.length > 0 && withoutDns.cards.length < complete.cards.length;
-  const whole = canHideDns && !showsDns ? withoutDns : complete;
+  const whole = buildGraph(report);
   const groups = [...new Set(whole.cards.flatMap((card) => card.group ?? []))].sort();
   const selected = groups.find((name) => name === group);
   const graph = selected === undefined ? whole : selectNeighborhood(whole, (card) => card.group === selected);
@@ -42,7 +30,7 @@ export function ServiceMap({ report, filter, group }: ReportProps & { readonly g
     <>
       {groups.length > 1 && (
         <select
-          aria-label="Framework or project"
+          aria-label="Group"
           value={selected ?? ""}
           onChange={({ currentTarget }) => navigate(linkTo(["traffic"], { ...filter, group: currentTarget.value }))}
         >
@@ -56,15 +44,10 @@ export function ServiceMap({ report, filter, group }: ReportProps & { readonly g
       )}
       {canGroup && (
         <label>
-          <input type="checkbox" checked={isGrouped} onChange={() => setWantsGroups(!isGrouped)} /> Group
+          <input type="checkbox" checked={isGrouped} onChange={() => setWantsGroups(!isGrouped)} /> Arrange by group
         </label>
       )}
-      {canHideDns && (
-        <label>
-          <input type="checkbox" checked={showsDns} onChange={() => setShowsDns(!showsDns)} /> Show DNS
-        </label>
-      )}
-      <span class="faint">{summarize(graph, complete)}</span>
+      <span class="faint">{summarize(graph, whole)}</span>
     </>
   );
   return (
@@ -95,19 +78,31 @@ export function ServiceMap({ report, filter, group }: ReportProps & { readonly g
 
 function summarize({ cards, arrows }: ServiceGraph, complete: ServiceGraph): string {
   const services = cards.filter(({ party }) => party.kind === "service").length;
-  const problems = arrows.filter((arrow) => judgeTraffic(arrow) !== "working").length;
   const total = complete.arrows.length;
   const drawn = `${arrows.length < total ? `${arrows.length} of ` : ""}${total} ${total === 1 ? "arrow" : "arrows"}`;
-  return `${services} ${services === 1 ? "service" : "services"}, ${drawn}${problems > 0 ? `, ${problems} with problems` : ""}`;
+  const verdicts = arrows.map(judgeTraffic).filter((verdict) => verdict !== "working");
+  const denied = verdicts.filter((verdict) => verdict === "denied").length;
+  const problems = verdicts.length - denied;
+  return [
+    formatCount(services, "service"),
+    drawn,
+    problems > 0 && `${problems} with failures`,
+    denied > 0 && `${denied} denied`,
+  ]
+    .filter(Boolean)
+    .join(", ");
 }
 
-/** Returns the card with the highest share of failures, or else the visitors or the first card. */
-function findStart({ cards }: ServiceGraph, layout: Layout): Box {
-  const [first] = cards.toSorted(
-    (a, b) =>
-      failureShare(b.incoming) - failureShare(a.incoming) || Number(isVisitors(b.party)) - Number(isVisitors(a.party)),
-  );
-  return layout.cards.get(first?.key ?? "") as Box;
+/** Returns the client with the highest share of failures in the first column, or else the visitors or the top card. */
+function findStart({ cards, arrows }: ServiceGraph, layout: Layout): Box {
+  const worst = new Map<string, number>();
+  for (const arrow of arrows) worst.set(arrow.from, Math.max(worst.get(arrow.from) ?? 0, failureShare(arrow)));
+  const placed = cards.map(({ key, party }) => ({
+    box: layout.cards.get(key) as Box,
+    urgency: worst.get(key) || (isVisitors(party) ? Number.EPSILON : 0),
+  }));
+  const [first] = placed.sort((a, b) => a.box.x - b.box.x || b.urgency - a.urgency || a.box.y - b.box.y);
+  return first?.box as Box;
 }
 
 function Drawing({

@@ -1,8 +1,9 @@
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import { mergeReplicas } from "../../diagnosis/traffic/pairs.ts";
 import { MAX_PAIRS, type TrafficReport } from "../../diagnosis/traffic/report.ts";
 import type { ApiError } from "../stream.ts";
 import { browserNow } from "../time.tsx";
+import { classifyParties } from "./parties.ts";
 
 /** The parameters of `GET /v1/traffic`, which are also the options of `dcos-net traffic`. */
 export type Filter = {
@@ -21,7 +22,7 @@ const INTERVAL_PER_NODE_MS = 100;
 const TIMEOUT_MS = 20_000;
 
 /** Polls the report while the tab is visible. The event stream cannot carry it, because other nodes can be slow. */
-export function useTraffic(filter: Filter): Polled {
+export function useTraffic(filter: Filter, dnsAddresses: readonly string[] = []): Polled {
   const entries = Object.entries(filter).filter((entry): entry is [string, string] => entry[1] !== undefined);
   const url = `../v1/traffic?${new URLSearchParams([...entries, ["limit", `${MAX_PAIRS}`]])}`;
   const [polled, setPolled] = useState<Polled & { readonly url?: string }>({});
@@ -44,15 +45,18 @@ export function useTraffic(filter: Filter): Polled {
       clearTimeout(timer);
     };
   }, [url]);
-  return polled.url === url ? polled : {};
+  const report = useMemo(() => {
+    const classified = polled.report && classifyParties(polled.report, dnsAddresses);
+    return classified && { ...classified, pairs: mergeReplicas(classified) };
+  }, [polled.report, dnsAddresses.join()]);
+  return polled.url === url ? { ...polled, report } : {};
 }
 
 async function request(url: string, leaving: AbortSignal): Promise<Polled> {
   try {
     const response = await fetch(url, { signal: AbortSignal.any([leaving, AbortSignal.timeout(TIMEOUT_MS)]) });
     const body: unknown = await response.json();
-    const report = body as TrafficReport;
-    if (response.ok) return { report: { ...report, pairs: mergeReplicas(report) } };
+    if (response.ok) return { report: body as TrafficReport };
     const { tried, said, remedy } = (body as { readonly error: ApiError }).error;
     return { problem: [said ?? tried, remedy].filter(Boolean).join("; ") };
   } catch {

@@ -5,7 +5,6 @@ import {
   formatPairPort,
   formatRate,
   formatSampledBytes,
-  formatTrafficParty,
   MIN_SAMPLED_BYTES,
 } from "../../diagnosis/traffic/format.ts";
 import { pairKey, weigh } from "../../diagnosis/traffic/pairs.ts";
@@ -14,6 +13,7 @@ import { linkTo } from "../address.ts";
 import { formatTrafficCommand } from "../commands.ts";
 import { State, UserText } from "../state.tsx";
 import { type Column, Table } from "../table.tsx";
+import { formatParty } from "./parties.ts";
 import type { Filter } from "./poll.ts";
 
 export interface ReportProps {
@@ -105,12 +105,12 @@ export function PairTable({ report: { pairs, other, seconds }, filter }: ReportP
   const columns: readonly Column<PairTraffic>[] = [
     {
       head: "Client",
-      cell: ({ client }) => <UserText text={formatTrafficParty(client)} />,
+      cell: ({ client }) => <UserText text={formatParty(client)} />,
       meaning: "The service, node or address that opened the connections.",
     },
     {
       head: "Server",
-      cell: ({ server }) => <UserText text={formatTrafficParty(server)} />,
+      cell: ({ server }) => <UserText text={formatParty(server)} />,
       link: ({ server }) => linkToParty(server, filter),
       meaning: "The service, node or address that received the connections.",
     },

@@ -7,6 +7,7 @@ import { formatAge } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { Charts, Gaps } from "./charts.tsx";
 import { ServiceMap } from "./map.tsx";
+import { formatParty, isBackground } from "./parties.ts";
 import { type Filter, useTraffic } from "./poll.ts";
 import { NodeTable, PairTable } from "./tables.tsx";
 
@@ -23,15 +24,21 @@ const DIRECTIONS = [
   ["Outgoing", "out"],
 ] as const;
 
-function Body({ address }: ViewProps) {
+function Body({ address, frame }: ViewProps) {
   const filter: Filter = Object.fromEntries(PARAMETERS.map((name) => [name, address.query.get(name) || undefined]));
   const group = address.query.get("group") || undefined;
-  const polled = useTraffic(filter);
+  const polled = useTraffic(filter, frame?.dnsAddresses);
   const { report } = polled;
   const { service, vip, node, minutes } = filter;
   const nodeName =
     [...(report?.nodes ?? []), ...(report?.incomplete ?? [])].find(({ id }) => id === node)?.name ?? node;
-  const scope = [service && `of ${service}`, vip && `through ${vip}`, nodeName && `from clients on ${nodeName}`];
+  const parties = report?.pairs.flatMap(({ client, server }) => [client, server]);
+  const balancer = parties?.find(({ kind, name }) => kind === "balancer" && name === service);
+  const scope = [
+    service && `of ${balancer === undefined ? service : formatParty(balancer)}`,
+    vip && `through ${vip}`,
+    nodeName && `from clients on ${nodeName}`,
+  ];
   return (
     <>
       <h1>
@@ -48,7 +55,7 @@ function Body({ address }: ViewProps) {
       <Gaps {...polled} />
       {report !== undefined && (
         <>
-          {report.pairs.length > 0 && <ServiceMap report={report} filter={filter} group={group} />}
+          {!report.pairs.every(isBackground) && <ServiceMap report={report} filter={filter} group={group} />}
           <section class="traffic">
             <Charts report={report} filter={filter} />
           </section>

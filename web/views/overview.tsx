@@ -4,12 +4,13 @@ import type { AttentionItem, Condition, OverviewView, Problem } from "../api/sha
 import { COMMANDS } from "../commands.ts";
 import { type Explanation, Value } from "../explain.tsx";
 import { Findings } from "../findings.tsx";
-import { State, StatusIcon, UserText } from "../state.tsx";
+import { LinkList, State, StatusIcon, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { Changes } from "./history.tsx";
 import { nodeLink } from "./nodes.tsx";
+import { formatGroupSize } from "./services.tsx";
 
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(createSubscription("now"));
@@ -25,15 +26,20 @@ function Body({ address, answers }: ViewProps) {
       <Findings all={problems} selected={selected} />
       <Totals {...view} />
       <div class="beside">
-        {attentionItems.length > 0 && (
-          <section>
-            <h2>Needs attention</h2>
-            <ol class="attention">
-              {attentionItems.map((item) => (
-                <AttentionRow key={`${item.kind} ${item.link}`} {...item} />
-              ))}
-            </ol>
-          </section>
+        {attentionItems.length + view.groups.length > 0 && (
+          <div class="stack">
+            {attentionItems.length > 0 && (
+              <section>
+                <h2>Needs attention</h2>
+                <ol class="attention">
+                  {attentionItems.map((item) => (
+                    <AttentionRow key={`${item.kind} ${item.link}`} {...item} />
+                  ))}
+                </ol>
+              </section>
+            )}
+            {view.groups.length > 0 && <Groups {...view} />}
+          </div>
         )}
         <section>
           <h2>
@@ -47,7 +53,7 @@ function Body({ address, answers }: ViewProps) {
 }
 
 /** Summarizes the cluster's health in one line. */
-function HealthSummary({ problems, attentionItems, leader, updatedAt }: OverviewView) {
+function HealthSummary({ problems, attentionItems, leader, updatedAt, routeCoverage }: OverviewView) {
   const countProblems = (severity: Problem["severity"]): number =>
     problems.filter((problem) => problem.severity === severity).length;
   const [failing, degraded] = [countProblems("failing"), countProblems("degraded")];
@@ -67,6 +73,7 @@ function HealthSummary({ problems, attentionItems, leader, updatedAt }: Overview
       </h1>
       <p class="summary faint">
         <span>{leader === undefined ? "No overlay leader" : <Leader {...leader} />}</span>
+        {routeCoverage.isPending && <span>Querying the nodes…</span>}
         {updatedAt !== undefined && (
           <Value explanation={LAST_UPDATE}>
             Last update <Age at={updatedAt} /> ago
@@ -100,6 +107,34 @@ function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
   );
 }
 
+function Groups({ groups, groupCount }: OverviewView) {
+  return (
+    <section>
+      <h2>
+        <a href={linkTo(["services"])}>
+          Services{groups.length < groupCount && `, ${groups.length} of ${groupCount} groups`}
+        </a>
+      </h2>
+      <ol class="groups">
+        {groups.map((group) => (
+          <li key={group.name}>
+            <StatusIcon condition={group.condition} />
+            <span>
+              <a href={linkTo(["services"], { group: group.name })}>
+                <UserText text={group.name} />
+              </a>
+              <span class="tag">{formatGroupSize(group)}</span>
+            </span>
+            <span>
+              <LinkList {...group.services} />
+            </span>
+          </li>
+        ))}
+      </ol>
+    </section>
+  );
+}
+
 function Leader({ id, name }: NonNullable<OverviewView["leader"]>) {
   return (
     <>
@@ -112,7 +147,8 @@ function Leader({ id, name }: NonNullable<OverviewView["leader"]>) {
 }
 
 /** Shows totals as tiles that link to their views. */
-function Totals({ nodes, tasks, vips, dns, networks, sources, failingNodes }: OverviewView) {
+function Totals(view: OverviewView) {
+  const { nodes, tasks, routes, policies, vips, dns, networks, sources, failingNodes } = view;
   const failingSources = sources.filter(({ problem }) => problem !== undefined).length;
   return (
     <ul class="numbers">
@@ -122,11 +158,25 @@ function Totals({ nodes, tasks, vips, dns, networks, sources, failingNodes }: Ov
         <ProblemCount is="unknown" number={nodes.remembered} word="not contacted yet" />
         <ProblemCount is="unknown" number={nodes.left} word="left" />
       </Tile>
-      <Tile label="Workloads" link={["tasks"]} number={tasks.ok} word="ok">
+      <Tile label="Workloads" link={["services"]} number={tasks.ok} word="ok">
         <ProblemCount is="failing" number={tasks.failing} word="failing" />
         <ProblemCount is="degraded" number={tasks.degraded} word="degraded" />
         <ProblemCount is="unknown" number={tasks.unknown} word="unreachable" />
         <ProblemCount is="degraded" number={failingSources} word="sources failing" />
+      </Tile>
+      <Tile
+        label="Layer 7"
+        link={["l7"]}
+        number={routes.ok}
+        word={Object.values(routes).some(Boolean) ? "ok" : "routes"}
+      >
+        <ProblemCount is="failing" number={routes.failing} word="failing" />
+        <ProblemCount is="degraded" number={routes.degraded} word="degraded" />
+        <ProblemCount is="unknown" number={routes.unknown} word="unknown" />
+        {view.routeCoverage.gaps.length > 0 && <State is="degraded">incomplete</State>}
+      </Tile>
+      <Tile label="Policies" link={["policies"]} number={policies.total - policies.audit} word="enforced">
+        <ProblemCount is="unknown" number={policies.audit} word="auditing" />
       </Tile>
       {vips !== undefined && (
         <Tile label="Virtual IPs" link={["vips"]} number={vips.ok} word="ok">

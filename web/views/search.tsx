@@ -15,6 +15,9 @@ const KIND: Readonly<Record<SearchResult["kind"], string>> = {
   hostname: "Hostname",
   dns: "DNS",
   network: "Network",
+  group: "Group",
+  policy: "Policy",
+  certificate: "Certificate",
 };
 
 const watchSearch = ({ query }: Address) => createSubscription("search", listQuery(query));
@@ -22,7 +25,7 @@ const watchSearch = ({ query }: Address) => createSubscription("search", listQue
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(watchSearch(address));
   const text = address.query.get("search") ?? "";
-  if (text.trim() === "") return <h1>Search for an address, hostname, workload, node or virtual IP</h1>;
+  if (text.trim() === "") return <h1>Search for an address, hostname, workload, policy or node</h1>;
   if (view === undefined) return null;
   const { found, total } = view;
   const name = text.trim();

@@ -115,7 +115,11 @@ function ListBody({ address, answers }: ViewProps) {
         nameOf={({ vip }) => vip}
         commandOf={({ vip }) => COMMANDS.vip(vip)}
         linkOf={({ vip, protocol }) => linkTo(["vips", vip, protocol])}
-        empty="No matching virtual IPs."
+        empty={
+          address.query.size > 0
+            ? "No matching virtual IPs."
+            : "No virtual IPs yet. To create one, give a container a label such as VIP_0=/web:80."
+        }
       />
     </>
   );

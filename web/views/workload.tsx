@@ -3,10 +3,11 @@ import type { EndedWorkload, WorkloadView } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command } from "../explain.tsx";
 import { Findings, VerdictText } from "../findings.tsx";
-import { LinkList, State, TruncatedList, UserText } from "../state.tsx";
+import { LinkList, ServiceLinks, State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { Age, formatDate } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
+import { Denials } from "./denials.tsx";
 import { Changes } from "./history.tsx";
 
 const MAX_LISTED = 50;
@@ -26,6 +27,9 @@ function Body({ address, answers }: ViewProps) {
   return (
     <>
       {task !== undefined && <Details task={task} />}
+      {task?.denials !== undefined && (
+        <Denials list={task.denials} command={COMMANDS.serviceDenials(task.qualifiedName)} />
+      )}
       {ended !== undefined && <Ended task={ended} />}
       <section>
         <h2>Recent changes</h2>
@@ -51,7 +55,9 @@ function Details({ task }: { readonly task: NonNullable<WorkloadView["task"]> })
         </dd>
         <dt>Group</dt>
         <dd>
-          <UserText text={task.group} />
+          <a href={linkTo(["services"], { group: task.group })}>
+            <UserText text={task.group} />
+          </a>
         </dd>
         {instance !== id && (
           <>
@@ -86,15 +92,21 @@ function Details({ task }: { readonly task: NonNullable<WorkloadView["task"]> })
           <TruncatedList texts={ports} maxItems={MAX_LISTED} />
         </dd>
         <dt>Backend of</dt>
+        <dd>
+          <ServiceLinks links={services} maxItems={MAX_LISTED} />
+        </dd>
+        <dt>Policies</dt>
         <dd class="lines">
-          {services.length === 0 && <span class="none">–</span>}
-          {services.map(({ text, link, condition }) => (
-            <State key={link} is={condition}>
+          {task.policies.length === 0 && <span class="none">–</span>}
+          {task.policies.slice(0, MAX_LISTED).map(({ text, link, effect }) => (
+            <span key={link}>
               <a href={`#/${link}`}>
                 <UserText text={text} />
-              </a>
-            </State>
+              </a>{" "}
+              <span class="faint">{effect}</span>
+            </span>
           ))}
+          {task.policies.length > MAX_LISTED && <span class="more">+{task.policies.length - MAX_LISTED}</span>}
         </dd>
         <dt>Task names</dt>
         <dd class="code lines">

@@ -7,6 +7,7 @@ import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
+import { NoWorkloads } from "./services.tsx";
 
 const COLUMNS: readonly Column<WorkloadRow>[] = [
   {
@@ -19,7 +20,7 @@ const COLUMNS: readonly Column<WorkloadRow>[] = [
     head: "Group",
     sort: "group",
     cell: ({ group }) => <UserText text={group} />,
-    kind: "extra",
+    link: ({ group }) => linkTo(["services"], { group }),
     meaning: "The Compose project, Mesos framework or namespace. By default, the name of the runtime.",
   },
   stateColumn(
@@ -90,27 +91,39 @@ export function WorkloadTable({
       factOf={({ fact }) => fact}
       commandOf={({ instance, node }) => COMMANDS.workload(instance, node)}
       linkOf={({ key }) => linkTo(["tasks", key])}
-      empty="No workloads."
+      empty="No matching workloads."
       sorting={address}
     />
   );
 }
 
-const readNetwork = ({ query }: Address): string | undefined => query.get("network") ?? undefined;
+const FILTERS = ["service", "group", "network"] as const;
+
+const readFilters = ({ query }: Address) =>
+  FILTERS.flatMap((name) => (query.get(name) ? [[name, query.get(name) ?? ""] as const] : []));
 
 const watchWorkloads = (address: Address) =>
-  createSubscription("tasks", { ...listQuery(address.query), network: readNetwork(address) });
+  createSubscription("tasks", { ...listQuery(address.query), ...Object.fromEntries(readFilters(address)) });
 
 function Body({ address, answers }: ViewProps) {
   const workloads = answers.of(watchWorkloads(address));
   if (workloads === undefined) return null;
-  const network = readNetwork(address);
-  const scope = network === undefined ? "in the cluster" : `in network ${network}`;
+  const scope = readFilters(address).map(([name, value]) => `${name} ${value}`);
   return (
     <>
-      <h1>Workloads</h1>
-      <Pager rows={workloads} path={["tasks"]} query={address.query} noun="workloads" />
-      <WorkloadTable workloads={workloads} address={address} caption={`Workloads ${scope}`} />
+      <h1>Workloads {scope.length > 0 && <a href={linkTo(["tasks"])}>Show all workloads</a>}</h1>
+      {workloads.total === 0 && address.query.size === 0 ? (
+        <NoWorkloads />
+      ) : (
+        <>
+          <Pager rows={workloads} path={["tasks"]} query={address.query} noun="workloads" />
+          <WorkloadTable
+            workloads={workloads}
+            address={address}
+            caption={`Workloads in ${scope.join(", ") || "the cluster"}`}
+          />
+        </>
+      )}
     </>
   );
 }

@@ -1,4 +1,5 @@
 import { COMPOSE_PROJECT } from "../../../inventory/identity.ts";
+import { POOL_SOURCE } from "../../../inventory/task.ts";
 import { formatService, type Inventory } from "../../../inventory/workload.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
 import { listRecordedNames } from "../../../policy/denials/aliases.ts";
@@ -24,7 +25,8 @@ export async function describeServices(pairs: readonly Pair[], inventory: Invent
     if (!wanted.has(name)) return;
     const [known, qualifiedName] = [services.get(name), formatService(workload)];
     const project = known === undefined ? inventory.get(id)?.labels[COMPOSE_PROJECT] : undefined;
-    const recorded = { name, framework: legacy.framework, ...(project && { project }) };
+    const pool = workload.runtime === POOL_SOURCE && { pool: service };
+    const recorded = { name, framework: legacy.framework, ...(project && { project }), ...pool };
     if (known === undefined)
       services.set(
         name,

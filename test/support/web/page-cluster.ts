@@ -17,6 +17,7 @@ import { parseIp } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { createJsonLog } from "../../../lib/log.ts";
 import { HISTORY_STATE } from "../../../web/agent/history.ts";
+import { QUERY_CACHE, QueryCache } from "../../../web/agent/query-cache.ts";
 import { RunningHistory } from "../../../web/agent/recorder.ts";
 import { sampleState } from "../agent/api-state.ts";
 import { observeState, RULES } from "../agent/features.ts";
@@ -54,6 +55,7 @@ export class PageCluster {
   readonly #size: PageClusterSize;
   readonly #vips: Vips;
   readonly #history: RunningHistory;
+  readonly #queries = new QueryCache(systemClock);
   readonly #sample = sampleState();
   #version = 10;
 
@@ -123,6 +125,7 @@ export class PageCluster {
           return { id, address: `${fact.body.addresses[0]}:62501`, status: liveness, since: fact.observedAt };
         }),
       ...HISTORY_STATE.provide(() => this.#history.history),
+      ...QUERY_CACHE.provide(() => this.#queries),
       ...PATH_STATE.provide(() =>
         [...view.snapshot().nodes]
           .filter(([id]) => id !== "m1")
@@ -144,6 +147,7 @@ export class PageCluster {
 
   stop(): Promise<void> {
     this.#history.stop();
+    this.#queries.clear();
     return this.#vips.stop();
   }
 

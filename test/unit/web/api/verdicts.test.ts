@@ -31,70 +31,72 @@ describe("the states in the web UI", () => {
     return { ...cluster.state, findings: () => findings, ...PATH_STATE.provide(() => paths) };
   }
 
-  const listImpairedTasks = (state: ApiState): string[] =>
-    workloadsView(state, query()).rows.flatMap(({ condition, nodeId, finding: key }) =>
+  const listImpairedTasks = async (state: ApiState): Promise<string[]> =>
+    (await workloadsView(state, query())).rows.flatMap(({ condition, nodeId, finding: key }) =>
       condition === "ok" ? [] : `${nodeId} ${condition} ${key}`,
     );
 
-  it("fails the node, its tasks and its network behind a dead tunnel", () => {
+  it("fails the node, its tasks and its network behind a dead tunnel", async () => {
     const state = stateWith([finding("tunnel-silent", { subjects: subjectsOf("node", "a1") })], { silentMs: 9000 });
     const expected = { condition: "failing", finding: "tunnel-silent object" };
-    expect(listImpairedTasks(state)).to.deep.equal(["a1 failing tunnel-silent object"]);
+    expect(await listImpairedTasks(state)).to.deep.equal(["a1 failing tunnel-silent object"]);
     expect(nodesView(state, query()).rows[0]).to.include({ id: "a1", ...expected });
     expect(networkView(state, query("name=dcos")).network).to.include(expected);
   });
 
-  it("judges tasks by findings that the list omits", () => {
+  it("judges tasks by findings that the list omits", async () => {
     const [task] = cluster.state.facts().tasks.values();
     const omitted = finding("not-listening", { subjects: subjectsOf("task", task?.body.id ?? "") });
     const state: ApiState = { ...stateWith([]), findings: (extent) => (extent === "all" ? [omitted] : []) };
-    expect(listImpairedTasks(state).join()).to.match(/^\w+ failing not-listening object$/);
+    expect((await listImpairedTasks(state)).join()).to.match(/^\w+ failing not-listening object$/);
   });
 
-  it("does not vouch for the tasks of a node that cannot report all failures", () => {
+  it("does not vouch for the tasks of a node that cannot report all failures", async () => {
     const fact = cluster.state.facts().nodes.get("a1")?.fact as NodeFact;
     const state = stateWith([finding("elsewhere", { owner: "a1", area: "application" })]);
     const troubles = [{ object: "task", cause: "cause", remedy: "remedy", since: 0, omitted: "tasks" }];
     cluster.view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, troubles } } }]);
-    const impaired = listImpairedTasks(state);
+    const impaired = await listImpairedTasks(state);
     cluster.view.apply([{ type: "put", fact }]);
-    expect([impaired, listImpairedTasks(state)]).to.deep.equal([["a1 unknown undefined"], []]);
+    expect([impaired, await listImpairedTasks(state)]).to.deep.equal([["a1 unknown undefined"], []]);
   });
 
-  it("links a dead tunnel to a local cause, and leaves the other peers out", () => {
+  it("links a dead tunnel to a local cause, and leaves the other peers out", async () => {
     const state = stateWith([finding("dropped", { subjects: subjectsOf("node", "m1") })], { silentMs: 9000 });
-    expect(listImpairedTasks(state).filter((each) => each.includes("failing"))).to.deep.equal([
+    expect((await listImpairedTasks(state)).filter((each) => each.includes("failing"))).to.deep.equal([
       "a1 failing dropped object",
     ]);
   });
 
-  it("fails a peer's tasks if the canary cannot reach its containers, and degrades them for a narrower fault", () => {
-    const assess = (fields: Partial<Finding>): string[] =>
+  it("fails a peer's tasks if the canary cannot reach its containers, and degrades them for a narrower fault", async () => {
+    const assess = (fields: Partial<Finding>): Promise<string[]> =>
       listImpairedTasks(stateWith([finding("traffic-fails", { ...fields, subjects: subjectsOf("node", "a1") })]));
-    expect(assess({ blocks: "containers" }).join()).to.match(/^a1 failing/);
-    expect(assess({}).join()).to.match(/^a1 degraded/);
+    expect((await assess({ blocks: "containers" })).join()).to.match(/^a1 failing/);
+    expect((await assess({})).join()).to.match(/^a1 degraded/);
   });
 
-  it("treats a peer that drops only pings as working", () => {
+  it("treats a peer that drops only pings as working", async () => {
     const state = stateWith([], { silentMs: 9000, dropsPings: true });
-    expect(listImpairedTasks(state)).to.deep.equal([]);
+    expect(await listImpairedTasks(state)).to.deep.equal([]);
     const node = nodesView(state, query()).rows.find(({ id }) => id === "a1");
     expect([node?.condition, node?.path?.condition]).to.deep.equal(["ok", "ok"]);
   });
 
-  it("matches nodes by ID, and does not blame tasks for an unrelated finding about their node", () => {
+  it("matches nodes by ID, and does not blame tasks for an unrelated finding about their node", async () => {
     const about = { object: "a1.shop.example a11.shop.example", subjects: subjectsOf("node", "a11") };
     const state = stateWith([finding("clock", { severity: "degraded", ...about })]);
-    const nodes = overviewView(state, query()).attentionItems.filter(({ kind }) => kind === "node");
+    const nodes = (await overviewView(state, query())).attentionItems.filter(({ kind }) => kind === "node");
     expect(nodes.map(({ link }) => link)).to.deep.equal(["nodes/a11"]);
-    expect(listImpairedTasks(state)).to.deep.equal([]);
+    expect(await listImpairedTasks(state)).to.deep.equal([]);
   });
 
-  it("fails a task whose own node reports a fault", () => {
+  it("fails a task whose own node reports a fault", async () => {
     const subjects = subjectsOf("task", "cart.000001");
     const state = stateWith([finding("elsewhere", { severity: "degraded", area: "application", subjects })]);
-    expect(listImpairedTasks(state)).to.deep.equal(["a2 failing elsewhere object"]);
-    expect(overviewView(state, query()).problems[0]?.links.map(({ text }) => text)).to.deep.equal(["Task cart"]);
+    expect(await listImpairedTasks(state)).to.deep.equal(["a2 failing elsewhere object"]);
+    expect((await overviewView(state, query())).problems[0]?.links.map(({ text }) => text)).to.deep.equal([
+      "Task cart",
+    ]);
   });
 
   it("fails a service only if all of its backends fail", () => {

@@ -1,6 +1,7 @@
 import { expect } from "chai";
-import { buildGraph, hideDns, selectNeighborhood } from "../../../../web/traffic/graph.ts";
-import { samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
+import { buildGraph, selectNeighborhood } from "../../../../web/traffic/graph.ts";
+import { classifyParties, formatParty } from "../../../../web/traffic/parties.ts";
+import { NO_TRAFFIC, samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
 
 describe("the graph of the service map", () => {
   it("merges the ports of an arrow, and counts a service's calls to itself only on its card", () => {
@@ -39,14 +40,34 @@ describe("the graph of the service map", () => {
     ]);
   });
 
-  it("hides DNS and the clients that use nothing else", () => {
-    const others = [samplePair("web", "db"), samplePair("solo", "solo")];
-    const queries = ["web", "db", "solo", "job"].map((name) =>
-      samplePair(name, "", { server: { kind: "dns", name: "DNS" } }),
-    );
-    const graph = hideDns(buildGraph({ pairs: [...queries, ...others] }));
-    expect(graph.cards.map(({ name }) => name)).to.deep.equal(["db", "solo", "web"]);
-    expect(graph).to.deep.equal(buildGraph({ pairs: others }));
+  it("omits the cluster's DNS traffic and link-local multicast, and the clients that use nothing else", () => {
+    const external = (name: string) => ({ kind: "external", name }) as const;
+    const to = (name: string) => samplePair("job", "", { server: external(name) });
+    const kept = ["224.0.1.1", "ff05::2"].map((name) => samplePair("web", "", { server: external(name) }));
+    const pairs = [
+      ...kept,
+      ...["224.0.0.252", "255.255.255.255", "ff02::1:3", "198.51.100.1"].map(to),
+      samplePair("job", "", { server: { kind: "dns", name: "DNS" } }),
+      samplePair("", "db", { client: external("198.51.100.1") }),
+    ];
+    const graph = buildGraph(classifyParties({ ...NO_TRAFFIC, pairs }, ["198.51.100.1"]));
+    expect(graph.cards.map(({ name }) => name)).to.deep.equal(["224.0.1.1", "ff05::2", "web"]);
+  });
+
+  it("draws a pool and its task as one load balancer, and calls only outside hosts external", () => {
+    const pairs = [
+      samplePair("job.docker", "external.dcos-net"),
+      samplePair("", "web.docker", { client: { kind: "balancer", name: "external" } }),
+      samplePair("web.docker", "", { server: { kind: "external", name: "203.0.113.9" } }),
+    ];
+    const services = [{ name: "external.dcos-net", framework: "dcos-net", pool: "external" }];
+    const { cards } = buildGraph(classifyParties({ ...NO_TRAFFIC, pairs, services }, []));
+    expect(cards.map(({ name, party }) => [name, formatParty(party)])).to.deep.equal([
+      ["Load balancer", "load balancer"],
+      ["203.0.113.9", "external 203.0.113.9"],
+      ["job", "job.docker"],
+      ["web", "web.docker"],
+    ]);
   });
 
   it("selects a group with its direct neighbors", () => {

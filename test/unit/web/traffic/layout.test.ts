@@ -48,7 +48,7 @@ describe("the layout of the service map", () => {
 
   it("fits 150 services in ten groups on a desktop", () => {
     const layout = layOutAndCheck(sampleTraffic(10).pairs, true);
-    expect([layout.cards.size, layout.routes.size, layout.groups.length]).to.deep.equal([153, 292, 11]);
+    expect([layout.cards.size, layout.routes.size, layout.groups.length]).to.deep.equal([152, 291, 11]);
     expect(fitInto(layout, DESKTOP).zoom).to.be.above(0.33);
   });
 

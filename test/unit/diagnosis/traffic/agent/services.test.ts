@@ -5,7 +5,7 @@ import { FactView } from "../../../../../facts/view.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../../../inventory/identity.ts";
 import type { Inventory } from "../../../../../inventory/workload.ts";
 import { endpointFact } from "../../../../support/cluster/endpoints.ts";
-import { nodeFact } from "../../../../support/cluster/facts.ts";
+import { nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 import { samplePair } from "../../../../support/diagnosis/traffic-pairs.ts";
 
 const WEB = { [COMPOSE_PROJECT]: "blog", [COMPOSE_SERVICE]: "web" };
@@ -46,6 +46,20 @@ describe("the services of a traffic report", () => {
       samplePair("web.blog", "db.data.prod", { successes: 6 }),
     ]);
     expect(pairs.map(({ successes }) => successes)).to.deep.equal([3, 3]);
+  });
+
+  it("marks the task of a layer 7 pool, but not a task that only has its name", async () => {
+    const view = new FactView();
+    const tasks = [
+      sampleTask({ name: "external", framework: { id: "balancer.S0.dcos-net", name: "dcos-net" } }),
+      sampleTask({ name: "other", framework: { id: "F-1", name: "dcos-net" } }),
+    ];
+    view.apply([nodeFact("a1"), ...tasks.map((task) => taskFact("a1", task))].map((fact) => ({ type: "put", fact })));
+    const pairs = [samplePair("other.dcos-net", "external.dcos-net")];
+    expect(await describeServices(pairs, view.snapshot().inventory)).to.have.deep.members([
+      { name: "external.dcos-net", framework: "dcos-net", pool: "external" },
+      { name: "other.dcos-net", framework: "dcos-net" },
+    ]);
   });
 
   it("filters by any name of a workload", () => {
