@@ -8,7 +8,12 @@ export function addCommands(program: Command, app: App): void {
 }
 
 export const EXAMPLES: Examples = {
-  "policy apply": ["dcos-net policy apply shop.yaml", "dcos-net policy apply policies --prune --dry-run"],
+  "policy example": ["dcos-net policy example >shop.yaml"],
+  "policy apply": [
+    "dcos-net policy apply shop.yaml",
+    "dcos-net policy example | dcos-net policy apply - --dry-run",
+    "dcos-net policy apply policies --prune --dry-run",
+  ],
   "policy ls": ["dcos-net policy ls", "dcos-net policy ls --json | jq '.nodes[] | select(.state != \"enforcing\")'"],
   "policy show": ["dcos-net policy show shop-db", "dcos-net policy show >policies.yaml"],
   "policy rm": ["dcos-net policy rm shop-db", "dcos-net policy rm shop-db shop-web --dry-run"],

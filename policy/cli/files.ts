@@ -1,5 +1,6 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { readAll } from "../../kernel/system/file.ts";
 import { NetError } from "../../lib/error.ts";
 import { readDocuments, type StreamDocument } from "../../lib/formats/document.ts";
 import { DocumentError, formatTextPosition } from "../../lib/formats/encoding.ts";
@@ -8,10 +9,12 @@ import { readTextFile } from "../../lib/storage/text-file.ts";
 import { parsePolicy } from "../document.ts";
 import { type Path, POLICY_LIMIT, PolicyError } from "../fields.ts";
 import type { Policy } from "../model.ts";
+import { EXAMPLE_HINT } from "./example.ts";
 
 const MAX_FILE_BYTES = 2 * 1024 * 1024;
 const MAX_ERRORS_SHOWN = 20;
 const POLICY_FILE = /\.(?:ya?ml|json)$/i;
+const NO_POLICY = "the file contains no policy";
 const TRIED = "read the policies";
 
 export interface SourcePolicy {
@@ -47,7 +50,11 @@ export function readPolicyFiles(paths: readonly string[], note: (text: string) =
   }
   if (errors.length === 0) return policies;
   const lines = errors.length === 1 ? errors : [`${errors.length} errors`, ...truncateList(errors, MAX_ERRORS_SHOWN)];
-  throw new NetError("invalid", { tried: TRIED, said: lines.join("\n  ") });
+  throw new NetError("invalid", {
+    tried: TRIED,
+    said: lines.join("\n  "),
+    ...(errors.some((error) => error.endsWith(NO_POLICY)) && { remedy: EXAMPLE_HINT }),
+  });
 }
 
 function listFiles(path: string, note: (text: string) => void): string[] {
@@ -60,16 +67,21 @@ function listFiles(path: string, note: (text: string) => void): string[] {
     return [];
   });
   if (files.length > 0) return files;
-  throw new NetError("not-found", { tried: `read ${path}`, said: "the directory has no .yaml, .yml or .json file" });
+  throw new NetError("not-found", {
+    tried: `read ${path}`,
+    said: "the directory has no .yaml, .yml or .json file",
+    remedy: EXAMPLE_HINT,
+  });
 }
 
 function readFile(file: string, name: string, errors: string[]): StreamDocument[] {
-  const content = readTextFile(file === "-" ? "/dev/stdin" : file, MAX_FILE_BYTES);
+  // Standard input can be a terminal or a socket, which cannot be opened as a file.
+  const content = file === "-" ? readAll(0, name, MAX_FILE_BYTES) : readTextFile(file, MAX_FILE_BYTES);
   if (content === undefined)
-    throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist" });
+    throw new NetError("not-found", { tried: `read ${file}`, said: "the file does not exist", remedy: EXAMPLE_HINT });
   try {
     const documents = readDocuments(content).flatMap(splitList);
-    if (documents.length === 0) errors.push(`${name}, line 1, column 1: the file contains no policy`);
+    if (documents.length === 0) errors.push(`${name}, line 1, column 1: ${NO_POLICY}`);
     return documents;
   } catch (error) {
     if (!(error instanceof DocumentError)) throw error;

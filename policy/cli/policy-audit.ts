@@ -7,6 +7,10 @@ import type { DeniedOptions, SuggestOptions } from "./audit.ts";
 
 const SINCE_HELP = "only traffic that was last seen within this time, such as 30m, 2h or 1d";
 
+const AUDIT_HELP = `
+To start an audit, apply a policy with \`mode: audit\`, and let the services run.
+\`dcos-net policy example\` prints a policy to start from.`;
+
 const load = () => import("./audit.ts");
 
 export function addPolicyAudit(policy: Command, app: App): void {
@@ -21,6 +25,7 @@ export function addPolicyAudit(policy: Command, app: App): void {
     .action(async (options: DeniedOptions) => (await load()).listDenials(app, options));
   withApi(policy.command("suggest"))
     .description("print policies that allow the audited traffic; exits 1 if the records of a node are missing")
+    .addHelpText("after", AUDIT_HELP)
     .option("--policy <name>", "only the traffic that this audit policy recorded")
     .option("--since <duration>", SINCE_HELP, parseDuration)
     .addOption(

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { type ApiOptions, withApi, withForce } from "../../agent/cli/api-option.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
 import type { App } from "../../agent/feature.ts";
+import { EXAMPLE_HINT } from "./example.ts";
 import type { TestOptions } from "./read.ts";
 import type { WriteOptions } from "./write.ts";
 
@@ -14,10 +15,17 @@ const loadWrite = () => import("./write.ts");
 
 export function addPolicy(program: Command, app: App): Command {
   const policy = program.command("policy").description("control which tasks can connect to each other");
+  policy
+    .command("example")
+    .description("print a commented policy to edit and apply; needs no agent")
+    .option("--json", "print JSON")
+    .action(async ({ json = false }: { json?: boolean }) => (await loadRead()).printExample(app, json));
   withWriteOptions(policy.command("apply"))
     .description("create or replace policies in one change; exits 1 if a test fails or a node cannot apply the change")
     .argument("<path...>", PATH_HELP)
     .option("--prune", "also remove all other policies")
+    .addHelpText("after", `\n${EXAMPLE_HINT}.`)
+    .showHelpAfterError(`(${EXAMPLE_HINT}; add --help for usage information)`)
     .action(async (paths: string[], options: WriteOptions) => {
       const sources = (await import("./files.ts")).readPolicyFiles(paths, app.out.note);
       await (await loadWrite()).writePolicies(app, options, sources, []);

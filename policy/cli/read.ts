@@ -6,16 +6,18 @@ import type { App } from "../../agent/feature.ts";
 import { DEFAULT_NETWORK } from "../../cluster/allocation/network.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { readDocuments } from "../../lib/formats/document.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import type { PolicyListBody, PolicyReview } from "../api/policies.ts";
 import { unknownPolicyError } from "../change.ts";
 import { parsePolicy } from "../document.ts";
 import { DNS_ADDRESSES } from "../evaluate.ts";
-import { formatPolicy, formatSelector } from "../format.ts";
+import { formatPolicy, formatSelector, toDocument } from "../format.ts";
 import type { Policy, Rule } from "../model.ts";
 import { runTests } from "../tests.ts";
 import { findWarnings } from "../warnings.ts";
+import { EXAMPLE_HINT, EXAMPLE_POLICY } from "./example.ts";
 import { readPolicyFiles, type SourcePolicy } from "./files.ts";
 import { formatEnforcement } from "./nodes.ts";
 import { formatTestResults, formatWarnings, hasFailedTest, locateReview } from "./review.ts";
@@ -23,6 +25,11 @@ import { requestChange } from "./write.ts";
 
 export interface TestOptions extends ApiOptions {
   readonly offline?: boolean;
+}
+
+export function printExample(app: App, isJson: boolean): void {
+  const document = toDocument(parsePolicy(readDocuments(new TextEncoder().encode(EXAMPLE_POLICY))[0]?.value));
+  show(app.out, isJson, document, () => EXAMPLE_POLICY.split("\n"));
 }
 
 export async function listPolicies(app: App, options: ApiOptions): Promise<void> {
@@ -90,7 +97,11 @@ function fetchReview(
 /** Without a cluster, tasks have addresses in the default overlays, and nodes have none. */
 async function reviewOffline(policies: readonly Policy[]): Promise<PolicyReview> {
   if (policies.length === 0) {
-    throw new UsageError("invalid", { tried: "test the policies", said: "--offline needs at least one file" });
+    throw new UsageError("invalid", {
+      tried: "test the policies",
+      said: "--offline needs at least one file",
+      remedy: EXAMPLE_HINT,
+    });
   }
   const networks = DEFAULT_NETWORK.overlays.map((overlay) => ({
     name: overlay.name,

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { EXAMPLE_POLICY } from "../../../../policy/cli/example.ts";
 import { readPolicyFiles } from "../../../../policy/cli/files.ts";
 import { formatPolicy, toDocument } from "../../../../policy/format.ts";
 import type { Policy } from "../../../../policy/model.ts";
@@ -37,6 +38,24 @@ describe("reading policy files", () => {
     writeFileSync(join(directory, "p.yaml"), content);
     return [...readPolicyFiles([join(directory, "p.yaml")], () => {}).values()].map(({ policy }) => policy);
   }
+
+  it("reads the example, which admits one client on one port", () => {
+    expect(read(EXAMPLE_POLICY).map(toDocument)).to.deep.equal([
+      {
+        name: "shop-db",
+        mode: "enforce",
+        tasks: { service: "db.shop" },
+        ingress: [{ from: [{ service: "web.shop" }], ports: ["tcp/5432"] }],
+        tests: [{ from: { service: "cron.shop" }, port: "tcp/5432", expect: "refused" }],
+      },
+    ]);
+  });
+
+  it("points to the example if a document is missing or empty", () => {
+    const missing = (path: string) => () => readPolicyFiles([path], () => {});
+    for (const attempt of [missing(directory), missing(join(directory, "none.yaml")), () => read("# none\n")])
+      expect(attempt).to.throw().with.property("remedy").that.includes("dcos-net policy example");
+  });
 
   it("keeps scalars as they are written", () => {
     const labels = Object.entries(read(SAMPLE)[0]?.tasks.labels ?? {}).map(([key, { values }]) => `${key}=${values}`);
