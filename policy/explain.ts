@@ -1,8 +1,7 @@
-import { formatList } from "../lib/log.ts";
+import { formatPolicyNames } from "../lib/text/policies.ts";
 import { formatRule } from "./format.ts";
 import { type Decision, DIRECTIONS, type Direction, type Policy, type Verdict } from "./model.ts";
 
-const MAX_NAMES_SHOWN = 5;
 const EXEMPTIONS = {
   "own-node": "a task always accepts connections from its own node",
   self: "a task can always connect to itself",
@@ -23,9 +22,9 @@ export function explainDecision(policies: readonly Policy[], direction: Directio
       return `${direction} rule ${decision.rule + 1} of ${policy} matches: ${formatRule(rule ?? {}, direction)}`;
     }
     case "refused":
-      return `no ${direction} rule of ${listPolicies(decision.policies)} matches`;
+      return `no ${direction} rule of ${formatPolicyNames(decision.policies)} matches`;
     case "audited":
-      return `no ${direction} rule of audit ${listPolicies(decision.policies)} matches, so enforcement would refuse it`;
+      return `no ${direction} rule of audit ${formatPolicyNames(decision.policies)} matches, so enforcement would refuse it`;
   }
 }
 
@@ -36,8 +35,4 @@ export function explainVerdict(policies: readonly Policy[], verdict: Verdict): s
     explainDecision(policies, direction, verdict[direction]),
   );
   return reasons.length === 0 ? "no policy applies" : [...new Set(reasons)].join(", and ");
-}
-
-function listPolicies(names: readonly string[]): string {
-  return `${names.length === 1 ? "policy" : "policies"} ${formatList(names, MAX_NAMES_SHOWN)}`;
 }

@@ -30,4 +30,6 @@ export interface MesosContainerObservations {
   readonly blockedMesosAgent?: string | undefined;
   /** The local tasks whose connections to the Mesos agent a policy recently refused. */
   readonly deniedExecutors?: readonly string[] | undefined;
+  /** The policies that refuse `deniedExecutors`. */
+  readonly executorPolicies?: readonly string[] | undefined;
 }

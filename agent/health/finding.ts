@@ -52,6 +52,8 @@ export interface Finding {
   readonly blocks?: "tunnel" | "containers";
   /** Set if the finding reports only an effect. Its remedy is a way to find the cause, such as `dcos-net trace`. */
   readonly isSymptom?: true;
+  /** Set if the finding is about traffic that these network policies refuse. Such a finding is always a notice. */
+  readonly policies?: readonly string[];
 }
 
 /** Sorts by severity, then causes before symptoms, then by age, because the oldest is the most likely root cause. */

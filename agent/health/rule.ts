@@ -2,7 +2,7 @@ import type { Area, Finding, Severity, Subject } from "./finding.ts";
 
 /** The fields of a finding that a rule derives from the observations. */
 export interface RuleMatch
-  extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact" | "blocks" | "isSymptom"> {
+  extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact" | "blocks" | "isSymptom" | "policies"> {
   /** Start of the problem in Unix milliseconds. Defaults to the time of first detection. */
   readonly since?: number;
   /** Overrides the rule's severity. */

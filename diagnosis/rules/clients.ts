@@ -1,3 +1,4 @@
+import { describeRefusal } from "../../agent/contracts/refusals.ts";
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import { RESOLVER_PORT } from "../../dns/resolv-conf.ts";
@@ -17,9 +18,16 @@ export interface ClientFailure extends FailingPath {
   readonly node?: string | undefined;
 }
 
-export interface ClientObservations {
+interface WorstPaths {
   /** The worst paths first. */
-  readonly clientFailures?: { readonly worst: readonly ClientFailure[]; readonly total: number } | undefined;
+  readonly worst: readonly ClientFailure[];
+  readonly total: number;
+}
+
+export interface ClientObservations {
+  readonly clientFailures?: WorstPaths | undefined;
+  /** The paths that a network policy refuses, which are not in `clientFailures`. */
+  readonly clientRefusals?: WorstPaths | undefined;
 }
 
 export const MAX_CLIENT_NOTICES = 5;
@@ -31,21 +39,30 @@ const CAUSES = [
   ...["not-listening", "accept-queue-full"],
 ];
 
-/** Reports what the counters measure. `trace` finds the cause, which may be a deliberate block. */
+/** Reports what the counters measure. `trace` finds the cause, which may be a firewall's deliberate block. */
 export const CLIENT_RULES: readonly DiagnosisRule<ClientObservations>[] = [
   {
     kind: "client-fails",
     severity: "notice",
     area: "application",
-    *find({ clientFailures: { worst = [], total = 0 } = {} }) {
-      for (const [index, failure] of worst.entries()) {
-        const found = describeFailure(failure);
-        const others = index === worst.length - 1 ? total - worst.length : 0;
-        yield others === 0 ? found : { ...found, cause: `${found.cause}; ${others} more paths fail on this node` };
-      }
-    },
+    find: ({ clientFailures }) => describePaths(clientFailures, "fail"),
+  },
+  {
+    kind: "policy-refuses",
+    severity: "notice",
+    area: "application",
+    find: ({ clientRefusals }) => describePaths(clientRefusals, "are refused"),
   },
 ];
+
+function* describePaths(paths: WorstPaths | undefined, verb: string): Generator<RuleMatch> {
+  const { worst = [], total = 0 } = paths ?? {};
+  for (const [index, failure] of worst.entries()) {
+    const found = describeFailure(failure);
+    const others = index === worst.length - 1 ? total - worst.length : 0;
+    yield others === 0 ? found : { ...found, cause: `${found.cause}; ${others} more paths ${verb} on this node` };
+  }
+}
 
 function describeFailure(failure: ClientFailure): RuleMatch {
   const { protocol, destination, port, client, origin, vip, serverName, since, node, backends } = failure;
@@ -55,13 +72,17 @@ function describeFailure(failure: ClientFailure): RuleMatch {
   const place = origin === "remote" ? " on the client's node" : "";
   // The shell would expand the brackets of an IPv6 address.
   const argument = destination.includes(":") ? `'${endpoint}'` : endpoint;
-  return {
+  const common = {
     object: `traffic from ${nameClient(failure)} to ${endpoint}${server === undefined ? "" : ` (${server})`}`,
+    since,
+    subjects: vip === undefined ? [] : subjectsOf("vip", vip),
+  };
+  if (failure.refusal !== undefined) return { ...common, ...describeRefusal(failure.refusal) };
+  return {
+    ...common,
     cause: describeCounts(failure),
     remedy: `unless this traffic is meant to fail, find the cause${place}: \`dcos-net trace ${from}${argument}\``,
     isSymptom: true,
-    since,
-    subjects: vip === undefined ? [] : subjectsOf("vip", vip),
     scope: node ?? destination,
     otherScopes: [destination, ...backends],
     explainedBy: CAUSES,

@@ -9,6 +9,7 @@ import { type TraceContext, takeFirst } from "./context.ts";
 import { allowFallback } from "./fallback.ts";
 import type { Hop } from "./hop.ts";
 import { createHostOrigin } from "./origin.ts";
+import { describeRefused } from "./policy.ts";
 import { type Connection, connect } from "./probe.ts";
 
 // Probes the backends of a virtual IP directly from the host.
@@ -26,7 +27,7 @@ export interface BackendProbe {
   readonly connection: Connection;
   readonly first: ProbeResult;
   /** Set if a network policy refused the probe. */
-  readonly isRefused: boolean;
+  readonly refusal: Hop | undefined;
 }
 
 export function probeBackends(context: TraceContext, service: TracedService): Promise<BackendProbe[]> {
@@ -48,7 +49,7 @@ export function probeBackends(context: TraceContext, service: TracedService): Pr
       const first = await connect(host, connection);
       const refusal =
         first.result === "connected" ? undefined : await context.findPolicyRefusal(host, ip, `${protocol}/${port}`);
-      return { service, backend, connection, first, isRefused: refusal !== undefined };
+      return { service, backend, connection, first, refusal };
     }),
   );
 }
@@ -66,9 +67,9 @@ export async function buildBackendHops(context: TraceContext, probes: readonly B
   });
 }
 
-async function buildBackendHop(context: TraceContext, { connection, first, isRefused }: BackendProbe): Promise<Hop> {
-  if (isRefused) {
-    const text = `${connection.name} cannot be probed, because network policy refuses connections from this node`;
+async function buildBackendHop(context: TraceContext, { connection, first, refusal }: BackendProbe): Promise<Hop> {
+  if (refusal !== undefined) {
+    const text = `${connection.name} cannot be probed, because ${describeRefused(refusal, "connections from this node")}`;
     return { hop: "backend", ok: true, text };
   }
   // These results are usual, so they must not use up the captures for failures.

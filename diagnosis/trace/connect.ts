@@ -11,6 +11,7 @@ import type { TraceContext } from "./context.ts";
 import { judgeSilence } from "./datagram.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
+import { describeRefused } from "./policy.ts";
 import { type Connection, captureAttempt } from "./probe.ts";
 import { buildFailedHop, describeOutcome, explainFailure, isPathFault } from "./reasons.ts";
 import { traceRepeatedly } from "./repeat.ts";
@@ -66,8 +67,9 @@ export async function traceIngress(context: TraceContext, connection: Connection
   // In a cluster of one node, only a host port has clients on other hosts.
   if (nodes.length === 1 && containerPort !== undefined) obstacle = "the cluster has no other node";
   for (const peer of peers) {
-    if ((await context.findPolicyRefusal(peer.id, server, `tcp/${containerPort ?? port}`)) !== undefined) {
-      obstacle = `network policy refuses connections from ${peer.hostname}`;
+    const refusal = await context.findPolicyRefusal(peer.id, server, `tcp/${containerPort ?? port}`);
+    if (refusal !== undefined) {
+      obstacle = describeRefused(refusal, `connections from ${peer.hostname}`);
       continue;
     }
     const send = async (sourcePort?: number) =>

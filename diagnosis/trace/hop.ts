@@ -16,6 +16,8 @@ export interface Hop {
   readonly isSymptom?: true;
   /** Set if only large packets are lost. */
   readonly isSizeLimit?: true;
+  /** The network policies that refuse the probe. */
+  readonly policies?: readonly string[];
   /** The result of a failed probe: `no answer` or an errno name. */
   readonly result?: string;
   /** The conclusion from the kernel capture of this hop's probe. */

@@ -6,6 +6,7 @@ import type { TraceContext } from "./context.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { type PingResult, pingAll, pingOnce, SMALL_PING_BYTES } from "./ping.ts";
+import { describeRefused } from "./policy.ts";
 import { buildFailedHop, explainFailure } from "./reasons.ts";
 import { findRoute } from "./route.ts";
 
@@ -73,7 +74,7 @@ async function interpretLoss(context: TraceContext, origin: TraceOrigin, target:
   const refusal = answered === 0 ? await context.findPolicyRefusal(origin, address, "icmp") : undefined;
   if (ports === "none") return refusal ?? explainLoss(context, origin, ip, symptom, SMALL_PING_BYTES);
   if (ports === "reached" && full.answered === 0 && !passesLargeRequest) noteUntestedSize(context, address);
-  if (refusal !== undefined) return pass(`network policy refuses pings to ${address}`);
+  if (refusal !== undefined) return pass(describeRefused(refusal, `pings to ${address}`));
   // The failed connection already has the evidence.
   if (ports === "failed") return buildFailedHop("ping", symptom, undefined);
   if (answered === 0) return pass(`${address} does not answer pings`);

@@ -1,5 +1,6 @@
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
+import { formatPolicyNames } from "../../lib/text/policies.ts";
 import type { CheckBody, CheckedPath, CheckQuery } from "../../policy/api/policy-check.ts";
 import { formatEnd } from "../../policy/cli/check.ts";
 import type { QueryAgent } from "./capture.ts";
@@ -19,6 +20,12 @@ export function createPolicyLookup(query: QueryAgent, self: string): PolicyLooku
   };
 }
 
+/** Names the policies of a refusal for another hop's text. `traffic` is a plural noun phrase. */
+export function describeRefused({ policies = [] }: Hop, traffic: string): string {
+  const command = `dcos-net policy show ${policies.join(" ")}`;
+  return `${traffic} are refused by network ${formatPolicyNames(policies)} (see \`${command}\`)`;
+}
+
 /** Returns no path for an unknown name. An older agent and a static cluster have no policies. */
 async function fetchPaths(query: QueryAgent, check: CheckQuery): Promise<readonly CheckedPath[]> {
   const body = await query(`/v1/policy/check?${new URLSearchParams({ ...check })}`).catch(asNetError);
@@ -35,9 +42,11 @@ async function findRefusal(query: QueryAgent, check: CheckQuery): Promise<Hop | 
   for (const { client, server, port, egress, ingress, warnings } of await fetchPaths(query, check)) {
     const reasons = [egress, ingress].flatMap(({ outcome, explanation }) => (outcome === "refused" ? explanation : []));
     if (reasons.length === 0) continue;
+    const policies = [egress, ingress].flatMap((decision) => (decision.outcome === "refused" ? decision.policies : []));
     return {
       hop: "policy",
       ok: false,
+      policies: [...new Set(policies)].sort(),
       text: `${port} from ${formatEnd(client)} to ${formatEnd(server)} is refused: ${[reasons.join(", and "), ...warnings].join("; ")}`,
       remedy: `add a rule for this connection, and verify it with \`dcos-net policy check ${check.from} ${check.to} ${check.port}\``,
     };

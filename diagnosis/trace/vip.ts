@@ -206,7 +206,7 @@ async function traceEachBackend(
   const weights = probes.map(({ backend }) => backend.weight);
   const needed = Math.ceil((ATTEMPTS_PER_BACKEND * weights.reduce((a, b) => a + b)) / Math.min(...weights));
   // Silence is no failure if a UDP backend ignores the probes.
-  const canRepeat = isAnswered && probes.every(({ first, isRefused }) => first.result === "connected" || isRefused);
+  const canRepeat = isAnswered && probes.every(({ first, refusal }) => first.result === "connected" || refusal);
   if (canRepeat ? needed > MAX_ATTEMPTS : probes.length > 1)
     context.missing.add(`the probes of ${connection.name} may not have reached every backend`);
   const count = Math.max(MIN_ATTEMPTS, Math.min(needed, MAX_ATTEMPTS));
@@ -226,7 +226,7 @@ async function traceFullSize(
   if (large?.ok === false) return [large];
   const passesLargeRequest = large !== undefined;
   // The repeated probes of the virtual IP have already shown that no connections are lost.
-  const confirmLoss = probes.some(({ first, isRefused }) => first.result !== "connected" && !isRefused)
+  const confirmLoss = probes.some(({ first, refusal }) => first.result !== "connected" && !refusal)
     ? undefined
     : async () => undefined;
   const addresses = [...new Set(probes.map(({ backend }) => backend.ip))];

@@ -1,3 +1,4 @@
+import type { Refusal } from "../../agent/contracts/refusals.ts";
 import { RESOLVER_PORT } from "../../dns/resolv-conf.ts";
 import type { Edge } from "../../lib/net/edge.ts";
 import { type EdgeTraffic, edgeKey, type FailingEdge, type TrafficReading } from "./edge.ts";
@@ -28,12 +29,21 @@ export interface FailingPath extends Path {
   /** Zero if only the kernel's drops show the failure. */
   readonly attempts: number;
   readonly resets: number;
+  /** Set if a network policy refuses the traffic. */
+  readonly refusal?: Refusal;
 }
 
 interface Entry<Value> {
   readonly value: Value;
   readonly firstAt: number;
   readonly lastAt: number;
+  refusal?: Refusal | undefined;
+}
+
+/** An edge with recent failures or drops, however few. */
+export interface Suspect extends Edge {
+  /** Records whether a policy refuses the edge. */
+  readonly setRefusal: (refusal: Refusal | undefined) => void;
 }
 
 /** Tracks the edges whose attempts all fail, and the paths on which the kernel keeps dropping packets. */
@@ -66,7 +76,7 @@ export class FailureTracker {
         resets: resets + (known?.value.resets ?? 0),
         since: known?.value.since ?? at - intervalMs,
       };
-      this.#edges.set(key, { value, firstAt: known?.firstAt ?? at, lastAt: at });
+      this.#edges.set(key, { ...known, value, firstAt: known?.firstAt ?? at, lastAt: at });
     }
   }
 
@@ -77,8 +87,12 @@ export class FailureTracker {
       const known = this.#drops.get(pathKey(path));
       const polls = known?.lastAt === now ? known.polls : (known?.polls ?? 0) + 1;
       if (known !== undefined || makeRoom(this.#drops))
-        this.#drops.set(pathKey(path), { value: path, firstAt: known?.firstAt ?? now, lastAt: now, polls });
+        this.#drops.set(pathKey(path), { ...known, value: path, firstAt: known?.firstAt ?? now, lastAt: now, polls });
     }
+  }
+
+  listSuspects(now: number): Suspect[] {
+    return [...listSuspects(this.#edges, now), ...listSuspects(this.#drops, now)];
   }
 
   /** Returns the TCP edges whose recent attempts all failed, most attempts first. */
@@ -91,7 +105,11 @@ export class FailureTracker {
   /** Returns the paths that have been failing for a while and still do, most attempts first. */
   listPaths(now: number): FailingPath[] {
     const isRecent = ({ lastAt }: Entry<unknown>) => now - lastAt <= REPORT_MS;
-    const byPath = Map.groupBy(this.#edges.values().filter(isRecent), ({ value }) => pathKey(value));
+    // A refused backend of a virtual IP must not hide the failure of another.
+    const byPath = Map.groupBy(
+      this.#edges.values().filter(isRecent),
+      ({ value, refusal }) => `${pathKey(value)} ${refusal?.explanation}`,
+    );
     const counted = [...byPath.values()].flatMap(summarize);
     // A drop has the addresses from before or after the translation.
     const covered = new Set(
@@ -102,13 +120,35 @@ export class FailureTracker {
     const dropped = [...this.#drops.values()]
       .filter((entry) => isRecent(entry) && entry.lastAt - entry.firstAt >= MIN_DURATION_MS)
       .filter(({ value, polls }) => polls >= MIN_POLLS_WITH_DROPS && !covered.has(pathKey(value)))
-      .map(({ value, firstAt }) => ({ ...value, since: firstAt, backends: [], attempts: 0, resets: 0 }));
+      .map(({ value, firstAt, refusal }) => ({
+        ...value,
+        since: firstAt,
+        backends: [],
+        attempts: 0,
+        resets: 0,
+        ...(refusal && { refusal }),
+      }));
     return [...counted.sort((a, b) => b.attempts - a.attempts), ...dropped];
   }
 }
 
 function pathKey({ protocol, client, destination, port }: Path): string {
   return `${protocol} ${client} ${destination} ${port}`;
+}
+
+function listSuspects(entries: Map<string, Entry<Path & Partial<Edge>>>, now: number): Suspect[] {
+  return [...entries]
+    .filter(([, { lastAt }]) => now - lastAt <= REPORT_MS)
+    .map(([key, { value }]) => ({
+      ...value,
+      backend: value.backend ?? value.destination,
+      setRefusal(refusal) {
+        const entry = entries.get(key);
+        // Once the policy allows an edge, its earlier refusals must not appear as a fault.
+        if (entry?.refusal !== undefined && refusal === undefined) entries.delete(key);
+        else if (entry !== undefined) entry.refusal = refusal;
+      },
+    }));
 }
 
 function expire(entries: Map<string, Entry<unknown>>, oldest: number): void {
@@ -137,5 +177,6 @@ function summarize(entries: readonly Entry<FailingEdge>[]): FailingPath[] {
   const { backend: _, ...path } = first;
   const backends = edges.map(({ backend }) => backend).filter((backend) => backend !== path.destination);
   const since = Math.min(...edges.map((edge) => edge.since));
-  return [{ ...path, since, backends, attempts: sum("attempts"), resets: sum("resets") }];
+  const refusal = entries[0]?.refusal;
+  return [{ ...path, since, backends, attempts: sum("attempts"), resets: sum("resets"), ...(refusal && { refusal }) }];
 }

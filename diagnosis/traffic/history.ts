@@ -1,9 +1,10 @@
-import { addCounts, compareTraffic, matchesPair, pairKey, weigh, zeroCounts } from "./pairs.ts";
+import { addCounts, addPolicies, compareTraffic, matchesPair, pairKey, weigh, zeroCounts } from "./pairs.ts";
 import {
   COUNTERS,
   type Counts,
   HISTORY_MINUTES,
   MAX_PAIRS,
+  MAX_POLICIES,
   MINUTE_MS,
   type Pair,
   type PairTraffic,
@@ -23,6 +24,8 @@ interface Series {
   readonly ring: Ring;
   activity: number;
   lastMinute: number;
+  /** The last minute in which each policy refused the pair, oldest first. */
+  refusedIn?: Map<string, number>;
 }
 
 /** One node's answer to a query. */
@@ -78,11 +81,12 @@ export class TrafficHistory {
     const isFiltered = (service ?? vip ?? protocol) !== undefined;
     const all = isFiltered ? new Float64Array(SLOTS * WIDTH) : this.#other.slice();
     const pairs: PairTraffic[] = [];
-    for (const { pair, ring } of this.#series.values()) {
+    for (const { pair, ring, refusedIn = [] } of this.#series.values()) {
       if (!matchesPair(pair, query)) continue;
       addRing(all, ring);
       const counts = this.#sum(ring, minutes);
-      if (weigh(counts) > 0) pairs.push({ ...pair, ...counts });
+      const policies = [...refusedIn].flatMap(([name, minute]) => (this.#sequence - minute <= minutes ? name : []));
+      if (weigh(counts) > 0) pairs.push(addPolicies({ ...pair, ...counts }, { policies }));
     }
     const omitted = pairs.sort(compareTraffic).splice(limit);
     return {
@@ -113,10 +117,14 @@ export class TrafficHistory {
     return this.#series.delete(key);
   }
 
-  #add(series: Series, counts: Counts): void {
+  #add(series: Series, counts: PairTraffic): void {
     this.#write(series.ring, counts);
     series.activity += weigh(counts);
     series.lastMinute = this.#sequence;
+    for (const name of counts.policies?.slice(0, MAX_POLICIES) ?? []) {
+      const others = [...(series.refusedIn ?? [])].filter(([other]) => other !== name);
+      series.refusedIn = new Map([...others.slice(1 - MAX_POLICIES), [name, this.#sequence]]);
+    }
   }
 
   #write(ring: Ring, counts: Counts): void {

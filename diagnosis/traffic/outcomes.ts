@@ -1,6 +1,6 @@
 import type { EdgeCounts } from "../../lib/net/edge.ts";
 import { addEdgeCounts, NO_COUNTS } from "./edge.ts";
-import { pairKey, zeroCounts } from "./pairs.ts";
+import { addPolicies, pairKey, zeroCounts } from "./pairs.ts";
 import type { Pair, PairTraffic } from "./report.ts";
 
 /** On a busy pair, some handshakes are in progress at every reading. This share equals a round trip of 100 ms. */
@@ -25,7 +25,9 @@ export class OutcomeTracker {
     for (const [key, { pair }] of this.#open) sums.set(key, { pair, counts: NO_COUNTS });
     for (const [pair, counts] of edges) {
       const key = pairKey(pair);
-      sums.set(key, { pair, counts: addEdgeCounts({ ...(sums.get(key)?.counts ?? NO_COUNTS) }, counts) });
+      const known = sums.get(key);
+      const sum = addEdgeCounts({ ...(known?.counts ?? NO_COUNTS) }, counts);
+      sums.set(key, { pair: addPolicies({ ...pair }, known?.pair ?? {}), counts: sum });
       yield;
     }
     const open = new Map<string, Open>();
@@ -37,7 +39,7 @@ export class OutcomeTracker {
         pair.protocol === "tcp"
           ? settle(this.#open.get(key)?.count ?? 0, counts)
           : { count: 0, successes: counts.attempts };
-      if (count !== 0) open.set(key, { pair, count });
+      if (count !== 0) open.set(key, { pair: withoutPolicies(pair), count });
       traffic.push({ ...pair, ...zeroCounts(), ...outcome, sentBytes, receivedBytes });
       yield;
     }
@@ -52,4 +54,9 @@ function settle(before: number, { attempts, accepted, resets }: EdgeCounts) {
   const after = Math.max(before + change, Math.min(0, change));
   const unanswered = Math.max(0, Math.min(before, after) - Math.floor(attempts * IN_FLIGHT_SHARE));
   return { count: after - unanswered, successes: accepted, failures: resets + unanswered };
+}
+
+/** A busy pair can stay open for many readings, which would keep naming a policy that no longer refuses it. */
+function withoutPolicies({ policies: _, ...pair }: Pair): Pair {
+  return pair;
 }

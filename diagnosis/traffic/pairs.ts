@@ -1,6 +1,7 @@
 import {
   COUNTERS,
   type Counts,
+  MAX_POLICIES,
   type Pair,
   type PairTraffic,
   type TrafficFilter,
@@ -30,6 +31,13 @@ export function addCounts<Sum extends Counts>(sum: Sum, counts: Partial<Counts>)
   const target: Counts = sum;
   for (const name of COUNTERS) target[name] += counts[name] ?? 0;
   return sum;
+}
+
+/** Adds the policies of `pair` to `sum`. Modifies and returns `sum`. */
+export function addPolicies<Sum extends Pair>(sum: Sum, { policies = [] }: Pick<Pair, "policies">): Sum {
+  if (policies.length === 0) return sum;
+  const all = [...new Set([...(sum.policies ?? []), ...policies])];
+  return Object.assign(sum, { policies: all.sort().slice(0, MAX_POLICIES) });
 }
 
 export function countProblems({ failures, denied, errors }: Counts): number {
@@ -71,7 +79,7 @@ export function mergeReplicas({ pairs, services = [] }: Pick<TrafficReport, "pai
     const renamed = { ...pair, client: rename(pair.client), server: rename(pair.server) };
     const known = merged.get(pairKey(renamed));
     if (known === undefined) merged.set(pairKey(renamed), renamed);
-    else addCounts(known, renamed);
+    else addPolicies(addCounts(known, renamed), renamed);
   }
   return [...merged.values()].sort(compareTraffic);
 }

@@ -25,6 +25,8 @@ export interface Pair {
   readonly port: number;
   /** The virtual IP that the client used, such as `web.marathon:80`. */
   readonly vip?: string | undefined;
+  /** Up to {@link MAX_POLICIES} policies that refused the pair's traffic. They are not part of its identity. */
+  readonly policies?: readonly string[] | undefined;
 }
 
 /**
@@ -50,6 +52,7 @@ export const HISTORY_MINUTES = 60;
 export const MINUTE_MS = 60_000;
 export const MAX_PAIRS = 1000;
 export const MAX_ALIASES = 200;
+export const MAX_POLICIES = 10;
 
 export interface TrafficFilter {
   /** The name of either party. A service also matches without its framework. */

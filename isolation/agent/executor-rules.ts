@@ -2,6 +2,7 @@ import type { MesosContainerObservations } from "../../agent/contracts/container
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { EXECUTOR_REMEDY } from "../../lib/dcos/mesos-agent-port.ts";
 import { formatList } from "../../lib/log.ts";
+import { formatDenialsCommand, formatPolicyNames } from "../../lib/text/policies.ts";
 
 const MAX_NAMES_SHOWN = 5;
 
@@ -11,7 +12,7 @@ export const MESOS_EXECUTOR_RULES: readonly DiagnosisRule<MesosContainerObservat
     // Any container can cause this finding with one packet, and the refusal may be intended.
     severity: "notice",
     area: "application",
-    *find({ blockedMesosAgent, deniedExecutors = [] }) {
+    *find({ blockedMesosAgent, deniedExecutors = [], executorPolicies: policies = [] }) {
       if (blockedMesosAgent !== undefined) {
         yield {
           object: `Mesos agent ${blockedMesosAgent}`,
@@ -23,8 +24,9 @@ export const MESOS_EXECUTOR_RULES: readonly DiagnosisRule<MesosContainerObservat
       if (deniedExecutors.length > 0) {
         yield {
           object: `executor of ${formatList(deniedExecutors, MAX_NAMES_SHOWN)}`,
-          cause: "an egress policy recently refused a connection to the Mesos agent",
-          remedy: EXECUTOR_REMEDY,
+          cause: `egress ${formatPolicyNames(policies)} recently refused a connection to the Mesos agent`,
+          remedy: `${EXECUTOR_REMEDY}; list the denials with ${formatDenialsCommand(policies)}`,
+          policies,
           impact: "an executor that cannot reach its Mesos agent can neither report nor stop its task",
         };
       }

@@ -33,7 +33,7 @@ export interface Target {
 
 export interface Directory {
   readonly state: ApiState;
-  readonly index: SubjectIndex;
+  readonly index: Pick<SubjectIndex, "at" | "onNode">;
   readonly cluster: Cluster;
   readonly topology: Topology;
 }
@@ -148,11 +148,13 @@ function listParties(directory: Directory, workloads: readonly Workload[], role:
   return [...subjects.values().map(toWorkloadParty), ...onHost];
 }
 
-function findHolder({ state, index, topology }: Directory, address: string): Party {
+export function findHolder({ state, index, topology }: Directory, address: string): Party {
   const addresses = [address];
   const workload = index.at(address);
   if (workload !== undefined) return { ...toWorkloadParty(workload), addresses };
-  for (const [node, { own, gateways }] of topology.nodes) {
+  // Every node has the gateway of a flat network, and a container reaches the one on its own node.
+  for (const node of [topology.site.node, ...topology.nodes.keys()]) {
+    const { own = [], gateways = [] } = topology.nodes.get(node) ?? {};
     if ([...own, ...gateways].some((ip) => formatIp(ip) === address)) {
       return { kind: "node", node, name: formatNodeName(state, node), addresses };
     }

@@ -1,3 +1,4 @@
+import type { Flow, Refusal } from "../../agent/contracts/refusals.ts";
 import { findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import { formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { isMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
@@ -14,6 +15,7 @@ import { formatProbedPort, type ProbedPort, readProbedPort, resolvePort } from "
 import {
   type Directory,
   findClients,
+  findHolder,
   findPublished,
   findTargets,
   listOtherServices,
@@ -54,6 +56,35 @@ export async function checkConnection(context: CheckContext, query: CheckQuery):
     paths,
     omitted: Math.max(0, clients.length - MAX_PARTIES) + Math.max(0, targets.length - MAX_PARTIES),
     ...(otherServices.length > 0 && { otherServices }),
+  };
+}
+
+/** Explains why a flow is refused, if the node that decides enforces its policies. `port` is the server's port. */
+export function findRefusal(
+  context: CheckContext,
+  flow: Flow & { readonly client: string },
+): (Refusal & Pick<CheckedPath, "port">) | undefined {
+  const { protocol, isHostPort } = flow;
+  const [client] = findClients(context, flow.client);
+  const party = findHolder(context, flow.server);
+  const ports = isHostPort && party.kind === "workload" ? party.workload.ports : [];
+  const port = ports.find((each) => each.protocol === protocol && each.host === flow.port)?.container ?? flow.port;
+  const [path] = client === undefined ? [] : checkPair(context, client, { party, port: { protocol, port } });
+  if (path === undefined) return undefined;
+  const refusing = [[path.egress, path.client] as const, [path.ingress, path.server] as const].flatMap(
+    ([decision, { address }]) => {
+      if (decision.outcome !== "refused") return [];
+      const subject = toConnectionEnd(findHolder(context, address), address);
+      return listWarnings(context, subject, decision).length === 0 ? decision : [];
+    },
+  );
+  if (refusing.length === 0) return undefined;
+  return {
+    policies: [...new Set(refusing.flatMap(({ policies }) => policies))].sort(),
+    explanation: refusing.map(({ explanation }) => explanation).join(", and "),
+    client: path.client.service,
+    server: path.server.service,
+    port: path.port,
   };
 }
 

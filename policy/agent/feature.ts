@@ -3,6 +3,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { MesosContainerObservations } from "../../agent/contracts/containers.ts";
 import { RESTRICTS_INGRESS } from "../../agent/contracts/packet-path.ts";
+import { REFUSALS } from "../../agent/contracts/refusals.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { NetError } from "../../lib/error.ts";
@@ -22,8 +23,8 @@ const findings: FeatureFindings<PolicyObservations & PolicyLabelObservations & M
   rules: [...POLICY_RULES, ...POLICY_LABEL_RULES],
   observe(state) {
     const policy = POLICY_STATE.get(state);
-    const audit = policy.observeAudit();
-    return { policy: policy.observe(), truncatedLabels: audit?.truncated, deniedExecutors: audit?.deniedExecutors };
+    const { truncated, deniedExecutors, executorPolicies } = policy.observeAudit() ?? {};
+    return { policy: policy.observe(), truncatedLabels: truncated, deniedExecutors, executorPolicies };
   },
 };
 
@@ -50,7 +51,11 @@ export const policyFeature: Feature = {
     context.own(source.definition.subscribe(policyKind, () => void policy.load().catch(() => {})));
     const restrictsIngress = (address: string): boolean =>
       find(policyEngineFeature)?.restrictsIngress(address) === true;
-    const state = { ...POLICY_STATE.provide(() => policy), ...RESTRICTS_INGRESS.provide(() => restrictsIngress) };
+    const state = {
+      ...POLICY_STATE.provide(() => policy),
+      ...RESTRICTS_INGRESS.provide(() => restrictsIngress),
+      ...REFUSALS.provide(() => find(policyEngineFeature)?.audit.refusals()),
+    };
     return { state };
   },
   routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],

@@ -24,7 +24,7 @@ import { selects } from "../selector.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
-import { checkConnection } from "./check.ts";
+import { type CheckContext, checkConnection } from "./check.ts";
 import { listEnforcement } from "./enforcement.ts";
 import { PolicyStore } from "./policy-store.ts";
 import { PolicyReconciler } from "./reconciler.ts";
@@ -118,13 +118,18 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   }
 
   async check(query: CheckQuery): Promise<CheckBody> {
-    const policies = this.#requirePolicies();
+    this.#requirePolicies();
+    const context = this.checkContext();
+    if (context === undefined) throw notSyncedError();
+    return this.workloads.use((index) => checkConnection({ ...context, index }, query));
+  }
+
+  checkContext(): Omit<CheckContext, "index"> | undefined {
     const cluster = this.#source.current()?.cluster;
-    if (cluster === undefined) throw notSyncedError();
+    if (cluster === undefined) return undefined;
     const { state, config } = this.#context;
     const topology = describeTopology(cluster, this.#source.self.id, config, undefined);
-    const { nodes } = this.enforcement();
-    return this.workloads.use((index) => checkConnection({ state, index, cluster, topology, policies, nodes }, query));
+    return { state, cluster, topology, policies: this.current().policies, nodes: this.enforcement().nodes };
   }
 
   async review(): Promise<PolicyReview> {

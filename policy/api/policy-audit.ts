@@ -57,4 +57,6 @@ export interface AuditObservation {
   readonly truncated: readonly string[];
   /** The local workloads whose connections to the Mesos agent were recently refused. */
   readonly deniedExecutors?: readonly string[];
+  /** The policies that refuse `deniedExecutors`. */
+  readonly executorPolicies?: readonly string[];
 }

@@ -70,7 +70,7 @@ export class PartyResolver {
   resolve({ outcome, direction, client, server, ...counted }: CountedTraffic, at: number): DenialTraffic {
     const protocol = PROTOCOL_NAMES[counted.protocol] ?? String(counted.protocol);
     const published = this.#findHostPort(server, protocol, counted.port);
-    const serving = published?.workload ?? this.#holderAt(server, at);
+    const serving = published?.workload ?? this.holderAt(server, at);
     const port = published?.port ?? counted.port;
     const own = serving?.ports.find((each) => each.protocol === protocol && each.container === port);
     const isPublished = serving?.ports.some(
@@ -84,7 +84,7 @@ export class PartyResolver {
     return {
       outcome,
       direction,
-      client: this.#describe(client, this.#holderAt(client, at)),
+      client: this.#describe(client, this.holderAt(client, at)),
       server: this.#describe(server, serving),
       protocol,
       port,
@@ -94,7 +94,8 @@ export class PartyResolver {
     };
   }
 
-  #holderAt(address: string, at: number): IndexedSubject | undefined {
+  /** Returns the workload that had an address at a time, or else its previous holder if that ended recently. */
+  holderAt(address: string, at: number): IndexedSubject | undefined {
     const current = this.#options.index.at(address);
     const previous = this.#history.get(address);
     if (previous === undefined || at - previous.until > HISTORY_MS) return current;

@@ -110,6 +110,10 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
         expect(await connect()).not.to.include("agent_info");
         expect((await remedies.findings()).map((finding) => finding.cause).join()).to.match(cause);
       });
+      if (name === "restricted") {
+        const command = await remedies.command("mesos-executor-refused", "dcos-net policy denied");
+        expect(await lab.shell(2, command)).to.match(/^refused +restricted\.lab /m);
+      }
       await remedies.follow("mesos-executor-refused", /set mesos_agent_access to open and reload/, () =>
         lab.reload(2, { mesos_agent_access: "open" }),
       );
@@ -125,7 +129,7 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
     it("open the port to an executor with an egress policy", async () => {
       await enforcePolicies(lab, [{ name: "closed", tasks: { name: "restricted" }, egress: [] }]);
       lab.defer(() => enforcePolicies(lab, []));
-      await admitExecutor("restricted", "dcos", /an egress policy recently refused/);
+      await admitExecutor("restricted", "dcos", /egress policy closed recently refused/);
     });
   });
 });

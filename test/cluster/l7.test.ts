@@ -12,6 +12,7 @@ import { buildDefinition } from "../support/l7lb/pool-api.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab/lab.ts";
 import { atFullLevel, restAtFullLevel } from "../support/level.ts";
+import { enforcePolicies } from "../support/policy/lab.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
@@ -62,6 +63,19 @@ describeLab("layer 7 load balancers on three hosts", function () {
       });
       expect((await trace()).status).to.equal(0);
       await eventuallyEquals(HANG_MS, () => servers("10.77.0.1"), "shop1");
+    });
+
+    it("report a task that a policy closes to them as a notice that names the policy", async () => {
+      await enforcePolicies(lab, [{ name: "closed", tasks: { name: "shop" }, ingress: [] }], [1, 2, 3]);
+      await lab.onHost(1, "sh", "-c", `curl -s --max-time ${REPLY_SECONDS} http://10.77.0.1/; true`);
+      const describe = () =>
+        lab
+          .findings(1)
+          .flatMap(({ kind, severity, policies }) => (kind.startsWith("l7-") ? `${kind} ${severity} ${policies}` : []));
+      await retry(() => expect(describe()).to.deep.equal(["l7-backend-unreachable notice closed"]));
+      await enforcePolicies(lab, [], [1, 2, 3]);
+      await eventuallyEquals(HANG_MS, () => servers("10.77.0.1"), "shop1");
+      await retry(() => expect(describe()).to.deep.equal([]));
     });
   });
 

@@ -3,7 +3,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import { type QueriedNode, queryNodes } from "../../../policy/agent/query-nodes.ts";
-import { addCounts, compareTraffic, pairKey, weigh, zeroCounts } from "../pairs.ts";
+import { addCounts, addPolicies, compareTraffic, pairKey, weigh, zeroCounts } from "../pairs.ts";
 import {
   type Counts,
   HISTORY_MINUTES,
@@ -69,7 +69,8 @@ class Merger {
       const [key, counts] = [pairKey(pair), unpackCounts(packed)];
       if (!this.#pairs.has(key) && this.#pairs.size < MAX_MERGED_PAIRS)
         this.#pairs.set(key, { ...pair, ...zeroCounts() });
-      addCounts(this.#pairs.get(key) ?? this.#other, counts);
+      const sum = this.#pairs.get(key);
+      addCounts(sum === undefined ? this.#other : addPolicies(sum, pair), counts);
       addCounts(total, counts);
     });
     // A minute can end during the query. A larger difference is a wrong clock, whose latest minute is still current.
@@ -117,7 +118,7 @@ async function attachDenials(pairs: readonly PairTraffic[]): Promise<PairTraffic
     const denials = group.find((pair) => pair.denied > 0 && pair.denied === weigh(pair));
     const [failed, ...others] = group.filter(({ failures }) => failures > 0);
     if (denials === undefined || failed === undefined || others.length > 0) return group;
-    addCounts(failed, denials);
+    addPolicies(addCounts(failed, denials), denials);
     return group.filter((pair) => pair !== denials);
   });
 }

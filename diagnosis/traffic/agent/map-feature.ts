@@ -8,7 +8,7 @@ import { trafficRoutes } from "./routes.ts";
 
 const findings: FeatureFindings<ClientObservations> = {
   rules: CLIENT_RULES,
-  observe: (state) => ({ clientFailures: SERVICE_MAP_STATE.read(state)?.clientFailures() }),
+  observe: (state) => SERVICE_MAP_STATE.read(state)?.observeClients() ?? {},
 };
 
 /** The last hour of traffic between services. It exists only in memory. */

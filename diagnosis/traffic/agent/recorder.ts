@@ -1,3 +1,4 @@
+import { REFUSALS } from "../../../agent/contracts/refusals.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
@@ -8,7 +9,7 @@ import { runSliced } from "../../../lib/scheduling/time-slice.ts";
 import { createLocator, type Locator } from "../../../policy/agent/locator.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
 import { type ClientFailure, type ClientObservations, MAX_CLIENT_NOTICES } from "../../rules/clients.ts";
-import type { TrafficReading } from "../edge.ts";
+import { edgeKey, type TrafficReading } from "../edge.ts";
 import type { FailingPath, FailureTracker } from "../failures.ts";
 import { TrafficHistory } from "../history.ts";
 import { OutcomeTracker } from "../outcomes.ts";
@@ -17,6 +18,7 @@ import { MAX_PAIRS, MINUTE_MS, type PairTraffic, type TrafficQuery } from "../re
 import { isVisitor } from "../table.ts";
 import { HolderFinder } from "./holders.ts";
 import { PairNamer } from "./naming.ts";
+import { markRefusals, omitRepeatedDrops } from "./refusals.ts";
 import { RequestSampler } from "./requests.ts";
 import { type NodeAnswer, packCounts } from "./rpc.ts";
 import { addTargets } from "./targets.ts";
@@ -29,11 +31,11 @@ const MAX_WAITING_DENIALS = 10_000;
 /** Records this node's traffic by service. It has no timer: the readings of the kernel's counters drive it. */
 export class TrafficRecorder {
   readonly #context: Pick<FeatureContext, "clock" | "state">;
-  readonly #failures: Pick<FailureTracker, "listPaths">;
+  readonly #failures: Pick<FailureTracker, "listPaths" | "listSuspects">;
   readonly #locator: Locator;
   readonly #source: ClusterSource;
   /** The result of the last reading. */
-  clientFailures: ClientObservations["clientFailures"];
+  clients: ClientObservations = {};
   readonly #history = new TrafficHistory();
   readonly #outcomes = new OutcomeTracker();
   readonly #holders: HolderFinder;
@@ -51,7 +53,7 @@ export class TrafficRecorder {
   constructor(
     context: Pick<FeatureContext, "clock" | "state" | "config">,
     source: ClusterSource,
-    failures: Pick<FailureTracker, "listPaths">,
+    failures: Pick<FailureTracker, "listPaths" | "listSuspects">,
   ) {
     const { clock, config } = context;
     const { view } = source.facts;
@@ -75,19 +77,21 @@ export class TrafficRecorder {
   }
 
   async record(reading: TrafficReading): Promise<void> {
-    const { clock } = this.#context;
+    const { clock, state } = this.#context;
     const now = clock.monotonic();
     if (reading.overflow > 0) this.#overflowedAt = now;
+    if (this.#failures.listSuspects(clock.now()).some(({ client }) => isVisitor(client)))
+      await REFUSALS.read(state)?.refresh();
     await runSliced(this.#recordEdges(reading), clock);
     this.#recordedAt = now;
     // A stalled HAProxy must not delay the next reading.
     if (!this.#isSampling && now - this.#sampledAt >= REQUEST_INTERVAL_MS) void this.#recordRequests(now);
   }
 
-  recordDenial({ client, server, protocol, port, count }: Denial): void {
+  recordDenial({ client, server, protocol, port, count, policies }: Denial): void {
     if (this.#waiting.length >= MAX_WAITING_DENIALS) return;
     const ends = { client: this.#namer.nameParty(client), server: this.#namer.nameParty(server) };
-    this.#waiting.push({ ...ends, protocol, port, ...zeroCounts(), denied: count });
+    this.#waiting.push({ ...ends, protocol, port, ...zeroCounts(), denied: count, policies });
   }
 
   answer(query: TrafficQuery): NodeAnswer {
@@ -105,8 +109,8 @@ export class TrafficRecorder {
       ageMs: now - this.#startedAt,
       coveredMs: Math.max(0, this.#recordedAt - Math.max(windowStart, this.#startedAt)),
       pairs: pairs.map((entry) => {
-        const { client, server, protocol, port, vip } = entry;
-        return { client, server, protocol, port, vip, counts: packCounts(entry) };
+        const { client, server, protocol, port, vip, policies } = entry;
+        return { client, server, protocol, port, vip, policies, counts: packCounts(entry) };
       }),
       other: packCounts(other),
       minutes: minutes.map(packCounts),
@@ -120,23 +124,35 @@ export class TrafficRecorder {
   *#recordEdges({ edges }: TrafficReading): Generator<void> {
     const { state, clock } = this.#context;
     const rows = () => VIP_STATE.read(state)?.current()?.rows() ?? [];
+    const suspects = yield* addTargets(this.#failures.listSuspects(clock.now()), rows());
+    const policies = yield* markRefusals(suspects, suspects.length === 0 ? undefined : REFUSALS.read(state));
     const paths = this.#failures.listPaths(clock.now());
-    const worst = paths
-      .slice(0, MAX_CLIENT_NOTICES)
+    const failed = paths.filter(({ refusal }) => refusal === undefined);
+    const refused = omitRepeatedDrops(
+      paths.filter(({ refusal }) => refusal !== undefined),
+      suspects,
+    );
+    // Each kind has its own limit, so that refused clients cannot displace a fault.
+    const worst = [failed, refused]
+      .flatMap((each) => each.slice(0, MAX_CLIENT_NOTICES))
       .map((path) => ({ ...path, backend: path.backends[0] ?? path.destination }));
     const [targeted, failing] = [yield* addTargets(edges, rows()), yield* addTargets(worst, rows())];
     const holders = yield* this.#holders.find([...targeted, ...failing]);
-    this.clientFailures = {
-      total: paths.length,
-      worst: failing.map((path) => ({
-        ...path,
-        origin: this.#findOrigin(path),
-        node: this.#findNode(path.backend),
-        clientName: holders.get(path.client)?.name,
-        serverName: (holders.get(path.targetKey) ?? holders.get(path.backend))?.name,
-      })),
+    const described = failing.map((path) => ({
+      ...path,
+      origin: this.#findOrigin(path),
+      node: this.#findNode(path.backend),
+      clientName: path.refusal?.client ?? holders.get(path.client)?.name,
+      serverName: path.refusal?.server ?? (holders.get(path.targetKey) ?? holders.get(path.backend))?.name,
+    }));
+    this.clients = {
+      clientFailures: { total: failed.length, worst: described.filter(({ refusal }) => refusal === undefined) },
+      clientRefusals: { total: refused.length, worst: described.filter(({ refusal }) => refusal !== undefined) },
     };
-    const named = targeted.values().map((edge) => [this.#namer.nameEdge(edge, holders), edge] as const);
+    const named = targeted.values().map((edge) => {
+      const refusing = policies.size === 0 ? undefined : policies.get(edgeKey(edge));
+      return [{ ...this.#namer.nameEdge(edge, holders), ...(refusing && { policies: refusing }) }, edge] as const;
+    });
     const traffic = yield* this.#outcomes.convert(named);
     yield* this.#history.record(clock.now(), [...traffic, ...this.#waiting.splice(0)]);
   }

@@ -1,6 +1,14 @@
 import * as v from "valibot";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
-import { COUNTERS, type Counts, HISTORY_MINUTES, MAX_ALIASES, MAX_PAIRS, PARTY_KINDS } from "../report.ts";
+import {
+  COUNTERS,
+  type Counts,
+  HISTORY_MINUTES,
+  MAX_ALIASES,
+  MAX_PAIRS,
+  MAX_POLICIES,
+  PARTY_KINDS,
+} from "../report.ts";
 
 const text = v.pipe(v.string(), v.maxLength(1100));
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(Number.MAX_SAFE_INTEGER));
@@ -14,6 +22,7 @@ const pair = v.object({
   protocol: text,
   port: integer(65_535),
   vip: v.optional(text),
+  policies: v.optional(v.pipe(v.array(text), v.maxLength(MAX_POLICIES), v.readonly())),
   counts,
 });
 

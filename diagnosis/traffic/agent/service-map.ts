@@ -52,8 +52,8 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     }
   }
 
-  clientFailures(): ReturnType<ServiceMapState["clientFailures"]> {
-    return this.#counters.status().state === "on" ? this.#recorder?.clientFailures : undefined;
+  observeClients(): ReturnType<ServiceMapState["observeClients"]> {
+    return this.#counters.status().state === "on" ? this.#recorder?.clients : undefined;
   }
 
   recordDenial(denial: Denial): void {

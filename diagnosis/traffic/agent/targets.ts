@@ -11,6 +11,8 @@ export interface Target {
   readonly targetPort: number;
   /** The {@link portKey} of the address and port, which can be a task's host port. */
   readonly targetKey: string;
+  /** The virtual IP's backend ports by address, if the edge does not show which backend it selected. */
+  readonly candidates?: ReadonlyMap<string, number>;
 }
 
 export function portKey(address: string, protocol: string, port: number): string {
@@ -43,7 +45,8 @@ export function* addTargets<T extends Edge>(
     // A backend that has just been removed probably had the same port as the others.
     const targetPort = ports?.get(backend) ?? ports?.values().next().value ?? port;
     const targetKey = vip === undefined ? key : portKey(backend, protocol, targetPort);
-    targeted.push({ ...edge, ...(vip !== undefined && { vip }), targetPort, targetKey });
+    const candidates = backend === destination && ports !== undefined && { candidates: ports };
+    targeted.push({ ...edge, ...(vip !== undefined && { vip }), ...candidates, targetPort, targetKey });
     yield;
   }
   return targeted;

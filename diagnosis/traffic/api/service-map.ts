@@ -6,7 +6,7 @@ import type { TrafficQuery, TrafficReport } from "../report.ts";
 export interface ServiceMapState {
   /** Queries all nodes, or the one with the name or ID `node`. Rejects with a NetError `not-found` or `busy`. */
   report(query: TrafficQuery, node: string | undefined): Promise<TrafficReport>;
-  clientFailures(): ClientObservations["clientFailures"];
+  observeClients(): ClientObservations | undefined;
   /** Adds newly refused packets to this node's history. */
   recordDenial(denial: Denial): void;
 }

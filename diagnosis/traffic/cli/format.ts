@@ -2,6 +2,8 @@ import { type ApiOptions, queryAgent } from "../../../agent/cli/api-option.ts";
 import { EXIT } from "../../../agent/cli/app.ts";
 import { formatAge, formatCount, type Line, show, table } from "../../../agent/cli/output.ts";
 import type { App } from "../../../agent/feature.ts";
+import { truncateList } from "../../../lib/log.ts";
+import { formatDenialsCommand, formatPolicyNames } from "../../../lib/text/policies.ts";
 import {
   formatByteRate,
   formatMissingNodes,
@@ -11,13 +13,15 @@ import {
   formatTrafficParty,
 } from "../format.ts";
 import { mergeReplicas, weigh } from "../pairs.ts";
-import type { Counts, TrafficQuery, TrafficReport } from "../report.ts";
+import type { Counts, PairTraffic, TrafficQuery, TrafficReport } from "../report.ts";
 
 export interface TrafficOptions extends ApiOptions, TrafficQuery {
   readonly node?: string;
   readonly history?: boolean;
   readonly byNode?: boolean;
 }
+
+const MAX_REFUSED_SHOWN = 10;
 
 type Column = readonly [head: string, cell: (counts: Counts) => string | number];
 type Row = readonly [names: readonly string[], counts: Counts];
@@ -55,7 +59,22 @@ function formatTraffic(report: TrafficReport, view: TrafficOptions): Line[] {
   });
   if (weigh(other) > 0) rows.push([["(other)", "(other)", "-", "-"], other]);
   const lines = formatRows(["CLIENT", "SERVER", "PORT", "VIRTUAL IP"], rows, seconds);
-  return [...lines, `${formatCount(pairs.length, "pair")} ${summary}`, ...gaps];
+  return [...lines, `${formatCount(pairs.length, "pair")} ${summary}`, ...formatRefusals(pairs), ...gaps];
+}
+
+/** Names the policies behind the refused pairs, whose TCP attempts the table also counts as failures. */
+function formatRefusals(pairs: readonly PairTraffic[]): string[] {
+  const refused = pairs.filter(({ policies = [] }) => policies.length > 0);
+  return [...Map.groupBy(refused, ({ policies }) => `${policies}`).values()].flatMap((group) => {
+    const policies = group[0]?.policies ?? [];
+    const names = group.map(
+      (pair) => `${formatTrafficParty(pair.client)} -> ${formatTrafficParty(pair.server)} ${formatPairPort(pair)}`,
+    );
+    return [
+      `refused by ${formatPolicyNames(policies)} (see ${formatDenialsCommand(policies)}):`,
+      ...truncateList([...new Set(names)], MAX_REFUSED_SHOWN).map((name) => `  ${name}`),
+    ].map(escapeControls);
+  });
 }
 
 /** With `seconds`, the table has rates. The HTTP columns appear only if a load balancer had requests. */

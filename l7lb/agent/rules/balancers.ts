@@ -1,3 +1,4 @@
+import { describeRefusal, type Refusal } from "../../../agent/contracts/refusals.ts";
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
 
@@ -14,6 +15,8 @@ export interface ObservedBalancer {
     readonly backend: string;
     readonly cause: string;
     readonly hostnames?: readonly string[];
+    /** Set if network policies refuse HAProxy at every task. */
+    readonly refusal?: Refusal;
   }[];
   /** The first few servers without a health check to which HAProxy cannot connect. */
   readonly unreachable?: readonly {
@@ -23,6 +26,7 @@ export interface ObservedBalancer {
     /** An errno name or `no answer`. */
     readonly error: string;
     readonly hostnames: readonly string[];
+    readonly refusal?: Refusal;
   }[];
   /** The number of problems that the three lists leave out. */
   readonly omitted?: number;
@@ -61,13 +65,14 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
     area: "application",
     *find({ balancers = [] }) {
       for (const { pool, outages = [] } of balancers) {
-        for (const { backend, cause, hostnames = [] } of outages) {
+        for (const { backend, cause, hostnames = [], refusal } of outages) {
           yield {
             object: `service ${backend} in pool ${pool}`,
             subjects: subjectsOf("hostname", ...hostnames),
             cause,
             remedy: "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
             impact: "requests for the service fail",
+            ...(refusal && describeRefusal(refusal, "requests fail: HAProxy is refused")),
           };
         }
       }
@@ -78,7 +83,7 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
     severity: "degraded",
     *find({ balancers = [] }) {
       for (const { pool, unreachable = [] } of balancers) {
-        for (const { backend, task, endpoint, error, hostnames } of unreachable) {
+        for (const { backend, task, endpoint, error, hostnames, refusal } of unreachable) {
           const isRefused = error === "ECONNREFUSED";
           yield {
             object: `server ${endpoint} of service ${backend} in pool ${pool}`,
@@ -86,8 +91,8 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
             subjects: [...subjectsOf("task", task), ...subjectsOf("hostname", ...hostnames)],
             cause: `HAProxy cannot connect to task ${task}: ${isRefused ? "the connection is refused" : error}`,
             remedy: `find the cause with \`dcos-net trace ${endpoint.startsWith("[") ? `'${endpoint}'` : endpoint}\`; add a health check, so that HAProxy avoids unreachable tasks`,
-            isSymptom: true,
             impact: "requests for the service are slow or fail",
+            ...(refusal ? describeRefusal(refusal, "requests fail: HAProxy is refused") : { isSymptom: true }),
           };
         }
       }

@@ -1,4 +1,5 @@
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import type { Refusals } from "../../../agent/contracts/refusals.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { NetError } from "../../../lib/error.ts";
@@ -18,6 +19,7 @@ import { DenialLog } from "../../denials/log.ts";
 import { toDocument } from "../../format.ts";
 import { suggestPolicies } from "../../suggest/suggest.ts";
 import { toTopology } from "../change.ts";
+import type { CheckContext } from "../check.ts";
 import { listNodesWithoutServiceKey } from "../service-support.ts";
 import type { PolicySource } from "../source.ts";
 import type { SharedSubjects } from "../subjects.ts";
@@ -28,6 +30,8 @@ import { denialLogPath } from "./saved-log.ts";
 interface Policies extends PolicySource {
   readonly workloads: SharedSubjects;
   enforcement(): EnforcementBody;
+  /** Returns undefined until the cluster is known. */
+  checkContext(): Omit<CheckContext, "index"> | undefined;
 }
 
 const MAX_OMITTED_SHOWN = 50;
@@ -54,6 +58,14 @@ export class PolicyAudit implements AuditOperations {
 
   observe(): AuditObservation | undefined {
     return this.#recorder?.observe();
+  }
+
+  /** The result uses the current policies and cluster, so callers must not keep it. */
+  refusals(): Refusals | undefined {
+    const recorder = this.#recorder;
+    const context = recorder && this.#policies.checkContext();
+    if (recorder === undefined || context === undefined) return undefined;
+    return { find: (flow) => recorder.findRefusal(context, flow), refresh: () => recorder.collectQuietly() };
   }
 
   async listDenials(filter: DenialFilter, limit: number): Promise<DenialsBody> {

@@ -128,9 +128,10 @@ export class DenialCollector {
     for (const [key, denial] of found) {
       // After a restart, the saved count may include part of the kernel's counter.
       const count = Math.max(1, denial.count - (this.#isFirstReading ? (log.get(key)?.count ?? 0) : 0));
-      log.add({ ...denial, count, policies: this.#findPolicies(denial) });
+      const added = { ...denial, count, policies: this.#findPolicies(denial) };
+      log.add(added);
       this.#totals[denial.outcome][denial.direction] += count;
-      if (denial.outcome === "refused" && denial.lastSeen >= this.#startedAt) onRefused?.({ ...denial, count });
+      if (denial.outcome === "refused" && denial.lastSeen >= this.#startedAt) onRefused?.(added);
       this.version++;
       yield;
     }

@@ -24,13 +24,15 @@ export class ExecutorDenials {
       this.#byClient.set(formatParty(client), denial);
   }
 
-  /** Lists the clients that would still be refused. */
-  list(policies: readonly Policy[], now: number): string[] {
+  /** Lists the clients that would still be refused, and the policies that refuse them. */
+  list(policies: readonly Policy[], now: number): { deniedExecutors: string[]; executorPolicies: string[] } {
+    const refusing = new Set<string>();
     for (const [client, denial] of this.#byClient) {
-      const isFixed =
-        findMesosAgentPort(this.#settings)?.isOpen || decideDenial(policies, denial).outcome !== "refused";
-      if (isFixed || now - denial.lastSeen > REPORT_MS) this.#byClient.delete(client);
+      const decision = decideDenial(policies, denial);
+      const isOver = findMesosAgentPort(this.#settings)?.isOpen || now - denial.lastSeen > REPORT_MS;
+      if (isOver || decision.outcome !== "refused") this.#byClient.delete(client);
+      else for (const name of decision.policies) refusing.add(name);
     }
-    return [...this.#byClient.keys()].sort();
+    return { deniedExecutors: [...this.#byClient.keys()].sort(), executorPolicies: [...refusing].sort() };
   }
 }

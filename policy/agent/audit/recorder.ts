@@ -1,3 +1,4 @@
+import type { Flow, Refusal } from "../../../agent/contracts/refusals.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { readTimedSet } from "../../../kernel/nft/timed-set.ts";
@@ -12,10 +13,12 @@ import { PartyResolver } from "../../denials/parties.ts";
 import type { Policy } from "../../model.ts";
 import { formatSubject } from "../../selector.ts";
 import { POLICY_TABLE } from "../../table/objects.ts";
+import type { CheckContext } from "../check.ts";
 import { createLocator } from "../locator.ts";
 import type { SubjectLease } from "../subjects.ts";
 import { DenialCollector } from "./collector.ts";
 import { ExecutorDenials } from "./executor-denials.ts";
+import { RefusalFinder } from "./refusals.ts";
 import { denialLogPath, readDenialLog, type SavedLog, writeDenialLog } from "./saved-log.ts";
 
 const COLLECT_INTERVAL_MS = 15_000;
@@ -30,6 +33,8 @@ export class DenialRecorder {
   readonly #source: ClusterSource;
   readonly #lease: SubjectLease;
   readonly #executors: ExecutorDenials;
+  readonly #parties: PartyResolver;
+  readonly #refusals = new RefusalFinder();
   readonly #cancels: Cancel[];
   readonly #loading: Promise<{ readonly log: DenialLog; readonly collector: DenialCollector }>;
   #collector: DenialCollector | undefined;
@@ -45,6 +50,7 @@ export class DenialRecorder {
     this.#lease = lease;
     this.#executors = new ExecutorDenials(context.config, source.self.id);
     const parties = new PartyResolver({ index: lease.index, ...createLocator(source, context.config) });
+    this.#parties = parties;
     this.#loading = this.#restore().then(({ log, collectedAt }) => {
       this.#collector = new DenialCollector({
         log,
@@ -54,6 +60,7 @@ export class DenialRecorder {
         recentPolicies: () => this.#recent,
         onRefused: (denial) => {
           this.#executors.note(denial);
+          this.#refusals.note(denial);
           for (const listener of DENIAL_LISTENERS.list(context.features)) listener(context.state, denial);
         },
         clock,
@@ -62,7 +69,7 @@ export class DenialRecorder {
     });
     this.#cancels = [
       lease.index.subscribe((delta) => parties.remember(delta, clock.now())),
-      startTimer(clock, "denials", COLLECT_INTERVAL_MS, () => this.#collectQuietly()),
+      startTimer(clock, "denials", COLLECT_INTERVAL_MS, () => this.collectQuietly()),
       startTimer(clock, "denials-file", SAVE_INTERVAL_MS, () => this.#save()),
     ];
   }
@@ -79,22 +86,32 @@ export class DenialRecorder {
     throw new NetError("unavailable", { tried: "read the denials", said: "the agent is still loading the tasks" });
   }
 
+  findRefusal(context: Omit<CheckContext, "index">, flow: Flow): Refusal | undefined {
+    const now = this.#context.clock.now();
+    // A short job can end before its failed connections are read.
+    const index: CheckContext["index"] = {
+      at: (address) => this.#parties.holderAt(address, now),
+      onNode: (node) => this.#lease.index.onNode(node),
+    };
+    return this.#refusals.find({ ...context, index }, flow, now);
+  }
+
   observe(): AuditObservation | undefined {
     const local = this.#lease.index.onNode(this.#source.self.id);
     const truncated = [...new Set(local.filter(({ omittedLabels }) => omittedLabels > 0).map(formatSubject))].sort();
-    const deniedExecutors = this.#executors.list(this.#recent[0] ?? [], this.#context.clock.now());
-    return this.#collector && { ...this.#collector.observe(), truncated, deniedExecutors };
+    const executors = this.#executors.list(this.#recent[0] ?? [], this.#context.clock.now());
+    return this.#collector && { ...this.#collector.observe(), truncated, ...executors };
   }
 
   /** With `keepsLog`, the next start continues the log. Otherwise the caller removes the file afterwards. */
   async stop(keepsLog: boolean): Promise<void> {
     for (const cancel of this.#cancels) cancel();
-    if (keepsLog) await this.#collectQuietly();
+    if (keepsLog) await this.collectQuietly();
     this.#lease.release();
     await (keepsLog ? this.#save() : this.#saving);
   }
 
-  async #collectQuietly(): Promise<void> {
+  async collectQuietly(): Promise<void> {
     if (!this.#lease.index.isComplete) return;
     const problem = await this.read().then(() => undefined, messageOf);
     if (this.#lastProblem.note(problem)) this.#context.log.warn("denials not read", { problem });

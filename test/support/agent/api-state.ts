@@ -128,7 +128,7 @@ export function sampleState(): SampleState {
       ...POLICY_STATE.provide(() => SAMPLE_POLICY_STATE),
       ...SERVICE_MAP_STATE.provide(() => ({
         report: async () => NO_TRAFFIC,
-        clientFailures: () => undefined,
+        observeClients: () => undefined,
         recordDenial: () => {},
       })),
       ...PROJECTS.provide(() => ({

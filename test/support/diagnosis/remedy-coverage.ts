@@ -126,6 +126,8 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
   ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
   ["podman-network-local", "dcos-net network inspect", "test/peers/podman5.test.ts"],
+  ["policy-refuses", "dcos-net policy denied", "test/cluster/policy-notices.test.ts"],
+  ["mesos-executor-refused", "dcos-net policy denied", "test/cluster/dns-mesos-remedies.test.ts"],
   ["traffic-fails", "nft insert rule", "test/cluster/canary-faults.test.ts"],
 ];
 

@@ -49,5 +49,28 @@ export const CANARY_EXAMPLES: Readonly<Record<string, readonly (CanaryObservatio
       },
     },
   ],
+  "policy-refuses": [
+    {
+      clientRefusals: {
+        total: 1,
+        worst: [
+          {
+            protocol: "tcp",
+            client: "9.0.0.2",
+            clientName: "cron.shop",
+            serverName: "db.shop",
+            origin: "container",
+            destination: "9.0.1.7",
+            port: 5432,
+            backends: [],
+            attempts: 40,
+            resets: 40,
+            since: Date.parse("2026-01-01T11:59:00Z"),
+            refusal: { policies: ["shop-db"], explanation: "no ingress rule of policy shop-db matches" },
+          },
+        ],
+      },
+    },
+  ],
   "canary-detached": [{ canary: { checks: [], failures: [], problem: "can't create a network namespace: ENOSPC" } }],
 };

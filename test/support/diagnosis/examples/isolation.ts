@@ -26,7 +26,10 @@ export const ISOLATION_EXAMPLES = {
     },
   ],
   "mesos-flags-refused": [{ mesosFlagsRefusal: "HTTP 403" }],
-  "mesos-executor-refused": [{ blockedMesosAgent: "10.0.0.5:5051" }, { deniedExecutors: ["web.marathon"] }],
+  "mesos-executor-refused": [
+    { blockedMesosAgent: "10.0.0.5:5051" },
+    { deniedExecutors: ["web.marathon"], executorPolicies: ["web"] },
+  ],
   "isolation-mixed-vip": [
     { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
   ],

@@ -61,6 +61,33 @@ describe("the traffic feed", () => {
     expect(feed.failures.listPaths(30_000)).to.deep.equal([]);
   });
 
+  describe("with a policy that refuses one backend", () => {
+    const refusal = { policies: ["db"], explanation: "no ingress rule of policy db matches" };
+    const judge = (now: number, refused?: string) => {
+      for (const suspect of feed.failures.listSuspects(now))
+        suspect.setRefusal(suspect.backend === refused ? refusal : undefined);
+      return feed.failures.listPaths(now).map((path) => [path.backends, path.refusal?.policies]);
+    };
+
+    it("reports the failure of another backend separately", async () => {
+      for (const seconds of [10, 20])
+        for (const backend of [ENDS.backend, "9.0.3.2"]) await feed.publish(reading(seconds, { attempts: 3, backend }));
+      expect(judge(20_000, ENDS.backend)).to.deep.equal([
+        [[ENDS.backend], ["db"]],
+        [["9.0.3.2"], undefined],
+      ]);
+    });
+
+    it("forgets the refusals once the policy allows the backend, and reports later failures", async () => {
+      const seen = [];
+      for (const seconds of [10, 20, 30, 40]) {
+        await feed.publish(reading(seconds, { attempts: 3 }));
+        seen.push(judge(1000 * seconds, seconds === 10 ? ENDS.backend : undefined));
+      }
+      expect(seen).to.deep.equal([[], [], [], [[[ENDS.backend], undefined]]]);
+    });
+  });
+
   it("reports unanswered DNS queries, but no other UDP", async () => {
     for (const seconds of [10, 20])
       for (const port of [53, 8125]) await feed.publish(reading(seconds, { protocol: "udp", port, attempts: 2 }));

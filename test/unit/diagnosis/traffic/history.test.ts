@@ -26,6 +26,14 @@ describe("the traffic history", () => {
     expect([history.read(at(66), HOUR).pairs, history.size]).to.deep.equal([[], 0]);
   });
 
+  it("names a policy only in the minutes in which it refused the pair", () => {
+    const history = new TrafficHistory();
+    finish(history.record(at(0), [{ ...samplePair("web.app", "db.app", { denied: 1 }), policies: ["db"] }]));
+    finish(history.record(at(10), [samplePair("web.app", "db.app", { failures: 1 })]));
+    const read = (minutes: number) => history.read(at(10), { ...HOUR, minutes }).pairs.map(({ policies }) => policies);
+    expect([read(10), read(9)]).to.deep.equal([[["db"]], [undefined]]);
+  });
+
   it("keeps its minutes if the clock is set back", () => {
     const history = new TrafficHistory();
     for (const minute of [0, -500, -499]) record(history, minute, "web.app", 1);
