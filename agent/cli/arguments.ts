@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { NetError } from "../../lib/error.ts";
+import { formatDuration, tryParseDuration } from "../../lib/text/duration.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
 import type { NodeEntry } from "../http/nodes.ts";
 
@@ -22,16 +23,21 @@ export function resolveNodeId(selector: string, nodes: readonly Pick<NodeEntry, 
 }
 
 export const HOUR_MS = 3_600_000;
-const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
-const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 
-/** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */
-export function parseDuration(text: string): number {
-  const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  const lifetimeMs = Number(digits) * (UNITS[unit] ?? 0);
-  if (lifetimeMs > 0 && lifetimeMs <= MAX_LIFETIME_MS) return lifetimeMs;
-  throw new InvalidArgumentError("expected a duration of up to 30 days, such as 30m, 2h or 1d");
+/**
+ * Returns a parser for the durations in an inclusive range, with a result in milliseconds. `plainUnit` is the unit of a
+ * number without one, for the options that were released with that syntax.
+ */
+export function durationInRange(minMs: number, maxMs: number, plainUnit?: "ms" | "s"): (text: string) => number {
+  return (text) => {
+    const duration = tryParseDuration(/^\d+$/.test(text) ? text + (plainUnit ?? "") : text);
+    if (duration !== undefined && duration >= minMs && duration <= maxMs) return duration;
+    const range = `from ${formatDuration(minMs)} to ${formatDuration(maxMs)}`;
+    throw new InvalidArgumentError(`expected a duration ${range}, with a unit: ms, s, m, h or d`);
+  };
 }
+
+export const parseDuration = durationInRange(1000, 30 * 24 * HOUR_MS);
 
 /** Returns a top-level command to extend. */
 export function findCommand(program: Command, name: string): Command {

@@ -1,5 +1,6 @@
 import { isNetwork, type Prefix, tryParsePrefix } from "../../lib/address.ts";
 import type { Release } from "../../lib/releases.ts";
+import { tryParseDuration } from "../../lib/text/duration.ts";
 import { splitWords } from "../../lib/text/words.ts";
 
 export type SettingValue = string | number;
@@ -13,6 +14,8 @@ export interface Setting<T extends SettingValue = SettingValue> extends SettingT
   /** A unit such as `ms`, or undefined for text. */
   readonly unit: string | undefined;
   readonly fallback: T;
+  /** The values of an enumeration, without synonyms. */
+  readonly choices?: readonly T[];
   /** Parses a JSON value or an environment variable. Returns undefined if the value is invalid. */
   readonly accept: (value: unknown) => T | undefined;
 }
@@ -114,6 +117,7 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
     type: `one of ${words.join(", ")}${synonyms.length === 0 ? "" : ` (or ${synonyms.join(", ")})`}`,
     unit: undefined,
     fallback,
+    choices: words,
     ...toTraits(about),
     accept(value) {
       if (typeof value !== "string" && typeof value !== "boolean") return undefined;
@@ -144,12 +148,17 @@ export const integer = (fallback: number, unit: string, min: number, max: number
   fallback,
   ...toTraits(about),
   accept(value) {
-    const number = typeof value === "string" && /^\d{1,9}$/.test(value) ? Number(value) : value;
+    const number = typeof value === "string" ? parseNumber(value, unit) : value;
     return typeof number === "number" && Number.isInteger(number) && number >= min && number <= max
       ? number
       : undefined;
   },
 });
+
+function parseNumber(text: string, unit: string): number | undefined {
+  if (/^\d{1,9}$/.test(text)) return Number(text);
+  return unit === "ms" ? tryParseDuration(text) : undefined;
+}
 
 const MAX_ENTRIES = 32;
 

@@ -58,7 +58,8 @@ export function convertSettings(
       }
       // Early releases accept fewer spellings, such as lists and `true` for "on", but all accept numbers as text.
       const needsPlainForm = isBefore(release, "0.3.0") && typeof schema[key].fallback === "string";
-      const wanted = needsPlainForm ? schema[key].accept(value) : value;
+      const isDuration = schema[key].unit === "ms" && typeof value === "string" && /\D/.test(value);
+      const wanted = needsPlainForm || isDuration ? schema[key].accept(value) : value;
       if (wanted !== content[key]) changes.push(`${key in values ? "set" : "reformat"} ${key}`);
       content[key] = wanted;
     }

@@ -66,7 +66,7 @@ export function addJoin(program: Command, app: App): void {
     .description("add this host to an existing cluster")
     .argument("<address>", "IP address or hostname of the node that has the token, with an optional :PORT")
     .addOption(
-      new Option("--wait [time]", "if the node at <address> is not ready, keep retrying for this long")
+      new Option("--wait [duration]", "if the node at <address> is not ready, keep retrying for this long")
         .preset("10m")
         .argParser(parseDuration),
     )

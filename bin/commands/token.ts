@@ -56,7 +56,7 @@ export function addToken(program: Command, app: App): void {
 
 /** Defines `--ttl`. The parsed value is in milliseconds. */
 export function ttlOption(description: string): Option {
-  return new Option("--ttl <time>", description).argParser(parseDuration).default(HOUR_MS, "1h");
+  return new Option("--ttl <duration>", description).argParser(parseDuration).default(HOUR_MS, "1h");
 }
 
 /** A token and its join command. */

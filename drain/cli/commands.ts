@@ -71,7 +71,7 @@ node where you requested the drain.`,
     .addOption(
       new Option("--wait", "wait until no load balancer has a connection to the node's tasks").conflicts("off"),
     )
-    .option("--timeout <time>", "how long to wait (default: 10m)", parseDuration)
+    .option("--timeout <duration>", "how long to wait (default: 10m)", parseDuration)
     .addHelpText(
       "after",
       `

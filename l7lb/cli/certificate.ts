@@ -37,7 +37,7 @@ export function addCertificate(program: Command, app: App): void {
       .argument("<hostname>", "hostname from `certificate ls`", withUsageErrors(parseHostname))
       .option("--no-wait", "do not wait for the new certificate")
       .addOption(
-        new Option("--timeout <time>", "how long to wait (default: 2m)").argParser(parseDuration).conflicts("wait"),
+        new Option("--timeout <duration>", "how long to wait (default: 2m)").argParser(parseDuration).conflicts("wait"),
       )
       .action((name: string, options: ChangeOptions) => change(app, action, name, options));
   addChange("renew")

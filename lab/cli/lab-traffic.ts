@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
+import { durationInRange, HOUR_MS } from "../../agent/cli/arguments.ts";
 import { integerInRange, withUsageErrors } from "../../agent/cli/checked.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
@@ -14,8 +15,8 @@ interface ServeOptions {
 
 interface FetchOptions {
   readonly count: number;
-  readonly timeout: number;
-  readonly wait: number;
+  readonly timeout?: number;
+  readonly wait?: number;
   readonly resolver?: string;
   readonly address?: string;
   /** The content of the `--cacert` file. */
@@ -43,8 +44,12 @@ export function addTrafficCommands(lab: Command, app: App): void {
     .description("request a URL and print status, size, time and rate; exits 1 unless all responses are 2xx")
     .argument("<url>", "HTTP or HTTPS URL; enclose an IPv6 address in brackets", parseHttpUrl)
     .option("--count <number>", "number of requests", integerInRange(1, 1_000_000), 1)
-    .option("--timeout <seconds>", "timeout per request", integerInRange(1, 3600), 10)
-    .option("--wait <seconds>", "how long to retry refused connections", integerInRange(0, 3600), 0)
+    .option("--timeout <duration>", "timeout per request (default: 10s)", durationInRange(1, HOUR_MS, "s"))
+    .option(
+      "--wait <duration>",
+      "how long to retry refused connections (default: 0s)",
+      durationInRange(0, HOUR_MS, "s"),
+    )
     .option("--resolver <address>", "DNS server to use instead of the system resolver", withUsageErrors(parseAddress))
     .option(
       "--address <address>",
@@ -61,11 +66,11 @@ export function addTrafficCommands(lab: Command, app: App): void {
 }
 
 async function fetchAll(app: App, url: URL, options: FetchOptions): Promise<void> {
-  const { count, timeout, wait, resolver, address, json = false } = options;
+  const { count, timeout = 10_000, wait = 0, resolver, address, json = false } = options;
   for (let done = 0; done < count && app.out.isClosed?.() !== true; done++) {
     const pinned = address === undefined ? url : replaceHostname(url, address);
     const target = resolver === undefined ? pinned : await resolveUrl(resolver, pinned);
-    const fetched = await fetchOnce(target, timeout * 1000, wait * 1000, url.host, options.cacert);
+    const fetched = await fetchOnce(target, timeout, wait, url.host, options.cacert);
     if (fetched.status < 200 || fetched.status > 299) app.exitCode = EXIT.bad;
     app.out.line(json ? JSON.stringify(fetched) : formatResponse(fetched));
   }

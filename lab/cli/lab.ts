@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
+import { durationInRange } from "../../agent/cli/arguments.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../../agent/cli/checked.ts";
 import { formatCount, show } from "../../agent/cli/output.ts";
 import { NODE_SETTINGS } from "../../agent/config/node.ts";
@@ -87,7 +88,11 @@ function addUp(lab: Command, app: App): void {
       "path MTU between hosts; larger packets are silently dropped, although the hosts' links report MTU 1500",
       integerInRange(1280, 1500),
     )
-    .option("--delay <ms>", "one-way delay between hosts; requires sch_netem", integerInRange(1, 1000))
+    .option(
+      "--delay <duration>",
+      "one-way delay between hosts, such as 20ms; requires sch_netem",
+      durationInRange(1, 1000, "ms"),
+    )
     .option("--masters <count>", "number of masters (default: 1, or 3 with --zk)", integerInRange(1, MAX_NODES))
     .option("--zk", "start ZooKeeper to store the masters' allocations")
     .option("--static", "use a nodes file instead of gossip and masters")

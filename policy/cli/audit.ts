@@ -56,7 +56,7 @@ export async function suggestPolicies(app: App, options: SuggestOptions): Promis
 }
 
 function query(app: App, options: CommonOptions, path: string, own: Record<string, string | number | undefined>) {
-  const all = { ...own, policy: options.policy, since: options.since && options.since / 1000 };
+  const all = { ...own, policy: options.policy, since: options.since && Math.ceil(options.since / 1000) };
   const pairs = Object.entries(all).flatMap(([key, value]) =>
     value === undefined ? [] : [[key, String(value)] as [string, string]],
   );

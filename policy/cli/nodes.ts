@@ -10,14 +10,14 @@ const MAX_NAMES_SHOWN = 10;
 const MIN_POLL_MS = 20;
 
 /** Waits until every node that can enforce policies has applied the current revision. Returns the last state. */
-export async function awaitEnforcement(app: App, options: ApiOptions, seconds: number): Promise<EnforcementBody> {
+export async function awaitEnforcement(app: App, options: ApiOptions, timeoutMs: number): Promise<EnforcementBody> {
   let body: EnforcementBody = { revision: "", nodes: [] };
   const isSettled = async (): Promise<boolean> => {
     body = (await queryAgent(app, options, "/v1/policy/nodes")) as EnforcementBody;
     // A problem that was reported for an earlier revision may be the one that this change fixes.
     return body.nodes.every((node) => !shouldEnforce(node) || node.revision === body.revision);
   };
-  await pollUntil(systemClock, seconds * 1000, isSettled, MIN_POLL_MS);
+  await pollUntil(systemClock, timeoutMs, isSettled, MIN_POLL_MS);
   return body;
 }
 

@@ -1,13 +1,14 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type ApiOptions, withApi, withForce } from "../../agent/cli/api-option.ts";
-import { integerInRange } from "../../agent/cli/checked.ts";
+import { durationInRange, HOUR_MS } from "../../agent/cli/arguments.ts";
 import type { App } from "../../agent/feature.ts";
+import { formatDuration } from "../../lib/text/duration.ts";
 import { EXAMPLE_HINT } from "./example.ts";
 import type { TestOptions } from "./read.ts";
 import type { WriteOptions } from "./write.ts";
 
 const PATH_HELP = "YAML or JSON files, directories of such files, or - for standard input";
-const DEFAULT_WAIT_SECONDS = 15;
+const DEFAULT_WAIT_MS = 15_000;
 
 // The agent shares this command tree, so the implementation is loaded on demand.
 const loadRead = () => import("./read.ts");
@@ -62,10 +63,9 @@ export function addPolicy(program: Command, app: App): Command {
 function withWriteOptions(command: Command): Command {
   return withForce(withApi(command))
     .option("--dry-run", "show the changes and run the tests, but change nothing")
-    .option(
-      "--wait <seconds>",
-      "time to wait for the nodes; 0 does not wait",
-      integerInRange(0, 3600),
-      DEFAULT_WAIT_SECONDS,
+    .addOption(
+      new Option("--wait <duration>", "how long to wait for the nodes; 0 does not wait")
+        .argParser(durationInRange(0, HOUR_MS, "s"))
+        .default(DEFAULT_WAIT_MS, formatDuration(DEFAULT_WAIT_MS)),
     );
 }

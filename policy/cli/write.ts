@@ -13,6 +13,7 @@ export interface WriteOptions extends ApiOptions {
   readonly prune?: boolean;
   /** Seconds. */
   readonly force?: boolean;
+  /** In milliseconds. */
   readonly wait: number;
 }
 

@@ -42,7 +42,7 @@ function formatTraffic(report: TrafficReport, view: TrafficOptions): Line[] {
   const gaps = formatMissingNodes(incomplete).map((line) => `incomplete: ${escapeControls(line)}`);
   if (view.vip !== undefined) gaps.push("policy denials appear only as failures here; use --service to count them");
   if (pairs.length === 0 && (view.service ?? view.vip) !== undefined)
-    gaps.push("no recent traffic matches this name; run `dcos-net traffic --minutes 60` to list the recorded names");
+    gaps.push("no recent traffic matches this name; run `dcos-net traffic --since 1h` to list the recorded names");
   const source = `from ${formatCount(nodes.length, "node")}`;
   if (view.history === true) {
     const rows = history.map((minute): Row => [[minute.at.slice(11, 16)], minute]);

@@ -44,7 +44,7 @@ export function addEncryption(program: Command, app: App): void {
     .description("change the encryption mode of the cluster without interrupting traffic")
     .addArgument(new Argument("<mode>", "the new mode").choices(ENCRYPTION_MODES))
     .option("--port <port>", "WireGuard's UDP port; can change only while the mode is off", integerInRange(1, 65_535))
-    .option("--timeout <time>", "how long to wait for each stage (default: 2m)", parseDuration)
+    .option("--timeout <duration>", "how long to wait for each stage (default: 2m)", parseDuration)
     .addHelpText(
       "after",
       `
