@@ -25,36 +25,17 @@ import { addToken } from "./commands/token.ts";
 import { addVersion } from "./commands/version.ts";
 import { addExamples } from "./examples.ts";
 import { withoutGlobalOptions } from "./global-options.ts";
-import { groupCommands } from "./help-groups.ts";
+import { configureTopHelp } from "./help.ts";
 import { createProgram, runProcess } from "./program.ts";
 import { addCommonAliases } from "./verbs.ts";
 
-const AFTER_HELP = `
-Exit status: 0 success; 1 failure or unhealthy; 2 usage error.
-Settings are read from the JSON or YAML file given by --config or DCOS_NET_CONFIG. Environment
-variables (DCOS_NET_<KEY>) override the file. To list the settings, run \`dcos-net config show\`.
-
-Examples:
-  dcos-net preflight                      check the system requirements
-  dcos-net init                           create a cluster on this host
-  dcos-net lab up --nodes 3               start a test cluster on this machine
-  dcos-net lab run --node 1 --name web -- dcos-net lab serve --port 80
-  dcos-net agent --nodes nodes.json       run the agent in a static cluster
-  dcos-net status                         show this node's health
-  dcos-net ui                             print the web UI address
-  dcos-net node ls                        list the nodes
-  dcos-net ps                             list the containers and tasks
-  dcos-net vip ls                         list the virtual IPs
-  dcos-net trace vip web.marathon:80      troubleshoot a virtual IP
-  dcos-net overlay explain 10.240.1.5     show the owner of an address and the route to it
-  dcos-net cni install --dir /opt/cni/bin install the plugins for Podman, containerd or Mesos`;
-
 /**
  * Builds the command tree for parsing and shell completion. `args` are the arguments that will be parsed. They
- * determine whether usage errors are printed as JSON, which commands those errors suggest, and which are loaded.
+ * determine whether usage errors are printed as JSON, which commands those errors suggest, which are loaded,
+ * and whether the help lists all of them.
  */
 export function buildCommandTree(app: App, args: readonly string[] = []): Command {
-  const program = createProgram(app, args).addHelpText("after", AFTER_HELP);
+  const program = createProgram(app, args);
   addInit(program, app);
   addJoin(program, app);
   addToken(program, app);
@@ -88,13 +69,13 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   for (const command of program.commands) if (command.name() === "overlay") addBackupCommands(command, app);
   addExamples(program, examples);
   addCommonAliases(program);
-  groupCommands(program);
+  configureTopHelp(program, commandArgs);
   return program;
 }
 
-/** Returns true if `args` select a command that has no subcommands and does not describe the whole tree. */
+/** Returns true if `args` select a command that has no subcommands. */
 function hasCommand({ commands }: Command, [word, ...rest]: readonly string[]): boolean {
-  const found = commands.find((command) => command.name() === word && word !== "completion");
+  const found = commands.find((command) => command.name() === word);
   return found !== undefined && (found.commands.length === 0 || hasCommand(found, rest));
 }
 

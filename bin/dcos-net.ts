@@ -56,6 +56,7 @@ await main();
 
 async function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
   if (name === SERVER_NAME) return import("../containers/cni-server/main.ts");
+  if (args[0] === "__complete") return import("./completion/main.ts");
   if (args[0] === "dns" && args[1] === "process")
     return args[2] === "--unprivileged"
       ? import("../dns/agent/process/unprivileged-main.ts")

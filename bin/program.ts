@@ -6,13 +6,15 @@ import type { App } from "../agent/feature.ts";
 import { VERSION } from "../lib/version.ts";
 import { formatFailure, toErrorJson } from "./failure.ts";
 import { FEATURES } from "./features.ts";
+import { withoutGlobalOptions } from "./global-options.ts";
+import { wantsFullHelp } from "./help.ts";
 import { findUsageError, wantsJson, withSuggestion } from "./usage.ts";
 
 /** Creates the root command with the global options, but without subcommands. */
 export function createProgram(app: App, args: readonly string[]): Command {
   const isJson = wantsJson(args);
   return new Command("dcos-net")
-    .description("Container networking for Mesos, Docker and CNI hosts.")
+    .description("Container networking across Linux hosts, for Docker, Podman, Nomad and Mesos.")
     .version(VERSION, "-v, --version", "print the version")
     .helpOption("-h, --help", "show help")
     .option("--config <file>", "read settings from this file")
@@ -38,12 +40,7 @@ export async function runProgram(program: Command, args: readonly string[], app:
   try {
     const usageError = findUsageError(program, args);
     if (usageError !== undefined) program.error(usageError);
-    // Commander's `help` command ignores all words after the first.
-    const words =
-      args[0] === "help" && args.length > 2 && args.every((word) => !word.startsWith("-"))
-        ? [...args.slice(1), "--help"]
-        : args;
-    await program.parseAsync(words, { from: "user" });
+    await program.parseAsync(rewriteHelpRequest(args), { from: "user" });
     return app.exitCode;
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return EXIT.good;
@@ -53,6 +50,13 @@ export async function runProgram(program: Command, args: readonly string[], app:
     else if (!(error instanceof CommanderError)) app.out.note(formatFailure(error));
     return isUsage ? EXIT.usage : EXIT.bad;
   }
+}
+
+/** Commander's `help` command has no options, and ignores all words after the first. */
+function rewriteHelpRequest(args: readonly string[]): readonly string[] {
+  if (wantsFullHelp(withoutGlobalOptions(args))) return ["--help"];
+  const namesSubcommand = args[0] === "help" && args.length > 2 && args.every((word) => !word.startsWith("-"));
+  return namesSubcommand ? [...args.slice(1), "--help"] : args;
 }
 
 /** Builds a command tree and runs it with this process's arguments and environment. */

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { tryParseDuration } from "../lib/text/duration.ts";
 import { findClosestMatch } from "../lib/text/nearest.ts";
 import { withoutGlobalOptions } from "./global-options.ts";
 
@@ -25,6 +26,22 @@ const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])
   [["install", "plugins", "plugin"], "`dcos-net cni install`"],
   [["uninstall", "remove", "purge", "reset", "clean"], "`dcos-net cleanup`"],
   [["up", "down", "demo", "try"], "`dcos-net lab --help`"],
+  [["encrypt", "wireguard"], "`dcos-net encryption set required`"],
+  [["policies", "firewall", "allow", "deny", "acl"], "`dcos-net policy --help`"],
+];
+/** Common guesses for the subcommands of a group. */
+const GROUP_SUGGESTIONS: readonly (readonly [group: string, words: readonly string[], meant: string])[] = [
+  ["node", ["add", "create", "join", "invite"], "`dcos-net token create`, which prints the join command"],
+  ["node", ["leave"], "`dcos-net leave`"],
+  ["node", ["drain"], "`dcos-net drain node NODE`"],
+  ["encryption", ["enable", "on", "start"], "`dcos-net encryption set required`"],
+  ["encryption", ["disable", "off", "stop"], "`dcos-net encryption set off`"],
+  ["policy", ["add", "create", "new", "edit"], "`dcos-net policy apply FILE`"],
+  ["network", ["add", "new"], "`dcos-net network create NAME`"],
+  ["compose", ["up", "deploy"], "`dcos-net compose prepare`, followed by `docker compose up`"],
+  ["token", ["add", "new"], "`dcos-net token create`"],
+  ["store", ["status"], "`dcos-net store show`"],
+  ["config", ["edit"], "`dcos-net config set KEY VALUE`"],
 ];
 const GENERIC_VERBS = new Set(["get", "list", "ls", "show", "describe"]);
 const HELP_WORDS = ["help", "--help", "-h"];
@@ -78,12 +95,25 @@ function argsBeforeSeparator(args: readonly string[]): readonly string[] {
 export function withSuggestion(message: string, args: readonly string[]): string {
   const word = /^error: unknown command '(.*)'/.exec(message)?.[1];
   const ownArgs = withoutGlobalOptions(argsBeforeSeparator(args));
-  const position = word === undefined ? -1 : ownArgs.indexOf(word);
-  if (word === undefined || !isFirstCommand(ownArgs, position)) return message;
-  const rest = ownArgs.slice(position).filter((each) => !each.startsWith("-"));
-  const noun = GENERIC_VERBS.has(word) ? (rest[1] ?? "node") : word;
-  const suggestion = SUGGESTIONS.find(([words]) => words.includes(noun.toLowerCase()))?.[1];
+  if (word === undefined) return withTimeoutSuggestion(message, ownArgs);
+  const suggestion = findSuggestion(ownArgs, word);
   return suggestion === undefined ? message : `error: unknown command '${word}'\n(Did you mean ${suggestion}?)\n`;
+}
+
+function findSuggestion(args: readonly string[], word: string): string | undefined {
+  const position = args.indexOf(word);
+  if (!isFirstCommand(args, position))
+    return GROUP_SUGGESTIONS.find(([group, words]) => group === args[position - 1] && words.includes(word))?.[2];
+  const rest = args.slice(position).filter((each) => !each.startsWith("-"));
+  const noun = GENERIC_VERBS.has(word) ? (rest[1] ?? "node") : word;
+  return SUGGESTIONS.find(([words]) => words.includes(noun.toLowerCase()))?.[1];
+}
+
+/** The `--wait` of `drain node` was released without a value. */
+function withTimeoutSuggestion(message: string, args: readonly string[]): string {
+  const value = args.find((word, at) => args[at - 1] === "--wait" && tryParseDuration(word) !== undefined);
+  const isExcess = value !== undefined && message.startsWith("error: too many arguments");
+  return isExcess ? `${message.trimEnd()}\n(Did you mean --wait --timeout ${value}?)\n` : message;
 }
 
 /** Returns true if only global options and `help` precede `position`. */

@@ -3,6 +3,7 @@ import { createApp } from "../agent/cli/app.ts";
 import { DEFAULT_CONFIG_FILE, environmentVariable } from "../agent/config/config.ts";
 import { buildCommandTree } from "../bin/cli.ts";
 import { FEATURES, KEYS, SCHEMA } from "../bin/features.ts";
+import { FULL_HELP_ARGS } from "../bin/help.ts";
 import { VERSION } from "../lib/version.ts";
 
 /** A man page in man(7) format. */
@@ -18,7 +19,7 @@ const SETTINGS_PAGE = "dcos-net-settings";
 export function generateManPages(date: string): ManPage[] {
   const helpOutput: string[] = [];
   const app = createApp(FEATURES, { line: (text) => void helpOutput.push(text), note: () => {} }, {});
-  const program = buildCommandTree(app);
+  const program = buildCommandTree(app, FULL_HELP_ARGS);
   const afterHelp = (command: Command): string => {
     helpOutput.length = 0;
     command.outputHelp();

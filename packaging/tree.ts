@@ -12,10 +12,7 @@ import {
 } from "node:fs";
 import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
-import { createApp } from "../agent/cli/app.ts";
-import { buildCommandTree } from "../bin/cli.ts";
-import { bashCompletion, fishCompletion, zshCompletion } from "../bin/completion.ts";
-import { FEATURES } from "../bin/features.ts";
+import { COMPLETION_SCRIPTS } from "../bin/completion/scripts.ts";
 import { OWN_PLUGINS } from "../containers/cni-install.ts";
 import { compileRelay } from "../scripts/relay.ts";
 import { run } from "../scripts/run.ts";
@@ -110,12 +107,8 @@ function listSourceDirectories(): string[] {
 
 /** Generates the completion script for each shell. */
 export function generateCompletions(): Readonly<Record<"bash" | "zsh" | "fish", string>> {
-  const tree = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
-  return {
-    bash: `${bashCompletion(tree)}\n`,
-    zsh: `${zshCompletion(tree)}\n`,
-    fish: `${fishCompletion(tree)}\n`,
-  };
+  const { bash, zsh, fish } = COMPLETION_SCRIPTS;
+  return { bash: `${bash}\n`, zsh: `${zsh}\n`, fish: `${fish}\n` };
 }
 
 /** Generates the man pages, dated by the last commit. */

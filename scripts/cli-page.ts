@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { createApp } from "../agent/cli/app.ts";
 import { buildCommandTree } from "../bin/cli.ts";
 import { FEATURES } from "../bin/features.ts";
+import { FULL_HELP_ARGS } from "../bin/help.ts";
 
 const HELP_COLUMNS = 100;
 
@@ -10,12 +11,12 @@ const INTRODUCTION = `# Command-line reference
 <!-- Generated from the command definitions by "make docs". Do not edit. -->
 
 This page contains the help text of every command. The same text is available from
-\`dcos-net COMMAND --help\` and \`man dcos-net\`.
+\`dcos-net help --all\`, \`dcos-net COMMAND --help\` and \`man dcos-net\`.
 `;
 
 /** Renders docs/reference/cli.md: an index of the top-level commands, then the help text of every visible command. */
 export function cliPage(): string {
-  const program = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
+  const program = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}), FULL_HELP_ARGS);
   const index = subcommands(program).map((command) => `[${command.name()}](#dcos-net-${command.name()})`);
   return [INTRODUCTION, `${index.join(" ·\n")}\n`, ...renderSections(program, [])].join("\n");
 }

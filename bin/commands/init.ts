@@ -19,6 +19,7 @@ import { formatJoinDefaults } from "../membership/join-defaults.ts";
 import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { findPreset, PRESETS, type Preset, type PresetName } from "../membership/presets.ts";
+import { askOnTerminal, isInteractive } from "../membership/questions.ts";
 import { listRangeWarnings, planRanges, type RangePlan, rejectConfiguredRanges } from "../membership/range-plan.ts";
 import {
   checkSameBackup,
@@ -60,6 +61,7 @@ export interface InitOptions extends TokenOptions, TokenLimits, MesosOptions {
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
   readonly privateRanges?: true;
   readonly encrypt?: boolean;
+  readonly prompt?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -96,6 +98,7 @@ export function addInit(program: Command, app: App): void {
     )
     .addOption(ttlOption("join token lifetime, such as 30m, 2h or 1d"))
     .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
+    .option("--no-prompt", "do not ask for the preset and for encryption on a terminal")
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
     .addHelpText(
@@ -104,6 +107,8 @@ export function addInit(program: Command, app: App): void {
 This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
 and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
 containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
+On a terminal, the command asks for the preset and for encryption, unless you pass a token, --preset,
+--private-ranges, --encrypt or --json. After two minutes without an answer, it uses neither.
 Your own settings and options take precedence over a preset. Hosts that join get the preset's
 settings too, except those for masters.
 Repeat the command with the same options to complete an interrupted setup or start a stopped agent.
@@ -115,14 +120,17 @@ applies to --private-ranges and --preset if the cluster was created without thei
     );
 }
 
-export async function init(app: App, options: InitOptions, saved: SavedCluster | undefined): Promise<void> {
+export async function init(app: App, given: InitOptions, saved: SavedCluster | undefined): Promise<void> {
   const { files, out } = app;
-  const { json = false, dryRun = false } = options;
-  const token = readChosenToken(app, options);
+  const { json = false, dryRun = false } = given;
+  const token = readChosenToken(app, given);
   const host = openHost(app, OPERATION);
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
   if (existing !== undefined) checkSameBackup(existing.record, saved, OPERATION);
+  const isNew = existing === undefined && saved === undefined;
+  const options =
+    isNew && token === undefined && shouldAsk(given) ? { ...given, ...(await askOnTerminal(app)) } : given;
   const wasComplete = existing?.record.isComplete === true;
   const { address, publicAddress, ranges, plan, settings } = existing
     ? await planRepeat(app, existing, options)
@@ -165,6 +173,12 @@ export async function init(app: App, options: InitOptions, saved: SavedCluster |
     `Allow TCP and UDP port ${config.gossip_port} and UDP port ${tunnelPort} between the hosts.`,
   ]);
   await markComplete(files, config);
+}
+
+function shouldAsk({ preset, privateRanges, encrypt, json, prompt }: InitOptions): boolean {
+  return (
+    [preset, privateRanges, encrypt, json].every((each) => each === undefined) && prompt !== false && isInteractive()
+  );
 }
 
 /** Restores the backup before the agent starts, so that the agent never allocates from other ranges. */

@@ -4,7 +4,7 @@ const MAX_LENGTH = 40;
 
 /** Converts a duration such as `500ms`, `30s`, `10m`, `1h30m` or `2d` to milliseconds. */
 export function tryParseDuration(text: string): number | undefined {
-  if (text === "" || text.length > MAX_LENGTH || text.replace(TERM, "") !== "") return undefined;
+  if (text.length > MAX_LENGTH || text.match(TERM)?.join("") !== text) return undefined;
   return text.matchAll(TERM).reduce((sum, [, count, unit = ""]) => sum + Number(count) * (UNIT_MS[unit] ?? 0), 0);
 }
 

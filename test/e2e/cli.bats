@@ -31,7 +31,7 @@ write_agent_config() {
 }
 
 @test "help goes to standard output with status 0, and usage errors to standard error with status 2" {
-  run --separate-stderr "$PROGRAM" --help
+  run --separate-stderr "$PROGRAM" help --all
   [ "$status" -eq 0 ]
   [[ "$output" == *"Exit status: 0 success; 1 failure"* ]]
   [ -z "$stderr" ]
@@ -86,7 +86,7 @@ write_agent_config() {
 @test "bash loads the completion script and offers completions" {
   "$PROGRAM" completion bash >completion
   source ./completion
-  COMP_WORDS=(dcos-net lab up --nod)
+  COMP_WORDS=("$PROGRAM" lab up --nod)
   COMP_CWORD=3
   _dcos_net
   [ "${COMPREPLY[*]}" = --nodes ]
@@ -98,7 +98,7 @@ write_agent_config() {
   # The two functions replace zsh's completion system, which needs a terminal.
   run zsh -fc 'compdef() {}; _describe() { print -l -- "${(@P)argv[-1]}" }
     source ./completion
-    words=(dcos-net lab ""); CURRENT=3; _dcos_net'
+    words=("$1" lab ""); CURRENT=3; _dcos_net' zsh "$PROGRAM"
   [ "$status" -eq 0 ]
   [[ "${lines[0]}" == "up:start a lab"* ]]
 }
@@ -106,10 +106,35 @@ write_agent_config() {
 @test "fish loads the completion script and offers completions" {
   command -v fish || skip "fish is not installed"
   "$PROGRAM" completion fish >completion
-  offered() { HOME=$PWD fish --no-config -c 'source completion; complete -C "$argv[1]"' "$1"; }
+  offered() { HOME=$PWD PATH=${PROGRAM%/*}:$PATH fish --no-config -c 'source completion; complete -C "$argv[1]"' "$1"; }
   offered "dcos-net lab " | grep -q "^up.start a lab"
   [ "$(offered "dcos-net --config file facts --kind assi" | cut -f1)" = assignment ]
   [ "$(offered "dcos-net lab up --no" | cut -f1)" = --nodes ]
+  [ "$(offered "dcos-net restore compl" | cut -f1)" = completion ]
+}
+
+@test "a terminal gets tables of its width, with colors unless NO_COLOR is set" {
+  on_terminal() { TERM=xterm script -qec "stty cols 72; $1 '$PROGRAM' config show" /dev/null </dev/null | tr -d '\r'; }
+  on_terminal NO_COLOR=1 >plain
+  [ "$(LC_ALL=C.UTF-8 wc -L <plain)" -le 72 ]
+  [[ "$(head -n 1 plain)" == KEY* ]]
+  [[ "$(on_terminal NO_COLOR=)" == $'\e[1mKEY\e[0m'* ]]
+}
+
+@test "plain init asks for the preset only on a terminal" {
+  as_root
+  echo '{}' >config.json
+  export DCOS_NET_CONFIG=$PWD/config.json DCOS_NET_STATE_DIR=$PWD/state DCOS_NET_RUN_DIR=$PWD/run
+  on_new_host() {
+    unshare --net sh -ec 'ip link add eth0 up type veth; ip address add 192.168.7.11/24 dev eth0; "$@"' sh "$@"
+  }
+  run on_new_host script -qec "'$PROGRAM' init --dry-run" /dev/null <<<$'nomad\nno'
+  [ "$status" -eq 0 ]
+  [[ "$output" == *"Preset [docker]: "*"traffic between nodes is plaintext"*nomad_address* ]]
+  run on_new_host script -qec "'$PROGRAM' init --dry-run --no-prompt" /dev/null </dev/null
+  [[ "$output" == *"no preset was given"* && "$output" != *"Preset ["* ]]
+  run on_new_host "$PROGRAM" init --dry-run <<<nomad
+  [[ "$output" == *"no preset was given"* && "$output" != *"Preset ["* ]]
 }
 
 @test "a closed output pipe is tolerated and a full disk is reported" {

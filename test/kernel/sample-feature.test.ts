@@ -52,7 +52,7 @@ describe("a feature that edits only the feature list", () => {
       .to.include("port 22: SSH is refused")
       .and.to.include("\nblocked port    22\n");
     expect(await run("blocked")).to.equal("22\n");
-    expect(await run("--help")).to.match(/Networks:\n(?: .*\n)* {2}blocked /);
+    expect(await run("help", "--all")).to.match(/Networks:\n(?: .*\n)* {2}blocked /);
 
     lab.run("host", "nft flush table inet dcos_sample");
     await until(async () => (await connect()) === "ECONNREFUSED", "the table is repaired");

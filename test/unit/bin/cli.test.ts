@@ -2,12 +2,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { Command } from "commander";
+import type { Command, Option } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { FEATURES } from "../../../bin/features.ts";
 import { VERSION } from "../../../lib/version.ts";
 import { runCommandLine } from "../../support/agent/command-line.ts";
+import { PROBE_SECONDS } from "../../support/wait.ts";
 
 async function run(args: readonly string[], env: Record<string, string> = {}) {
   const lines: string[] = [];
@@ -32,8 +33,35 @@ describe("the command line", () => {
   });
   after(() => rmSync(directory, { recursive: true }));
 
-  it("prints help with examples and exit statuses", async () => {
+  it("prints a short help that fits a screen, and names only commands that exist", async () => {
     const { status, output } = await run(["--help"]);
+    const lines = output.split("\n");
+    expect([status, (await run(["help"])).output, (await run([])).notes]).to.deep.equal([0, output, output]);
+    expect(lines.length).to.be.below(24);
+    expect(lines.filter(({ length }) => length > 80)).to.deep.equal([]);
+    const { commands } = buildCommandTree(createApp(FEATURES, silent, {}));
+    expect(commands.map((each) => each.name())).to.include.members(output.match(/(?<=^ {2})\w+/gm) ?? ["none"]);
+  });
+
+  it("accepts one syntax for all durations, and plain numbers where they were released", () => {
+    const visit = (command: Command): Option[] => [...command.options, ...command.commands.flatMap(visit)];
+    const options = visit(buildCommandTree(createApp(FEATURES, silent, {})));
+    const timed = options.filter(({ flags }) => /^--(wait|timeout|since|ttl|delay) /.test(flags));
+    expect(timed.length).to.be.above(10);
+    for (const option of timed) {
+      expect(option.flags).to.include("duration");
+      expect(option.parseArg?.("1s", undefined), option.flags).to.equal(1000);
+    }
+    const parse = (text: string, name: string) =>
+      timed.find(({ flags, description }) => `${flags} ${description}`.includes(name))?.parseArg?.(text, undefined);
+    expect([parse("30", "wait for the nodes"), parse("20", "--delay")]).to.deep.equal([30_000, 20]);
+    expect(() => parse("30", "--ttl")).to.throw("from 1s to 30d, with a unit");
+  });
+
+  it("prints all commands, examples and exit statuses with --all", async () => {
+    const { status, output } = await run(["help", "--all"]);
+    expect((await run(["--help", "--all"])).output).to.equal(output);
+    expect(output).to.match(/^ {2}backup /m);
     expect(status).to.equal(0);
     expect(output).to.include("Exit status: 0 success; 1 failure");
     expect(output).to.include("dcos-net lab up --nodes 3");
@@ -73,6 +101,7 @@ describe("the command line", () => {
     [["node", "help", "lss"], "(Did you mean ls?)"],
     [["lab", "run", "--node", "1", "--name", "a"], "missing required argument 'command'"],
     [["lab", "run", "--name", "a", "--", "true"], "required option '--node <host>' not specified"],
+    [["drain", "node", "a", "--wait", `${PROBE_SECONDS}s`], `--wait --timeout ${PROBE_SECONDS}s?`],
     [["lab", "up", "--nodes", "many"], "expected an integer from 1 to 64"],
     [["lab", "up", "--nodes", "65"], "expected an integer from 1 to 64"],
     [["lab", "down", "--lab", "A b"], "as the name of a lab"],
@@ -110,6 +139,8 @@ describe("the command line", () => {
     ["restart", "systemctl restart"],
     ["uninstall", "cleanup"],
     ["logs", "journalctl"],
+    ["node add host2", "token create"],
+    ["encryption enable", "encryption set required"],
   ] as const) {
     it(`suggests the equivalent of \`dcos-net ${typed}\``, async () => {
       const { status, notes } = await run(typed.split(" "));

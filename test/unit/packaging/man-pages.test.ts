@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
-import { collectCompletionNodes } from "../../../bin/completion.ts";
 import { FEATURES, KEYS } from "../../../bin/features.ts";
 import { generateManPages } from "../../../packaging/man-pages.ts";
 
@@ -10,13 +10,15 @@ describe("the manual pages", () => {
   const shown = (name: string): string => pages.get(name)?.replaceAll("\\-", "-") ?? "";
 
   it("explain every command of the tree with its options", () => {
-    const tree = collectCompletionNodes(buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {})));
-    for (const { path, values } of tree) {
-      const [group = ""] = path.split(" ");
-      const page = shown(group === "" ? "dcos-net.8" : `dcos-net-${group}.8`);
+    const visit = (command: Command, words: readonly string[]): void => {
+      const [help, path] = [command.createHelp(), words.join(" ")];
+      const page = shown(path === "" ? "dcos-net.8" : `dcos-net-${words[0]}.8`);
       expect(page, path).to.include(`.B dcos-net ${path}`.trimEnd());
-      for (const option of values.keys()) expect(page, path).to.include(option);
-    }
+      for (const { flags } of help.visibleOptions(command)) expect(page, path).to.include(flags);
+      for (const child of help.visibleCommands(command))
+        if (child.name() !== "help") visit(child, [...words, child.name()]);
+    };
+    visit(buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {})), []);
   });
 
   it("have what help adds, examples among it, as it stands", () => {
