@@ -65,7 +65,12 @@ const EXAMPLES: Examples = {
   ],
   "config show": ["dcos-net config show", "dcos-net --config config.json config show --json"],
   "config get": ["dcos-net config get vxlan_port"],
-  "config set": ["dcos-net config set vxlan_port 4789", "dcos-net config set dns_upstreams 10.0.0.53 --dry-run"],
+  "config set": [
+    "dcos-net config set l7 on",
+    "dcos-net config set l7_http_port=8080 l7_https_port=8443",
+    "dcos-net config set log_level debug --local",
+    "dcos-net config set dns_upstreams 10.0.0.53 --dry-run",
+  ],
   "config unset": ["dcos-net config unset overlay_mtu"],
   "config check": ["dcos-net config check", "dcos-net --config new.json config check --json"],
   "config explain": ["dcos-net config explain resync_ms"],

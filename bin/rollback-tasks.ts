@@ -2,6 +2,7 @@ import { statSync } from "node:fs";
 import { type Content, listObjects, type PlannedEdit, planEdit, removeNewerKeys } from "../agent/rollback/documents.ts";
 import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../inventory/adapters/file/definition.ts";
 import { isTaskFileName } from "../inventory/adapters/file/source.ts";
+import { normalizeTask } from "../inventory/adapters/file/spelling.ts";
 import { isObject } from "../lib/formats/object.ts";
 import { isBefore, type Release } from "../lib/releases.ts";
 import type { Files } from "../lib/storage/files.ts";
@@ -19,8 +20,17 @@ export function convertTaskFiles(files: Files, directory: string, release: Relea
     .map((edit) => ({ ...edit, needsStoppedAgent: true }));
 }
 
+/** Earlier releases accept only the canonical spelling of a scalar. */
+function respell(task: Content): string[] {
+  const normalized = normalizeTask(task);
+  if (Bun.deepEquals(normalized, task)) return [];
+  Object.assign(task, normalized);
+  return ["reformat values"];
+}
+
 function convertTask(task: Content, release: Release): string[] {
   const changes = [
+    ...respell(task),
     ...removeNewerKeys(task, TASK_KEY_RELEASES, release),
     ...listObjects(task["ports"]).flatMap((port) => removeNewerKeys(port, PORT_KEY_RELEASES, release)),
   ];

@@ -59,7 +59,7 @@ export class InterfaceEndpoints {
     throw new NetError("exhausted", {
       tried: `listen for DNS queries on ${surplus.slice(0, 5).join(", ")}${surplus.length > 5 ? " and others" : ""}`,
       said: `the DNS server has reached its limit of ${MAX_SOCKETS} addresses`,
-      remedy: "add unneeded addresses to dns_listen_exclude and restart the agent",
+      remedy: "exclude unneeded addresses: `dcos-net config set dns_listen_exclude ADDRESSES`",
     });
   }
 

@@ -1,6 +1,6 @@
 import { CLUSTER_SETTINGS } from "../agent/config/cluster.ts";
 import { MIGRATION_SETTINGS } from "../agent/config/dcos.ts";
-import { listInheritedSettings } from "../agent/config/inherited.ts";
+import { isForCompatibility, listInheritedSettings } from "../agent/config/inherited.ts";
 import type { Setting, SettingValue } from "../agent/config/kinds.ts";
 import type { Key } from "../agent/config/schema.ts";
 import { TASKS_SETTINGS } from "../agent/config/tasks.ts";
@@ -19,8 +19,8 @@ empty value, which disables the feature unless noted otherwise. "DC/OS mode" mea
 
 | Changed by | Meaning |
 |---|---|
-| restart | Edit the node's file, and restart its agent. |
-| reload | Edit the node's file, and reload its agent. |
+| restart | \`dcos-net config set\` changes one node, and restarts its agent. |
+| reload | \`dcos-net config set\` changes one node without a restart. |
 | cluster or reload | \`dcos-net config set\` changes the value on all nodes that do not set it themselves. |
 | cluster | \`dcos-net config set\` changes the value on all nodes, and no node can override it. |
 `;
@@ -32,7 +32,8 @@ const PRESETS_INTRODUCTION = `## Presets
 
 const COMPATIBILITY_INTRODUCTION = `## Compatibility settings
 
-These settings exist only so that an [upgraded host](../operations/upgrade.md) can keep its behavior.
+These settings exist only so that an [upgraded host](../operations/upgrade.md) can keep its behavior. On a
+terminal, \`dcos-net config show\` omits those that have their default value.
 `;
 
 const INHERITED_INTRODUCTION = `### Inherited values
@@ -62,19 +63,14 @@ export function settingsPage(): string {
     PRESETS_INTRODUCTION,
     formatPresets(),
     COMPATIBILITY_INTRODUCTION,
-    formatSettings(KEYS.filter(isForCompatibility)),
+    formatSettings(KEYS.filter((key) => isForCompatibility(SCHEMA[key]))),
     INHERITED_INTRODUCTION,
     formatInheritedValues(),
   ].join("\n");
 }
 
-function isForCompatibility(key: Key): boolean {
-  const { inherited } = SCHEMA[key];
-  return inherited !== undefined && !inherited.isOrdinary;
-}
-
 function listOrdinaryKeys(group: object): Key[] {
-  return KEYS.filter((key) => key in group && !isForCompatibility(key));
+  return KEYS.filter((key) => key in group && !isForCompatibility(SCHEMA[key]));
 }
 
 /** Sorts by name, because the declarations are ordered by release. */

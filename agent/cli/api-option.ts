@@ -107,7 +107,7 @@ export function resolveApiAddress(app: App, { api }: ApiOptions): ApiAddress {
   throw new NetError("unavailable", {
     tried: "query the agent",
     said: "the API is disabled (setting api_address)",
-    remedy: "set api_address, for example to 127.0.0.1, and restart the agent",
+    remedy: "enable it: `dcos-net config set api_address 127.0.0.1`",
   });
 }
 

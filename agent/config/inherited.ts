@@ -1,6 +1,6 @@
 import type { Settings } from "./config.ts";
 import { findDcosModeConflict, isDcosMode } from "./dcos-mode.ts";
-import type { InheritedValue } from "./kinds.ts";
+import type { InheritedValue, Setting } from "./kinds.ts";
 import { type Key, listKeys, type Schema } from "./schema.ts";
 
 /** The version that the releases eb7dac5 and a5a9f4e both report. */
@@ -14,6 +14,11 @@ export const INHERITED_ORIGIN = `release ${FIRST_VERSION}`;
 /** Returns true if the value with this origin is inherited from any release. */
 export function isInheritedOrigin(origin: string): boolean {
   return origin === INHERITED_ORIGIN || origin === `release ${THIRD_RELEASE}`;
+}
+
+/** Returns true if the setting exists only so that an upgraded host can keep its behavior. */
+export function isForCompatibility({ inherited }: Setting): boolean {
+  return inherited !== undefined && !inherited.isOrdinary;
 }
 
 export function listInheritedSettings(schema: Schema): (InheritedValue & { readonly key: Key })[] {

@@ -1,4 +1,5 @@
 import { isNetwork, type Prefix, tryParsePrefix } from "../../lib/address.ts";
+import { NO, normalizeNumber, normalizeWord, YES } from "../../lib/formats/scalars.ts";
 import type { Release } from "../../lib/releases.ts";
 import { tryParseDuration } from "../../lib/text/duration.ts";
 import { splitWords } from "../../lib/text/words.ts";
@@ -51,7 +52,7 @@ export interface InheritedValue {
   readonly keeps: string;
   /** Set if hosts that were upgraded from 0.3.0 inherit the value too. */
   readonly alsoFrom?: "0.3.0";
-  /** Set if new hosts have a use for the setting too. Otherwise, the manual lists it as a compatibility setting. */
+  /** Set if new hosts have a use for the setting too. Otherwise, it is listed as a compatibility setting. */
   readonly isOrdinary?: true;
 }
 
@@ -99,10 +100,6 @@ export const optionalPath = (about: About): Setting<string> => {
   };
 };
 
-/** Boolean synonyms, so that users need not remember which form a setting uses. */
-const YES = ["yes", "on", "true"];
-const NO = ["no", "off", "false"];
-
 /**
  * A case-insensitive enumeration. If a choice appears in {@link YES} or {@link NO}, its synonyms and the matching JSON
  * Boolean are accepted too. If a setting has "off" but no "on", as `l4lb` does, "yes" selects the default value.
@@ -121,7 +118,7 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
     ...toTraits(about),
     accept(value) {
       if (typeof value !== "string" && typeof value !== "boolean") return undefined;
-      const normalized = String(value).trim().toLowerCase();
+      const normalized = normalizeWord(String(value));
       const word = words.find((known) => known === normalized);
       if (word !== undefined) return word;
       if (YES.includes(normalized)) return yes;
@@ -156,7 +153,8 @@ export const integer = (fallback: number, unit: string, min: number, max: number
 });
 
 function parseNumber(text: string, unit: string): number | undefined {
-  if (/^\d{1,9}$/.test(text)) return Number(text);
+  const number = normalizeNumber(text);
+  if (typeof number === "number") return number;
   return unit === "ms" ? tryParseDuration(text) : undefined;
 }
 

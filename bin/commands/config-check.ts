@@ -10,12 +10,14 @@ import type { App } from "../../agent/feature.ts";
 import { isAlive } from "../../agent/host/process.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { KEYS } from "../features.ts";
-import { runAgentChecks } from "../settings/check.ts";
+import { checkTaskFiles, runAgentChecks } from "../settings/check.ts";
 
 interface CheckResult {
   readonly valid: boolean;
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
+  /** The errors in task files. They do not affect `valid`, because the agent accepts the settings. */
+  readonly taskProblems: readonly string[];
   /** Absent if the settings are invalid, or if no running agent reports its settings. */
   readonly changes?: readonly PendingChange[];
 }
@@ -30,12 +32,14 @@ const EFFECTS: Readonly<Record<PendingChange["appliedBy"], string>> = {
 export function addConfigCheck(config: Command, app: App): void {
   config
     .command("check")
-    .description("validate the settings and their files, and list pending changes; exits 1 if invalid")
+    .description("validate the settings, their files and the task files, and list pending changes; exits 1 if invalid")
     .option("--json", "print JSON")
     .action(async ({ json = false }: { json?: boolean }) => {
       const result = await check(app);
       show(app.out, json, result, formatResult);
-      if (!result.valid) app.exitCode = EXIT.bad;
+      // systemd sets MAINPID for ExecReload. An application's task file must not fail a reload that has succeeded.
+      const failsForTasks = result.taskProblems.length > 0 && app.env["MAINPID"] === undefined;
+      if (!result.valid || failsForTasks) app.exitCode = EXIT.bad;
     });
 }
 
@@ -51,19 +55,27 @@ async function check(app: App): Promise<CheckResult> {
   // Invalid values have been replaced with defaults, so further checks could report problems that do not exist.
   const report = local.problems.length > 0 ? { ...local, warnings: [] } : await runAgentChecks(app, local);
   const { problems } = report;
-  warnings.push(...report.warnings);
+  const { problems: taskProblems, warnings: taskWarnings } = checkTaskFiles(app, local);
+  warnings.push(...report.warnings, ...taskWarnings);
   const valid = problems.length === 0;
-  if (!valid || running === undefined) return { valid, problems, warnings };
+  if (!valid || running === undefined) return { valid, problems, warnings, taskProblems };
   const isLeader = status?.cluster?.leader?.leads === true;
   const effective = local.origins.nodes_file === "--nodes" ? local : readEffectiveSettings(app.files, local);
-  return { valid, problems, warnings, changes: findChanges(running, local, effective, isLeader) };
+  return { valid, problems, warnings, taskProblems, changes: findChanges(running, local, effective, isLeader) };
 }
 
 function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
   return KEYS.filter((key) => isSetLocally(loaded, key) && loaded.config[key] !== local.config[key]);
 }
 
-function formatResult({ valid, problems, warnings, changes }: CheckResult): Line[] {
+function formatResult(result: CheckResult): Line[] {
+  const { taskProblems } = result;
+  if (taskProblems.length === 0) return formatSettings(result);
+  const errors = taskProblems.map((problem) => `error: ${problem}`);
+  return [...formatSettings(result), ...errors, "The task files have errors, so the agent cannot load all tasks."];
+}
+
+function formatSettings({ valid, problems, warnings, changes }: CheckResult): Line[] {
   const lines = [
     ...problems.map((problem) => `error: ${problem}`),
     ...warnings.map((warning) => `warning: ${warning}`),

@@ -4,6 +4,7 @@ import { UsageError } from "../../agent/cli/checked.ts";
 import { show, table } from "../../agent/cli/output.ts";
 import { environmentVariable } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import { isForCompatibility } from "../../agent/config/inherited.ts";
 import { isKey, type Key, suggestKey } from "../../agent/config/schema.ts";
 import type { Scope } from "../../agent/config/scope.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
@@ -22,13 +23,18 @@ export function addConfig(program: Command, app: App): void {
   const config = program.command("config").description("show, validate and change settings");
   config
     .command("show")
-    .description("list all settings with their values and sources")
+    .description("list the settings with their values and sources")
+    .option("--all", "on a terminal, also list the unused settings that only preserve earlier behavior")
     .option("--json", "print JSON")
-    .action(({ json = false }: { json?: boolean }) => {
+    .action(({ all = false, json = false }: { all?: boolean; json?: boolean }) => {
       // Tolerate invalid settings, because users run this command to diagnose them.
       const { config: values, origins, problems, warnings } = readEffectiveSettings(app.files, app.inspectSettings());
       for (const problem of [...problems, ...warnings]) app.out.note(`! ${problem}`);
-      const settings = KEYS.map((key) => ({
+      const isComplete = all || json || app.out.columns?.() === undefined;
+      const keys = KEYS.filter(
+        (key) => isComplete || !isForCompatibility(SCHEMA[key]) || values[key] !== SCHEMA[key].fallback,
+      );
+      const settings = keys.map((key) => ({
         key,
         value: withoutPassword(values[key]),
         unit: SCHEMA[key].unit,
@@ -40,6 +46,8 @@ export function addConfig(program: Command, app: App): void {
           rows.map(({ key, value, unit, origin }) => [key, formatValue(value, unit), origin]),
         ),
       );
+      if (keys.length < KEYS.length)
+        app.out.note(`To list ${KEYS.length - keys.length} more settings that preserve earlier behavior, add --all.`);
       if (problems.length > 0) app.exitCode = EXIT.bad;
     });
   config

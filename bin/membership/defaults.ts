@@ -60,7 +60,7 @@ export function checkSameSettings({ config, configFile }: NewHost, explicit: Set
   const key = (Object.keys(explicit) as Key[]).find((each) => explicit[each] !== config[each]);
   if (key === undefined) return;
   const difference = `its ${key} is ${JSON.stringify(withoutPassword(config[key]))}`;
-  throw alreadyMemberError(tried, difference, `change ${key} in ${configFile} and restart the agent`);
+  throw alreadyMemberError(tried, difference, `change ${key} in ${configFile} with \`dcos-net config set\``);
 }
 
 export function formatReport({ configFile }: NewHost, report: readonly ReportedSetting[]): Line[] {

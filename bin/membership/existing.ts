@@ -95,7 +95,7 @@ function rejectIfLeaving(files: Files, { state_dir: stateDir }: Config): void {
 /** Throws a NetError if `--advertise-addr` differs from the address of the existing node. */
 export async function checkSameAddress(
   { kernel }: App,
-  { config, configFile }: NewHost,
+  { config }: NewHost,
   requested: string | undefined,
   tried: string,
 ): Promise<void> {
@@ -103,7 +103,7 @@ export async function checkSameAddress(
   const current = await findAdvertisedAddress(kernel, config);
   const ip = tryParseIp(requested);
   if (ip !== undefined && formatIp(ip) === current) return;
-  const remedy = `to change the address, set advertise_address in ${configFile} and restart the agent`;
+  const remedy = "to change the address, run `dcos-net config set advertise_address ADDRESS`";
   throw alreadyMemberError(tried, `its address is ${current}, not ${requested.slice(0, 60)}`, remedy);
 }
 

@@ -77,7 +77,7 @@ async function checkMemberAddress({ endpoint, offer }: Contact): Promise<void> {
   throw new NetError("unavailable", {
     tried: "join",
     said: `the node at ${contacted} advertises ${own}, which this host cannot reach; the node is probably behind NAT`,
-    remedy: `on that node, run \`dcos-net encryption set required\`, set public_address to ${contacted}, and restart the agent`,
+    remedy: `on that node, run \`dcos-net encryption set required\` and \`dcos-net config set public_address ${contacted}\``,
   });
 }
 

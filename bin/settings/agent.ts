@@ -10,7 +10,7 @@ export interface LocalAgent {
   readonly process: ProcessId;
   /** Undefined while the agent is starting. */
   readonly status: AgentStatus | undefined;
-  /** Undefined unless the caller is root. */
+  /** Undefined if the process has just exited, or if the caller is not root. */
   readonly launch: Launch | undefined;
 }
 

@@ -6,6 +6,7 @@ import { isKey, type Key, listKeys, needsRestart } from "../../agent/config/sche
 import { readRunningConfig, withoutPassword } from "../../agent/config/settings-status.ts";
 import { editSettingsText, parseSettingsText } from "../../agent/config/settings-text.ts";
 import type { App } from "../../agent/feature.ts";
+import { formatFinding } from "../../agent/health/finding.ts";
 import { readMode, replaceOperatorFile } from "../../agent/host/operator-file.ts";
 import { isAlive, type ProcessId } from "../../agent/host/process.ts";
 import { requireRoot } from "../../agent/host/self.ts";
@@ -22,7 +23,7 @@ import { updateMembership } from "../membership/settings-file.ts";
 import { findLocalAgent, findStartingAgent, type LocalAgent } from "./agent.ts";
 import { isStaticCluster } from "./check.ts";
 import { type ChangePlan, describeChange, type NodeChanges, planChange } from "./plan.ts";
-import { type Expectation, findFailure, runsWith } from "./verify.ts";
+import { type Expectation, findFailure, listNewFindings, runsWith } from "./verify.ts";
 
 export type { NodeChanges };
 
@@ -71,6 +72,8 @@ export async function changeNodeSettings(
   const lock = dryRun ? undefined : lockSettings(app, runDir, describeChange(changes));
   try {
     const agent = await findLocalAgent(app, runDir);
+    // Other users cannot read the agent's environment and secrets, so even a dry run would be wrong.
+    if (agent !== undefined) requireRoot(describeChange(changes));
     const plan = await planChange(app, changes, agent, force);
     for (const warning of [...plan.warnings, ...plan.problems]) app.out.note(`warning: ${warning}`);
     const { delivery, pending } = await chooseDelivery(plan, agent);
@@ -162,6 +165,10 @@ async function apply(app: App, plan: ChangePlan, delivery: Delivery | undefined,
   } finally {
     for (const name of SIGNALS) process.off(name, interrupt);
   }
+  // Such findings can be intended: HAProxy waits for a port, for example, until the previous load balancer stops.
+  const findings = listNewFindings(readStatus(app.files, plan.after.config.run_dir), delivery.agent.status);
+  for (const finding of findings.filter(({ kind, severity }) => severity !== "notice" && kind !== "starting"))
+    app.out.note(`warning: ${redactPasswords(formatFinding(finding))}`);
   if (delivery.restarter === undefined) return;
   const wait = { files: app.files, runDir: plan.after.config.run_dir, note: app.out.note };
   if (delivery.agent.status?.cluster?.isSynced === true) await waitUntilSynced(wait, systemClock);
@@ -231,10 +238,11 @@ async function undo(app: App, plan: ChangePlan, delivery: Delivery, mode: number
   if (plan.wasInvalid)
     return new NetError("unavailable", { tried, said, remedy: `the change stays, because it repairs the file${log}` });
   app.out.note("undoing the change");
+  const baseline = readStatus(app.files, plan.before.config.run_dir);
   await restoreFile(app, plan, mode);
   const settings = plan.before;
   const expected = { ...buildExpectation(app, plan, delivery.agent, false), settings };
-  const problem = await deliver(app, plan, delivery, { ...expected, baseline: undefined, findings: "none" });
+  const problem = await deliver(app, plan, delivery, { ...expected, baseline, findings: "none" });
   const remedy =
     problem === undefined
       ? "the change was undone, and the agent runs with the previous settings"

@@ -1,6 +1,10 @@
 import { checkFeatures } from "../../agent/check.ts";
 import type { Settings } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
+import { bootId } from "../../agent/host/process.ts";
+import { FileSource } from "../../inventory/adapters/file/source.ts";
+import { systemClock } from "../../lib/clock.ts";
+import type { NetError } from "../../lib/error.ts";
 import type { Fields, Log } from "../../lib/log.ts";
 
 export interface CheckReport {
@@ -18,6 +22,28 @@ export async function runAgentChecks(app: App, settings: Settings): Promise<Chec
   const log: Log = { debug: () => {}, info: () => {}, warn, error: warn };
   const context = { config: settings.config, files, kernel, log, isStatic: isStaticCluster(settings) };
   return { problems: await checkFeatures(features, context), warnings };
+}
+
+/** Reads the task files as the agent does. The agent runs despite their errors, but without the affected tasks. */
+export function checkTaskFiles({ files }: App, { config }: Settings): CheckReport {
+  if (config.task_dir === "") return { problems: [], warnings: [] };
+  const errors = new FileSource({
+    directory: config.task_dir,
+    files,
+    agent: { id: config.node, addresses: [] },
+    bootId: bootId(),
+    watch: () => () => {},
+    // The source postpones a file that has just been modified.
+    clock: { ...systemClock, now: () => Number.POSITIVE_INFINITY },
+    random: Math.random,
+  }).check();
+  const format = ({ tried, said }: NetError): string => `cannot ${tried}: ${said}`;
+  // The directory may be created later, and an unprivileged user may be unable to read a valid file.
+  const isUncertain = ({ code, errno }: NetError): boolean => code === "not-found" || errno === "EACCES";
+  return {
+    problems: errors.filter((error) => !isUncertain(error)).map(format),
+    warnings: errors.filter(isUncertain).map(format),
+  };
 }
 
 export function isStaticCluster({ config, origins }: Settings): boolean {

@@ -17,7 +17,7 @@ import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { NetError, tryOr } from "../../lib/error.ts";
 import { findLaunchConfig } from "../membership/launch.ts";
 import type { LocalAgent } from "./agent.ts";
-import { type CheckReport, isStaticCluster, runAgentChecks } from "./check.ts";
+import { type CheckReport, checkTaskFiles, isStaticCluster, runAgentChecks } from "./check.ts";
 
 /** The new value of each setting, in any spelling that the file accepts. Undefined removes the key from the file. */
 export type NodeChanges = Readonly<Record<string, SettingValue | readonly string[] | undefined>>;
@@ -156,9 +156,10 @@ function findObjection(local: Settings, key: Key, affectsState: boolean): string
 /** Also checks invalid settings, so that a repair does not take the blame for an error that they concealed. */
 async function check(app: App, local: Settings): Promise<CheckReport> {
   const { problems, warnings } = await runAgentChecks(app, local);
+  const tasks = checkTaskFiles(app, local);
   return {
     problems: [...local.problems, ...problems].map(redactPasswords),
-    warnings: [...local.warnings, ...warnings].map(redactPasswords),
+    warnings: [...local.warnings, ...warnings, ...tasks.problems, ...tasks.warnings].map(redactPasswords),
   };
 }
 

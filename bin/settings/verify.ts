@@ -79,7 +79,7 @@ function findObstacle(watch: AgentWatch, expected: Expectation): Obstacle | unde
   const { problem } = status.settings;
   if (problem !== undefined) {
     // An earlier rejection stays in the status until the agent has handled the signal.
-    const limitMs = problem === expected.baseline?.settings?.problem ? GRACE_MS : 0;
+    const limitMs = problem === expected.baseline?.settings?.problem ? TIMEOUT_MS : 0;
     return { reason: `the agent rejected the settings: ${problem}`, limitMs };
   }
   const key = expected.keys.find((each) => !runsWith(status.settings as SettingsStatus, expected.settings, each));
@@ -96,15 +96,20 @@ export function runsWith({ values }: SettingsStatus, { config, schema }: Setting
   return (values[key]?.value ?? schema[key].fallback) === withoutPassword(config[key]);
 }
 
+/** Lists the findings that `baseline` does not have. */
+export function listNewFindings(status: AgentStatus | undefined, baseline: AgentStatus | undefined): Finding[] {
+  // All unfinished operations have the same object.
+  const identify = ({ kind, object, cause }: Finding): string => `${kind} ${kind === "unfinished" ? cause : object}`;
+  const known = new Set(baseline?.findings?.map(identify));
+  return status?.findings?.filter((finding) => !known.has(identify(finding))) ?? [];
+}
+
 function findNewProblem(status: AgentStatus, { baseline, findings }: Expectation): Obstacle | undefined {
   const counts = (finding: Finding): boolean =>
     finding.kind === "unfinished"
       ? findings === "unfinished"
       : OWN_FAILURES.has(finding.kind) && isNetworkFailure(finding);
-  // All unfinished operations have the same object.
-  const identify = ({ kind, object, cause }: Finding): string => `${kind} ${kind === "unfinished" ? cause : object}`;
-  const known = new Set(baseline?.findings?.map(identify));
-  const added = status.findings?.filter((finding) => counts(finding) && !known.has(identify(finding))) ?? [];
+  const added = listNewFindings(status, baseline).filter(counts);
   const finding = added.find(({ kind }) => kind === "starting") ?? added[0];
   if (finding !== undefined)
     return { reason: formatFinding(finding), limitMs: finding.kind === "starting" ? TIMEOUT_MS : GRACE_MS };

@@ -140,7 +140,7 @@ function checkShortNames(app: App): string[] {
   const { config, origins } = app.inspectSettings();
   if (config.short_names === "on") return [];
   return [
-    `services on other hosts will not resolve, because short_names is off (${origins.short_names}); set it to on and restart the agent`,
+    `services on other hosts will not resolve, because short_names is off (${origins.short_names}); run \`dcos-net config set short_names on\``,
   ];
 }
 

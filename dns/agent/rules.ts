@@ -195,10 +195,9 @@ function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {
 
 /** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
 function suggestUpstreamFix(zone: string): string {
-  const reload = "run `systemctl reload dcos-net-agent`";
   return zone === ""
-    ? `repair the resolver, or replace it in the host's /etc/resolv.conf, which Docker containers also use; for other clients, you can set dns_upstreams to a working resolver in this node's configuration file and ${reload}, or set the cluster-wide default: \`dcos-net config set dns_upstreams ADDRESS\``
-    : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, correct the setting and ${reload}`;
+    ? "repair the resolver, or replace it in the host's /etc/resolv.conf, which Docker containers also use; for other clients, choose a working resolver for the cluster with `dcos-net config set dns_upstreams ADDRESS`, or for this node with `dcos-net config set --local dns_upstreams ADDRESS`"
+    : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, run \`dcos-net config set dns_forward_zones ZONES\``;
 }
 
 function formatProcess({ program, pid }: BoundProcess): string {

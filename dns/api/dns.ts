@@ -32,7 +32,7 @@ export function requireDns(api: ApiState): DnsState {
   const found = DNS_STATE.read(api);
   if (found !== undefined) return found;
   const [tried, reason] = ["query this node's DNS server", "DNS is disabled"];
-  throw new NetError("unavailable", { tried, said: reason, remedy: "set dns to on and restart the agent" });
+  throw new NetError("unavailable", { tried, said: reason, remedy: "run `dcos-net config set dns on`" });
 }
 
 /** Resolves a name in the local zones. IPv4 addresses come first. */

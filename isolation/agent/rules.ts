@@ -71,7 +71,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
     *find({ isolation }) {
       if (isolation?.blocked === undefined) return;
       const { services, containers, gateways, bridges } = isolation.blocked;
-      const accept = "if this is intended, set blocked_services to ignore and reload the agent";
+      const accept = "if this is intended, run `dcos-net config set blocked_services ignore`";
       for (const { server, overlay, vips } of services) {
         yield {
           object: vips.length === 0 ? server : `${server}, a backend of virtual IP ${formatList(vips)}`,

@@ -85,7 +85,7 @@ export async function listVipEntries(
 export function requireVips(state: VipState | undefined): VipReport {
   const tried = "read this node's virtual IPs";
   if (state === undefined) {
-    const remedy = "set l4lb to auto and restart the agent";
+    const remedy = "run `dcos-net config set l4lb auto`";
     throw new HttpError(503, "unavailable", { tried, said: L4LB_IS_OFF, remedy });
   }
   const vips = state.current();

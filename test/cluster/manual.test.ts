@@ -93,7 +93,7 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     if (options.copiesToNodeB !== undefined)
       await copyToNodeB(host, options.copiesToNodeB, dirname(options.copiesToNodeB));
     if (options.verify !== undefined) await retry(() => host.must(`${STRICT}; ${options.verify}`));
-    if (walk.staysConnected && step.command.includes("systemctl")) await expectGossipFrom(host);
+    if (walk.staysConnected && /systemctl|config (?:un)?set/.test(step.command)) await expectGossipFrom(host);
   }
 
   for (const walk of casesByLevel(WALKS, ({ page }) => page === TUTORIAL)) {

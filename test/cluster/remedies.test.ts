@@ -82,7 +82,7 @@ describeLab("the suggested fix for an error in a cluster", function () {
       onHost(["node", "ls", "--api", "127.0.0.1:1"]),
       "check that the agent is running with `dcos-net status`",
     );
-    await fails(onHost(["node", "ls"], "DCOS_NET_API_ADDRESS="), "set api_address, for example to 127.0.0.1");
+    await fails(onHost(["node", "ls"], "DCOS_NET_API_ADDRESS="), "dcos-net config set api_address 127.0.0.1");
     expect((await onHost(["node", "ls"], "DCOS_NET_API_ADDRESS=127.0.0.1")).status).to.equal(0);
   });
 

@@ -115,9 +115,7 @@ describeLab("the suggested fix for a finding about workloads", function () {
         });
       await declare("db", [VIP]);
       await refuseClient();
-      await remedies.follow("isolation-blocked", /set blocked_services to ignore and reload the agent$/, () =>
-        lab.reload(1, { blocked_services: "ignore" }),
-      );
+      await remedies.apply("isolation-blocked", "dcos-net config set");
       await lab.reload(1, { blocked_services: "fail" });
       await refuseClient();
       await remedies.follow("isolation-blocked", /^use a virtual IP with .*"shared": true on the port/, () =>
@@ -180,10 +178,8 @@ describeLab("the suggested fix for a finding about workloads", function () {
         await retry(() => startWebTask(lab, 1, "closed", "--overlay", "blue"));
         await declare("web", [VIP]);
         await restartWith(settings);
-        await remedies.follow("vip-closed", /^set l4lb to nftables .* then restart the agent$/, async () => {
-          await lab.restart(1, { l4lb: "nftables" });
-          await awaitDataplane("nftables");
-        });
+        await remedies.apply("vip-closed", "dcos-net config set");
+        await awaitDataplane("nftables");
         await awaitConnects("closed", VIP);
       });
     });

@@ -117,6 +117,14 @@ describePeer("DC/OS hosts with systemd and without IPVS", NEEDS, function () {
     await onBoth(expectPublisher);
   });
 
+  it("keep a value from config set through the translation of the DC/OS configuration", async () => {
+    const { host } = pair().agent;
+    expect(await host.json("dcos-net config set dns_workers 2 --json")).to.include({ appliedBy: "restart" });
+    expect(await host.must("dcos-net migrate refresh >&2; dcos-net config get dns_workers")).to.equal("2");
+    await host.must("dcos-net config unset dns_workers");
+    await expectWorkingCluster(pair());
+  });
+
   it("return to their original state with undo", async () => {
     const { master, agent } = pair();
     // The task's plugin must stay installed for as long as the task runs.

@@ -186,14 +186,41 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     await master.must("dcos-net config unset overlay_mtu");
   });
 
+  it("restart the agent's unit for config set, and undo a change after which the unit fails", async () => {
+    const { worker } = pair();
+    const original = await worker.must("cat /etc/dcos-net/config.json");
+    const pid = await readAgentPid(worker);
+    const change = await worker.json<{ appliedBy: string }>("dcos-net config set dns_workers 2 --json");
+    expect(change.appliedBy).to.equal("restart");
+    expect(await readAgentPid(worker)).to.not.equal(pid);
+    expect((await readStatus(worker)).agent?.settings?.values["dns_workers"]?.value).to.equal(2);
+
+    const dropIn = `/run/systemd/system/${AGENT_UNIT}.service.d/picky.conf`;
+    await worker.write(
+      dropIn,
+      `[Service]\nExecStartPre=/bin/sh -c '! grep -q "dns_workers.: 3" /etc/dcos-net/config.json'\n`,
+    );
+    await worker.must("systemctl daemon-reload");
+    const failed = await worker.run("dcos-net config set dns_workers 3");
+    expect([failed.code, failed.stderr.includes("the change was undone")], failed.stderr).to.deep.equal([1, true]);
+    expect(await readUnitState(worker, AGENT_UNIT)).to.deep.equal(RUNNING);
+    expect((await readStatus(worker)).agent?.settings?.values["dns_workers"]?.value).to.equal(2);
+
+    await worker.must(`rm ${dropIn}; systemctl daemon-reload; dcos-net config unset dns_workers`);
+    expect(await worker.must("cat /etc/dcos-net/config.json")).to.equal(original);
+    await worker.write("/etc/dcos-net/tasks/broken.yaml", "tasks: [");
+    await worker.must(`systemctl reload ${AGENT_UNIT}; rm /etc/dcos-net/tasks/broken.yaml`);
+    await expectTraffic(pair());
+    await expectHealthy(pair());
+  });
+
   it("stop HAProxy and disable its unit when l7 is set to off, also after a reboot", async () => {
     const { master, worker } = pair();
     const request = `curl -fsS --max-time ${REPLY_SECONDS} --header 'Host: shop.example' http://${master.address}`;
     const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "shop.example" };
     const tasks = [{ name: "front", ports: [{ host: 8080 }], labels }];
     await worker.write("/etc/dcos-net/tasks/front.json", JSON.stringify({ tasks }));
-    await changeSettings(master, { l7: "on" });
-    await master.must(`systemctl restart ${AGENT_UNIT}`);
+    await master.must("dcos-net config set l7 on");
     expect(await worker.retry(request)).to.equal("news");
     const unit = await master.must("systemctl show --value --property=Id 'dcos-net-l7@*'");
     expect(await readUnitState(master, unit)).to.deep.equal(RUNNING);
@@ -217,8 +244,7 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
       expect(await readUnitState(master, unit)).to.deep.equal(STOPPED);
       expect((await worker.run(request)).code).to.equal(CURL_CONNECTION_REFUSED);
     };
-    await changeSettings(master, { l7: "off" });
-    await master.must(`systemctl restart ${AGENT_UNIT}`);
+    await master.must("dcos-net config set l7 off");
     await master.retry("! pgrep --exact haproxy");
     await expectDisabled();
     await master.reboot();

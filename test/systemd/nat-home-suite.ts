@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import type { NetworkDetails } from "../../overlay/api/networks.ts";
-import { changeSettings } from "../hosts/agent.ts";
 import type { NatRouter } from "../hosts/nat-router.ts";
 import { parseSteps } from "../support/manual/manual.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
@@ -54,11 +53,7 @@ export function describeHomeServer(kind: WireguardKind): void {
     for (const step of parseSteps("docs/guides/nat.md")) {
       const host = step.host === "home" ? home : server;
       const command = step.command.replaceAll("203.0.113.10", server.address).replace(JOIN_TOKEN, token);
-      // The hosts have no jq.
-      const settings = /^merged=.*\n(.*)\n/.exec(command)?.[1];
-      if (settings !== undefined) await changeSettings(host, JSON.parse(settings));
-      else if (step.output !== "")
-        await retry(async () => expect(await host.must(command)).to.equal(step.output.trim()));
+      if (step.output !== "") await retry(async () => expect(await host.must(command)).to.equal(step.output.trim()));
       else token = JOIN_TOKEN.exec(await host.must(command))?.[0] ?? token;
     }
     const visit = `curl -sSk --resolve shop.example.com:443:${server.address} https://shop.example.com/`;

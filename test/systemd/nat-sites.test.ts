@@ -44,7 +44,7 @@ describePeer("hosts behind several NATs", NAT_NEEDS, function () {
 
   it("refuse to join a node with 1:1 NAT that does not know its public address", async () => {
     const command = (await initEncrypted(cloud)).replace(cloud.address, FORWARDED_RECORD.name);
-    expect((await home.run(command)).stderr).to.include(`set public_address to ${FORWARDED_RECORD.address}`);
+    expect((await home.run(command)).stderr).to.include(`config set public_address ${FORWARDED_RECORD.address}`);
     await cloud.must("dcos-net leave");
   });
 

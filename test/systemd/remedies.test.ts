@@ -126,12 +126,10 @@ describePeer("the commands that findings print, on hosts with systemd", NEEDS, f
   it("restore external names with a working upstream", async () => {
     await changeSettings(worker, { dns_upstreams: `${master.address}:5398` });
     await worker.must(`systemctl kill --kill-whom=main --signal=HUP ${AGENT_UNIT}`);
-    await onWorker.command("upstreams-dead", "systemctl reload");
-    await changeSettings(worker, { dns_upstreams: `${master.address}:5398,${GATEWAY}` });
-    await onWorker.apply("upstreams-dead", "systemctl reload");
-    await onWorker.command("upstream", "systemctl reload");
-    await changeSettings(worker, { dns_upstreams: GATEWAY });
-    await onWorker.apply("upstream", "systemctl reload");
+    await onWorker.apply("upstreams-dead", "dcos-net config set --local", {
+      ADDRESS: `${master.address}:5398,${GATEWAY}`,
+    });
+    await onWorker.apply("upstream", "dcos-net config set --local", { ADDRESS: GATEWAY });
     await worker.retry(RESOLVE_EXTERNAL);
   });
 
@@ -144,8 +142,7 @@ describePeer("the commands that findings print, on hosts with systemd", NEEDS, f
       await onWorker.command("upstreams-none", "");
     };
     await removeUpstreams();
-    await changeSettings(worker, { dns_upstreams: GATEWAY });
-    await onWorker.apply("upstreams-none", "systemctl reload");
+    await onWorker.apply("upstreams-none", "dcos-net config set --local", { ADDRESS: GATEWAY });
     await worker.retry(RESOLVE_EXTERNAL);
     await removeUpstreams();
     await onWorker.apply("upstreams-none", "dcos-net config set", { ADDRESS: GATEWAY });

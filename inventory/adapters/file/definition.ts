@@ -33,6 +33,7 @@ import {
 import { portNumber, protocol } from "../../task-shape.ts";
 import { shareTaskFields } from "../../task-sharing.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../agent.ts";
+import { normalizeTask } from "./spelling.ts";
 
 /** Maximum tasks per file. */
 const MAX_TASKS = 10_000;
@@ -175,7 +176,7 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
     const at = `tasks[${index}]`;
     const id = readString(entry, "id") ?? `${stem}.${index}`;
     try {
-      const parsedTask = buildTask(task(entry, at), id, framework, agent, at);
+      const parsedTask = buildTask(task(normalizeTask(entry), at), id, framework, agent, at);
       if (tasks.has(id)) throw new ShapeError(`${at}.id`, `${JSON.stringify(id)} is the id of two tasks`);
       tasks.set(id, shareTaskFields(parsedTask));
     } catch (error) {

@@ -75,6 +75,16 @@ export class FileSource implements Source {
     });
   }
 
+  /** Reads the directory once, instead of `start`, and returns the problems that a running source would report. */
+  check(): NetError[] {
+    try {
+      this.#scan();
+    } catch (error) {
+      this.#problems.note("directory", this.#toNetError(error));
+    }
+    return this.#problems.list(() => true);
+  }
+
   async stop(): Promise<void> {
     this.#sink = undefined;
     this.#unwatch();

@@ -96,7 +96,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
       yield {
         object: "virtual IPs",
         cause: "the socket data plane connects containers directly to backends",
-        remedy: "set l4lb to nftables or ipvs on this node, then restart the agent",
+        remedy: "use nftables or ipvs on this node: `dcos-net config set l4lb nftables`",
         impact: "containers on this node cannot use virtual IPs to enter or leave a closed network",
       };
     },

@@ -22,7 +22,7 @@ export async function checkStaticAddress(
   const tried = `assign ${address} in network ${name}`;
   if (config.docker_tasks !== "on") {
     const said = "this node does not publish its containers, so other nodes could not reach the address";
-    throw new NetError("unsupported", { tried, said, remedy: 'set "docker_tasks": "on", and restart the agent' });
+    throw new NetError("unsupported", { tried, said, remedy: "run `dcos-net config set docker_tasks on`" });
   }
   const findHolder = () =>
     listLiveStaticHolders(source.facts.view.snapshot(), [{ name, static: [address] }]).find(

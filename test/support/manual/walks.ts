@@ -155,12 +155,7 @@ const GUIDES: readonly Walk[] = [
     on: ["a"],
     steps: {
       getent: { prints: /^127\.0\.0\.1 /, verify: "grep 'nameserver 198.51.100.1' /etc/resolv.conf" },
-      // The page restarts the agent twice: to replace resolv.conf, and to restore it.
-      systemctl: {
-        verify: `server=192.0.2.53
-          if jq -e '.dns_resolv_conf != ""' /etc/dcos-net/config.json; then server=198.51.100.1; fi
-          test "$(grep -m 1 ^nameserver /etc/resolv.conf)" = "nameserver $server"`,
-      },
+      "dcos-net config unset": { verify: 'test "$(grep -m 1 ^nameserver /etc/resolv.conf)" = "nameserver 192.0.2.53"' },
     },
   },
   {
@@ -215,6 +210,8 @@ const REFERENCES: readonly Walk[] = [
     on: ["a"],
     staysConnected: true,
     steps: {
+      "dcos-net config set dns_workers": { verify: `${hasSetting("dns_workers", "2")}; ${REQUEST_HELLO}` },
+      "dcos-net config unset dns_workers": { verify: hasSetting("dns_workers", "0") },
       "dcos-net config set": { verify: hasSetting("log_level", "debug") },
       "dcos-net config unset": { verify: hasSetting("log_level", "info") },
     },

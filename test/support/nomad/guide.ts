@@ -1,4 +1,3 @@
-import { changeSettings } from "../../hosts/agent.ts";
 import type { SystemdHost } from "../../hosts/systemd-host.ts";
 import { parseSteps, type Step } from "../manual/manual.ts";
 import { asOperator, waitForClient } from "./cluster.ts";
@@ -21,12 +20,6 @@ async function runSteps(steps: readonly Step[], first: SystemdHost, second: Syst
   let token = "";
   for (const { host: name, command } of steps) {
     for (const host of name === undefined ? new Set([first, second]) : [name === "node-a" ? first : second]) {
-      // The step that merges settings needs jq, which the hosts lack.
-      const settings = /^merged=.*\n([\s\S]*)^END$/m.exec(command)?.[1];
-      if (settings !== undefined) {
-        await changeSettings(host, JSON.parse(settings));
-        continue;
-      }
       const output = await host.must(asOperator(command.replace("--token TOKEN", `--token ${token}`)));
       token = /--token (\S+)/.exec(output)?.[1] ?? token;
       if (command === "systemctl restart nomad") await waitForClient(host);

@@ -158,11 +158,13 @@ describe("rollback", () => {
       const originals = [
         ["config.yaml", encode("canary: 'off'\ncni_dir: /etc/réseau\n")],
         ["tasks/shop.yaml", encode(TASKS)],
+        ["tasks/quoted.yaml", encode("tasks: [{name: a, ports: [{host: '81', protocol: UDP}]}]")],
       ] as const;
       for (const [name, bytes] of originals) writeFileSync(join(root, name), bytes);
       await convert("a5a9f4e", settings);
       expect(readJson("config.yaml")).to.deep.equal({ cni_dir: "/etc/réseau" });
       expect(readJson("tasks/shop.yaml").tasks[0].ports).to.deep.equal([{ host: 80 }]);
+      expect(readJson("tasks/quoted.yaml").tasks[0].ports).to.deep.equal([{ host: 81, protocol: "udp" }]);
       await undo();
       for (const [name, bytes] of originals) expect(readFileSync(join(root, name))).to.deep.equal(bytes);
     });

@@ -1,3 +1,16 @@
+import {
+  chmodSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { expect } from "chai";
 import { runCommand } from "../../../support/agent/command-line.ts";
 
@@ -16,4 +29,104 @@ describe("dcos-net config show", () => {
       expect(output).to.include("zk://10.0.0.1:2181/mesos");
     });
   }
+
+  it("omits unused compatibility settings only from the default listing on a terminal", async () => {
+    const list = async (columns: number | undefined, ...options: string[]) =>
+      (await runCommand(["config", "show", ...options], { DCOS_NET_HEALTH_SCOPE: "all" }, columns)).output;
+    expect(await list(200))
+      .to.include("health_scope")
+      .and.include("flow_cache")
+      .and.not.include("l7_proxy_names");
+    for (const output of [await list(200, "--all"), await list(200, "--json"), await list(undefined)])
+      expect(output).to.include("l7_proxy_names");
+  });
+});
+
+describe("dcos-net config without an agent", () => {
+  let dir: string;
+  let file: string;
+  const run = (line: string, env: Record<string, string> = {}) =>
+    runCommand(["--config", file, "config", ...line.split(" ")], {
+      DCOS_NET_RUN_DIR: join(dir, "run"),
+      DCOS_NET_STATE_DIR: join(dir, "state"),
+      DCOS_NET_NODES_FILE: join(dir, "nodes.json"),
+      DCOS_NET_NODE: "a",
+      ...env,
+    });
+  const read = (): string => readFileSync(file, "utf8");
+
+  beforeEach(() => {
+    dir = mkdtempSync(join(tmpdir(), "config-"));
+    file = join(dir, "config.yaml");
+    writeFileSync(join(dir, "real.yaml"), "# Site\nl7: off\n");
+    chmodSync(join(dir, "real.yaml"), 0o664);
+    symlinkSync("real.yaml", file);
+    const overlays = [{ name: "dcos", subnet: "10.240.0.0/16", prefix: 24 }];
+    writeFileSync(
+      join(dir, "nodes.json"),
+      JSON.stringify({ overlays, nodes: [{ name: "a", address: "192.0.2.1", index: 0 }] }),
+    );
+  });
+  afterEach(() => rmSync(dir, { recursive: true }));
+
+  it("saves several values, keeps the link and the mode, and reports that the agent is stopped", async () => {
+    const { status, output } = await run('set l7 yes dns_workers=2 api_names ["a","b"] --json');
+    expect(status).to.equal(0);
+    expect(read()).to.equal("# Site\nl7: on\ndns_workers: 2\napi_names: a,b\n");
+    expect([lstatSync(file).isSymbolicLink(), statSync(file).mode & 0o777]).to.deep.equal([true, 0o664]);
+    const { changes, appliedBy, pending } = JSON.parse(output);
+    expect(changes[0]).to.deep.equal({ key: "l7", before: "off", value: "on" });
+    expect([appliedBy, pending.reason]).to.deep.equal(["nothing", "agent-stopped"]);
+  });
+
+  for (const [line, status, text] of [
+    ["set l7 on --dry-run", 0, "would change l7 from off to on"],
+    ["set l7 maybe", 2, "must be one of off, on"],
+    ["set l7 on dns_listen nonsense", 2, "is not an IP address"],
+    ["set dns_wrokers 2", 2, 'did you mean "dns_workers"'],
+    ["unset dns_wrokers", 2, "unknown setting"],
+    ["set l7", 2, "l7 has no value"],
+    ["set l7 on l7 off", 2, "given twice"],
+    ["set l7 on log_level debug", 2, "--local"],
+    ["set l7 on --api 127.0.0.1:1", 2, "without --api"],
+    ["set dcos_publisher off --local", 2, "managed by the migration"],
+    ["set migration_mode=dcos vxlan_port=4789 --local", 2, "if migration_mode is dcos"],
+    ["set node b", 1, "DCOS_NET_NODE overrides the file"],
+  ] as const) {
+    it(`changes nothing for "${line}"`, async () => {
+      const outcome = await run(line);
+      expect(outcome.output + outcome.notes).to.include(text);
+      expect([outcome.status, read()]).to.deep.equal([status, "# Site\nl7: off\n"]);
+    });
+  }
+
+  it("hides a password from the output and from other users", async () => {
+    const { status, output, notes } = await run("set mesos_master zk://net:geheim@10.0.0.1:2181/mesos");
+    expect([status, statSync(file).mode & 0o777]).to.deep.equal([0, 0o660]);
+    expect(output + notes).to.not.include("geheim");
+    expect(read()).to.include("geheim");
+    expect((await run("set dns_port zk://net:geheim@10.0.0.1")).notes).to.not.include("geheim");
+  });
+
+  it("repairs an invalid file one setting at a time", async () => {
+    writeFileSync(file, "typo: 1\ndns_port: many\n");
+    expect((await run("unset typo")).notes).to.include("dns_port must be");
+    expect((await run("set dns_port 54")).status).to.equal(0);
+    expect([read(), (await run("check")).status]).to.deep.equal(["dns_port: 54\n", 0]);
+  });
+
+  it("checks task files, but does not fail a systemd reload or config set for them", async () => {
+    const env = { DCOS_NET_TASK_DIR: join(dir, "tasks") };
+    expect(await run("check", env)).to.include({ status: 0 });
+    mkdirSync(env.DCOS_NET_TASK_DIR);
+    writeFileSync(join(dir, "tasks/good.yaml"), "tasks: [{name: a, ports: [{host: '80'}]}]");
+    writeFileSync(join(dir, "tasks/port.yaml"), "tasks:\n  - name: b\n    ports: [{host: 0}]\n");
+    writeFileSync(join(dir, "tasks/syntax.yaml"), "tasks: [");
+    const { status, output } = await run("check --json", env);
+    const { valid, taskProblems } = JSON.parse(output);
+    expect([status, valid, taskProblems.length]).to.deep.equal([1, true, 2]);
+    expect(taskProblems.join()).to.include("port.yaml, line 3").and.include("syntax.yaml, line 1");
+    expect((await run("check", { ...env, MAINPID: "1" })).status).to.equal(0);
+    expect((await run("set l7 on", env)).status).to.equal(0);
+  });
 });

@@ -9,6 +9,7 @@ import {
   readMembership,
   removeAll,
   restoreMembership,
+  updateMembership,
   writeAll,
 } from "../../../../bin/membership/settings-file.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
@@ -42,6 +43,17 @@ describe("settings written by join", () => {
     // The user has since changed `docker`, so it is kept.
     expect(content()).to.deep.equal({ log_level: "debug", task_dir: "/tasks", docker: "off" });
     expect(readdirSync(dir).sort()).to.deep.equal(["config.json", "state"]);
+  });
+
+  it("are removed after `config set` has changed them, if they tie the host to its cluster", async () => {
+    await writeAll(linuxFiles, config(), planSettings(linuxFiles, path, { join: "10.0.0.1" }, { docker: "on" }), []);
+    const changed = { join: "10.0.0.2", docker: "off" };
+    writeFileSync(path, JSON.stringify(changed));
+    await updateMembership(linuxFiles, config(), changed);
+    const membership = readMembership(linuxFiles, config());
+    if (membership === undefined) throw new Error("nothing was noted");
+    await removeAll(linuxFiles, membership);
+    expect(content()).to.deep.equal({ docker: "off" });
   });
 
   it("never overwrite existing values", () => {

@@ -18,7 +18,7 @@ describe("the suggested fix for a DNS upstream", () => {
   ] as const) {
     it(`applies dns_upstreams without a restart (${kind})`, () => {
       expect(findRemedy(kind, "", upstreams))
-        .to.include("`systemctl reload dcos-net-agent`")
+        .to.include("`dcos-net config set --local dns_upstreams ADDRESS`")
         .and.include("`dcos-net config set dns_upstreams ADDRESS`")
         .and.not.include("restart");
     });

@@ -80,7 +80,7 @@ describe("virtual IP commands", () => {
       const { status, notes } = await run(...command);
       expect([status, notes]).to.deep.equal([
         1,
-        "dcos-net: cannot read this node's virtual IPs: the setting l4lb is off; set l4lb to auto and restart the agent",
+        "dcos-net: cannot read this node's virtual IPs: the setting l4lb is off; run `dcos-net config set l4lb auto`",
       ]);
     }
   });
