@@ -2,10 +2,12 @@ import { checkFeatures } from "../../agent/check.ts";
 import type { Settings } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
-import { FileSource } from "../../inventory/adapters/file/source.ts";
+import { FileSource, isTaskFileName } from "../../inventory/adapters/file/source.ts";
 import { systemClock } from "../../lib/clock.ts";
-import type { NetError } from "../../lib/error.ts";
+import { type NetError, tryOr } from "../../lib/error.ts";
+import { hasConvertedTabs } from "../../lib/formats/yaml-text.ts";
 import type { Fields, Log } from "../../lib/log.ts";
+import { readText } from "../../lib/storage/text-file.ts";
 
 export interface CheckReport {
   /** The errors that would prevent the agent from starting or reloading. */
@@ -42,8 +44,18 @@ export function checkTaskFiles({ files }: App, { config }: Settings): CheckRepor
   const isUncertain = ({ code, errno }: NetError): boolean => code === "not-found" || errno === "EACCES";
   return {
     problems: errors.filter((error) => !isUncertain(error)).map(format),
-    warnings: errors.filter(isUncertain).map(format),
+    warnings: [...errors.filter(isUncertain).map(format), ...listTabWarnings(files, config.task_dir)],
   };
+}
+
+/** The agent tolerates tabs, but other YAML tools, and an edit that adds spaces, make such a file fail. */
+function listTabWarnings(files: App["files"], directory: string): string[] {
+  return tryOr(() => files.list(directory), [])
+    .filter(isTaskFileName)
+    .map((name) => `${directory}/${name}`)
+    .filter((path) => tryOr(() => hasConvertedTabs(readText(path) ?? ""), false))
+    .sort()
+    .map((path) => `${path}: YAML forbids indentation with tabs; the agent reads each tab as two spaces`);
 }
 
 export function isStaticCluster({ config, origins }: Settings): boolean {

@@ -34,6 +34,12 @@ export function parseYamlText(text: string): YamlText {
   return toYamlText(content, lines, 0);
 }
 
+/** Returns true if {@link parseYamlText} accepts the text only after converting its tab indentation. */
+export function hasConvertedTabs(text: string): boolean {
+  if (!/^\t/m.test(text) || expandTabIndentation(text) === undefined) return false;
+  return parseDocument(text, OPTIONS).errors[0]?.code === "TAB_AS_INDENT";
+}
+
 /**
  * Parses a stream of documents and omits the empty ones. Numbers and Booleans stay text, exactly as written, so that
  * `1.10` does not become `1.1`. Throws a {@link DocumentError} if the text is invalid.

@@ -122,8 +122,12 @@ describe("dcos-net config without an agent", () => {
     writeFileSync(join(dir, "tasks/good.yaml"), "tasks: [{name: a, ports: [{host: '80'}]}]");
     writeFileSync(join(dir, "tasks/port.yaml"), "tasks:\n  - name: b\n    ports: [{host: 0}]\n");
     writeFileSync(join(dir, "tasks/syntax.yaml"), "tasks: [");
+    writeFileSync(join(dir, "tasks/tabs.yaml"), "tasks:\n\t- name: c\n");
+    writeFileSync(join(dir, "tasks/json.json"), '{\n\t"tasks": []\n}\n');
     const { status, output } = await run("check --json", env);
-    const { valid, taskProblems } = JSON.parse(output);
+    const { valid, taskProblems, warnings } = JSON.parse(output);
+    expect(warnings).to.have.length(1);
+    expect(warnings[0]).to.include("tabs.yaml: YAML forbids");
     expect([status, valid, taskProblems.length]).to.deep.equal([1, true, 2]);
     expect(taskProblems.join()).to.include("port.yaml, line 3").and.include("syntax.yaml, line 1");
     expect((await run("check", { ...env, MAINPID: "1" })).status).to.equal(0);
