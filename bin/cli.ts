@@ -14,6 +14,7 @@ import { addNode } from "./commands/node.ts";
 import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addPreflight } from "./commands/preflight.ts";
 import { addPs } from "./commands/ps.ts";
+import { addPublish } from "./commands/publish.ts";
 import { addReport } from "./commands/report.ts";
 import { addRestore } from "./commands/restore.ts";
 import { addRollback } from "./commands/rollback.ts";
@@ -46,6 +47,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addNodeIdentity(addNode(program, app), app);
   addStore(program, app);
   addPs(program, app);
+  addPublish(program, app);
   addTask(program, app);
   addReport(program, app);
   addFacts(program, app);

@@ -43,6 +43,12 @@ const EXAMPLES: Examples = {
   "node trust": ["dcos-net node trust node-c d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"],
   "node show": ["dcos-net node show node-c", "dcos-net node show node-c --json | jq '.[].versions'"],
   ps: ["dcos-net ps", "dcos-net ps web.shop --wide", "dcos-net ps --node node-b --json | jq '.workloads[].instance'"],
+  publish: [
+    "dcos-net publish --email admin@example.com",
+    "dcos-net publish --acme https://ca.example.com/directory --acme-ca root.pem",
+    "dcos-net publish --no-acme",
+    "dcos-net publish --off",
+  ],
   "task show": ["dcos-net task show web", "dcos-net task show web --json | jq '.[].ports'"],
   "task ls": [
     "dcos-net task ls",

@@ -14,6 +14,7 @@ const MAIN_COMMANDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   },
   "Connect and protect containers:": {
     compose: "run a Docker Compose project across hosts",
+    publish: "serve containers over HTTPS, with automatic certificates",
     network: "create and list networks that span all hosts",
     policy: "control which containers can connect to each other",
     encryption: "encrypt the traffic between hosts",
@@ -56,7 +57,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "Everyday commands:": ["status", "ui", "ps", "inspect", "node", "trace"],
   "Setup:": ["preflight", "init", "join", "token", "cni", "config", "leave"],
   "Networks:": ["network", "compose", "policy", "encryption"],
-  "Services:": ["task", "dns", "vip", "l7", "pool", "certificate", "binding"],
+  "Services:": ["publish", "task", "dns", "vip", "l7", "pool", "certificate", "binding"],
   "Diagnosis:": ["traffic", "ping", "report", "debug"],
   "Maintenance:": ["drain", "conflict", "backup", "restore", "secret", "rollback", "cleanup"],
   "Mesos and DC/OS:": ["migrate", "mesos-dns"],

@@ -65,7 +65,10 @@ export interface TraceInput {
 /** Traces a request through HAProxy's routing. The first hop that is not `ok` identifies the problem. */
 export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
   const pools = [...input.pools];
-  if (pools.length === 0) return singleHopTrace(fail("pool", "this node has no layer 7 load balancer (setting l7)"));
+  if (pools.length === 0) {
+    const remedy = "run the trace on a load balancer node, or start one here with `dcos-net publish`";
+    return singleHopTrace({ ...fail("pool", "this node has no layer 7 load balancer (setting l7)"), remedy });
+  }
   const hasPort = ({ port }: Listener): boolean => port === request.port;
   const candidates = pools.filter(({ pool }) => pool().frontends.some(hasPort));
   // If several pools request the port, only one of them has it.

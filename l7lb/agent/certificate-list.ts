@@ -9,7 +9,7 @@ import type { RunningAcme } from "./acme.ts";
 
 const ACME_DISABLED = {
   problem: "no certificate is installed, and ACME is disabled",
-  remedy: "to serve HTTPS, install your own certificate, or set l7_acme and l7_acme_names",
+  remedy: "to serve HTTPS, install your own certificate, or run `dcos-net publish --acme letsencrypt`",
 };
 
 /** Finds the hostnames for which the shared HTTPS port neither has nor will get a certificate. */

@@ -157,7 +157,7 @@ function explainUnmanaged(inventory: CertificateInventory, name: string, tried: 
   }
   const balancer = silentNodes.length === 0 ? "load balancer" : "responding load balancer";
   if (!usesAcme) {
-    const remedy = "set l7_acme and l7_acme_names on the load balancers";
+    const remedy = "run `dcos-net publish --acme letsencrypt` on the load balancers";
     return new NetError("conflict", { tried, said: `no ${balancer} has ACME enabled`, remedy });
   }
   const similar = findClosestMatch(

@@ -37,7 +37,8 @@ function isHealthy(backend: BackendEntry): boolean {
 
 /** Formats one line per service, followed by the pool's problems. */
 export function formatPools(pools: readonly PoolEntry[]): Line[] {
-  if (pools.length === 0) return ["no layer 7 load balancer is running on this node (setting l7)"];
+  if (pools.length === 0)
+    return ["no layer 7 load balancer is running on this node (setting l7); to start one, run `dcos-net publish`"];
   return pools.flatMap((pool) => {
     const { name, failure, newestEvent, counters, backends, problems } = pool;
     const event = newestEvent === undefined ? "no event yet" : `last event ${formatAge(newestEvent * 1000)} ago`;

@@ -224,16 +224,12 @@ describePeer("a workload of each runtime", { programs: ["dpkg-deb", "debootstrap
     });
 
     describe("is served over HTTPS after `publish`, except on Mesos", () => {
-      before("publish", async () => {
-        const settings = { l7_group_label: "optional", l7_acme_names: "*", l7_acme_authorities: "/etc/ssl/pebble.pem" };
-        await changeSettings(pair().master, { ...settings, l7_acme: authority?.pebble.directory ?? "" });
-        await pair().master.must("systemctl restart dcos-net-agent");
-      });
+      before("publish", () => pair().master.must(`dcos-net publish ${authority?.options}`));
 
       itForEachRuntime(async (server) => {
         if (server.driver.runtime === "mesos") return expectUnserved(server);
         for (const scheme of ["http", "https"])
-          expect(await pair().worker.retry(request(`${scheme}://${server.name}.example.com`))).to.equal(server.name);
+          expect(await pair().worker.must(request(`${scheme}://${server.name}.example.com`))).to.equal(server.name);
       });
     });
   });

@@ -1,5 +1,6 @@
 import { memoByObject } from "../../agent/http/page.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { DEFAULT_GROUP } from "../../inventory/l7-labels.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { listTaskPorts } from "../../l7lb/marathon-lb/application.ts";
 import { planPorts } from "../../l7lb/marathon-lb/edge-labels.ts";
@@ -46,5 +47,6 @@ export function assessUnserved({ tasks: [task] }: LabeledApplication, balancers:
   if (coverage.isPending) return assessAs("unknown", "waiting for the load balancers");
   if (coverage.gaps.length > 0) return assessAs("unknown", "not served by the load balancers that responded");
   if (selectsGroups(labels, groups)) return assessAs("unknown", "not served: no port has a route");
-  return assessAs("unknown", `not served: no load balancer has the group ${listGroups(labels).join(" or ")}`);
+  const wanted = listGroups(labels).join(" or ") || DEFAULT_GROUP;
+  return assessAs("unknown", `not served: no load balancer has the group ${wanted}`);
 }

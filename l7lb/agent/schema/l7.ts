@@ -19,7 +19,7 @@ export const L7_SETTINGS = {
     l7: choice(
       ["off", "on"],
       "off",
-      "Run HAProxy on this node, and route requests to tasks according to their labels.",
+      "Run HAProxy on this node, and route requests to tasks according to their labels. `dcos-net publish` sets it.",
     ),
     l7_groups: list(
       "external",

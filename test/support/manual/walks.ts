@@ -167,6 +167,11 @@ const GUIDES: readonly Walk[] = [
     page: "docs/guides/https.md",
     on: ["a"],
     until: "## Disable the load balancer",
+    // These hosts have no CA. test/systemd/l7-publish.test.ts runs the two commands as written.
+    replace: {
+      "--email admin@example.com": "--no-acme",
+      "--silent https://shop.example.com/": "--silent --header 'Host: shop.example.com' http://192.168.7.11/",
+    },
     steps: {
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
       "dcos-net trace l7": { prints: /10\.240\.1\.\d+:8080/ },
@@ -394,7 +399,7 @@ const DISMANTLING: readonly Walk[] = [
     page: "docs/guides/https.md",
     on: ["a"],
     from: "## Disable the load balancer",
-    steps: { systemctl: { verify: "! curl -s http://192.168.7.11/" } },
+    steps: { "dcos-net publish": { verify: "! curl -s http://192.168.7.11/" } },
   },
   // The pages have removed all their containers, or `leave` would refuse.
   {

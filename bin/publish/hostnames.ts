@@ -1,0 +1,88 @@
+import type { Config } from "../../agent/config/config.ts";
+import type { Task } from "../../inventory/task.ts";
+import type { LocalCertificate } from "../../l7lb/api/certificate-query.ts";
+import type { PoolEntry } from "../../l7lb/api/l7.ts";
+import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
+import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
+import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
+import { explainOutage, isInService } from "../../l7lb/report.ts";
+
+/** A hostname that a label requests from this node. */
+export interface Request {
+  readonly hostname: string;
+  /** The application IDs, as in the pool's problems. */
+  readonly applications: readonly string[];
+}
+
+export interface HostnameState {
+  readonly hostname: string;
+  readonly url: string;
+  /** `planned` appears only in a dry run. `http-only` means that no certificate exists or will be ordered. */
+  readonly state: "planned" | "serving" | "http-only" | "pending" | "failed";
+  readonly problem?: string;
+  readonly remedy?: string;
+}
+
+/** The local agent's reports. */
+export interface Observation {
+  readonly pool: Pick<PoolEntry, "backends" | "problems">;
+  readonly certificates: readonly LocalCertificate[];
+}
+
+export function listRequests(tasks: readonly Task[], config: Config): Request[] {
+  const options = {
+    groups: parseGroups(config.l7_groups),
+    strict: config.l7_strict === "on",
+    isGroupOptional: config.l7_group_label === "optional",
+  };
+  const all = tasks
+    .filter(({ state }) => state === "running")
+    .flatMap((body) => listRequestedHostnames(body, options).map((hostname) => ({ hostname, body })));
+  return [...Map.groupBy(all, ({ hostname }) => hostname)]
+    .map(([hostname, group]) => ({ hostname, applications: group.map((task) => resolveBalancedApplication(task).id) }))
+    .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+}
+
+export function formatUrl(hostname: string, isTls: boolean, config: Config): string {
+  const [scheme, port, standard] = isTls ? ["https", config.l7_https_port, 443] : ["http", config.l7_http_port, 80];
+  return `${scheme}://${hostname}${port === standard ? "" : `:${port}`}/`;
+}
+
+export function assessHostname(request: Request, { pool, certificates }: Observation, config: Config): HostnameState {
+  const { hostname } = request;
+  const certificate = selectCertificate(hostname, certificates);
+  // No certificate covers the label `*`, which matches any hostname.
+  const allowsTls = config.l7_https_port !== 0 && hostname !== "*";
+  const isTls = allowsTls && (certificate ? certificate.source !== "none" : config.l7_acme !== "");
+  const result = (state: HostnameState["state"], cause?: Pick<LocalCertificate, "problem" | "remedy">) => ({
+    hostname,
+    url: formatUrl(hostname, isTls, config),
+    state,
+    ...(cause?.problem !== undefined && { problem: cause.problem }),
+    ...(cause?.remedy !== undefined && { remedy: cause.remedy }),
+  });
+  const backends = pool.backends.filter(({ reachedBy }) => reachedBy.some((route) => route.split("/")[0] === hostname));
+  if (!backends.some(({ servers }) => servers.length > 0)) {
+    const error = pool.problems.find(({ object, isNote }) => !isNote && request.applications.includes(object));
+    if (error === undefined) return result("pending", { problem: "the load balancer has no route to a task yet" });
+    return result("failed", { problem: `${error.at ?? ""} ${error.problem}`.trim(), remedy: error.remedy });
+  }
+  if (certificate?.state === "failed") return result("failed", certificate);
+  const isReady = backends.some(({ servers }) => servers.some((each) => each.haproxy === "ok" && isInService(each)));
+  if (!isReady) {
+    const problem = backends.map(explainOutage).find(Boolean) ?? "HAProxy has not loaded the route yet";
+    return result("pending", { problem, remedy: `run \`dcos-net trace l7 ${formatUrl(hostname, false, config)}\`` });
+  }
+  if (!isTls) return result("http-only", certificate);
+  if (certificate?.state === "valid") return result("serving");
+  const remedy = "the agent keeps trying; check with `dcos-net certificate ls`";
+  return result("pending", { problem: "the CA has not issued the certificate yet", remedy });
+}
+
+function selectCertificate(hostname: string, all: readonly LocalCertificate[]): LocalCertificate | undefined {
+  const names = [hostname, hostname.replace(/^[^.]+/, "*")];
+  const covering = all.filter(
+    ({ name, source, state }) => state !== "unused" && (source === "file" ? names.includes(name) : name === hostname),
+  );
+  return covering.find(({ state }) => state === "valid") ?? covering[0];
+}

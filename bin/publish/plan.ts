@@ -1,0 +1,44 @@
+import type { Config, Settings } from "../../agent/config/config.ts";
+import { isKnownDirectory } from "../../l7lb/agent/acme-settings.ts";
+
+const DEFAULT_CA = "letsencrypt";
+
+/** The options that select certificates. `acme` is false for `--no-acme`. */
+export interface CertificateOptions {
+  readonly acme?: string | false;
+  readonly acmeCa?: string;
+  readonly email?: string;
+}
+
+/**
+ * Returns the settings that must change for the node to serve labeled containers. On a running load balancer, the
+ * operator's ports and certificates stay as they are unless an option changes them.
+ */
+export function planSettings(
+  { config, origins }: Pick<Settings, "config" | "origins">,
+  options: CertificateOptions,
+): Partial<Config> {
+  const isNew = config.l7 === "off";
+  const desired: Partial<Config> = {
+    l7: "on",
+    l7_group_label: "optional",
+    // The application ID port would serve every application to clients that do not know its hostname.
+    ...(isNew && origins.l7_application_port === "default" && { l7_application_port: 0 }),
+    ...planAcme(config, options, isNew),
+  };
+  return Object.fromEntries(Object.entries(desired).filter(([key, value]) => config[key as keyof Config] !== value));
+}
+
+function planAcme(config: Config, { acme, acmeCa, email }: CertificateOptions, isNew: boolean): Partial<Config> {
+  if (acme === false) return { l7_acme: "" };
+  if (!isNew && (acme ?? acmeCa ?? email) === undefined) return {};
+  const server = acme ?? (config.l7_acme || DEFAULT_CA);
+  // The CA file of a private server would fail to verify a public one.
+  const isNowPublic = server !== config.l7_acme && isKnownDirectory(server);
+  return {
+    l7_acme: server,
+    l7_acme_names: config.l7_acme_names || "*",
+    l7_acme_authorities: acmeCa ?? (isNowPublic ? "" : config.l7_acme_authorities),
+    l7_acme_email: email ?? config.l7_acme_email,
+  };
+}

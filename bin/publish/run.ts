@@ -1,0 +1,126 @@
+import { queryAgent } from "../../agent/cli/api-option.ts";
+import { EXIT } from "../../agent/cli/app.ts";
+import { UsageError } from "../../agent/cli/checked.ts";
+import { show } from "../../agent/cli/output.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { keepsResources } from "../../agent/config/keep-disabled.ts";
+import type { App } from "../../agent/feature.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
+import { readAuthorities } from "../../l7lb/agent/acme.ts";
+import { resolveDirectoryUrl } from "../../l7lb/agent/acme-settings.ts";
+import { balancerResources } from "../../l7lb/agent/resources.ts";
+import { isStandalone } from "../../l7lb/agent/standalone/lock.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import { pollUntil } from "../../lib/scheduling/poll.ts";
+import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
+import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
+import { formatUrl } from "./hostnames.ts";
+import { type CertificateOptions, planSettings } from "./plan.ts";
+import { requireFreePorts, requireHaproxy } from "./prerequisites.ts";
+import { queryRequests, waitForHostnames } from "./wait.ts";
+
+const DEFAULT_TIMEOUT_MS = 120_000;
+
+export interface PublishOptions extends CertificateOptions {
+  readonly off?: boolean;
+  readonly timeout?: number;
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+export async function publish(app: App, options: PublishOptions): Promise<void> {
+  checkOptions(options);
+  const settings = app.settings();
+  const changes = planSettings(settings, options);
+  const config: Config = { ...settings.config, ...changes };
+  requireHaproxy(config.l7_haproxy);
+  const isRunning = settings.config.l7 === "on" || (keepsResources(config, "l7") && hasBalancer(app, config));
+  if (!isRunning) requireFreePorts(config);
+  const self = await querySelf(app);
+  const acme = config.l7_acme === "" ? undefined : resolveDirectoryUrl(config.l7_acme);
+  if (acme !== undefined && (changes.l7 ?? changes.l7_acme) !== undefined)
+    app.out.note(`By enabling automatic certificates, you agree to the terms of service of ${new URL(acme).host}.`);
+  // The file can have `l7` on although the agent has not been restarted since.
+  const change = await changeNodeSettings(app, { l7: "on", ...changes }, options);
+  requireApplied(change);
+  const outcome = options.dryRun
+    ? { hostnames: await planHostnames(app, config), problems: [] }
+    : await waitForHostnames(app, config, self.id, options.timeout ?? DEFAULT_TIMEOUT_MS);
+  const result: Publication = {
+    enabled: true,
+    ...describeChange(change),
+    ...(acme !== undefined && { acme }),
+    address: self.public_ips[0] ?? self.private_ip,
+    ...outcome,
+  };
+  show(app.out, options.json === true, result, (value) => formatPublication(value, config));
+  const hasFailed = result.hostnames.some(({ state }) => state === "failed" || state === "pending");
+  if (hasFailed || result.problems.some(({ isNote }) => isNote !== true)) app.exitCode = EXIT.bad;
+}
+
+export async function withdraw(app: App, options: PublishOptions): Promise<void> {
+  const { config } = app.inspectSettings();
+  if (keepsResources(config, "l7") && hasBalancer(app, config)) {
+    throw new NetError("conflict", {
+      tried: "disable the load balancer",
+      said: "keep_disabled includes l7, so HAProxy would keep serving its current routes",
+      remedy: "remove l7 from the setting keep_disabled, and repeat this command",
+    });
+  }
+  const change = await changeNodeSettings(app, { l7: "off" }, options);
+  requireApplied(change);
+  const hasStopped = (): boolean => options.dryRun === true || !hasBalancer(app, config);
+  if (!(await pollUntil(systemClock, options.timeout ?? DEFAULT_TIMEOUT_MS, hasStopped))) {
+    const remedy = "run `dcos-net status` for the cause";
+    throw new NetError("timeout", { tried: "disable the load balancer", said: "HAProxy still runs", remedy });
+  }
+  show(app.out, options.json === true, { enabled: false, ...describeChange(change) }, formatWithdrawal);
+}
+
+function checkOptions({ acme, acmeCa, email }: PublishOptions): void {
+  if (acme === false && (acmeCa ?? email) !== undefined) {
+    const said = "--no-acme cannot be combined with --email or --acme-ca";
+    throw new UsageError("invalid", { tried: "enable the load balancer", said });
+  }
+  try {
+    if (acme) resolveDirectoryUrl(acme);
+    if (acmeCa !== undefined) readAuthorities(acmeCa);
+  } catch (error) {
+    if (!(error instanceof NetError)) throw error;
+    const { said = error.message, remedy = "pass a PEM file with the certificates that verify the ACME server" } =
+      error;
+    throw new UsageError("invalid", { tried: "use the ACME server", said, remedy });
+  }
+}
+
+/** Returns true if the agent has an HAProxy that depends on `l7`. */
+function hasBalancer({ files }: App, config: Config): boolean {
+  return balancerResources({ config }).some(
+    ({ pool }) => pool !== ADMIN_ROUTER && !isStandalone({ config, files }, pool),
+  );
+}
+
+async function querySelf(app: App): Promise<NodeEntry> {
+  const self = ((await queryAgent(app, {}, "/v1/nodes")) as readonly NodeEntry[]).find((node) => node.self);
+  if (self !== undefined) return self;
+  const remedy = "repeat this command when `dcos-net status` reports no problem";
+  throw new NetError("unavailable", { tried: "enable the load balancer", said: "the agent is still starting", remedy });
+}
+
+function requireApplied({ pending, dryRun, file }: NodeChange): void {
+  if (pending === undefined || dryRun) return;
+  const said = `${file} has the new settings, but the agent does not use them yet`;
+  throw new NetError("unavailable", { tried: "apply the change", said, remedy: pending.remedy });
+}
+
+function describeChange({ dryRun, changes }: NodeChange): Pick<NodeChange, "dryRun" | "changes"> {
+  return { dryRun, changes: changes.filter(({ before, value }) => before !== value) };
+}
+
+async function planHostnames(app: App, config: Config): Promise<Publication["hostnames"]> {
+  const isTls = config.l7_acme !== "" && config.l7_https_port !== 0;
+  const requests = await queryRequests(app, config);
+  return requests.map(({ hostname }) => ({ hostname, url: formatUrl(hostname, isTls, config), state: "planned" }));
+}
