@@ -5,6 +5,7 @@ import { readQuery } from "../../agent/http/query.ts";
 import { watchable, watchJson } from "../../agent/http/route-builders.ts";
 import { FINDINGS_STATE } from "../../agent/http/state.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
+import { hostFirewallFeature } from "../../overlay/agent/host-firewall/feature.ts";
 import { wireguardFeature } from "../../overlay/encryption/agent/wireguard/feature.ts";
 import { reachabilityFeature } from "../../reachability/agent/feature.ts";
 import { buildHealthBody } from "./health.ts";
@@ -47,6 +48,7 @@ export const diagnosisFeature: Feature<RunningFeature & Pick<RunningDiagnosis, "
       source,
       probes,
       encryption: () => context.find(wireguardFeature)?.routing,
+      isOpeningFirewall: (cluster, port) => context.find(hostFirewallFeature)?.hasTried(cluster, port) === false,
     });
     context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
     return {

@@ -36,6 +36,7 @@ import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from 
 import { KernelTables } from "./kernel-tables.ts";
 import { countBatches, findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, observe } from "./observe.ts";
+import { OpeningWait } from "./opening-wait.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findLocalPeerAddresses } from "./peer-addresses.ts";
 import { ReceptionCheck } from "./reception.ts";
@@ -68,6 +69,8 @@ export interface DiagnosisDependencies
   readonly source: ClusterSource;
   readonly probes: Pick<RunningReachability, "arePathsHealthy" | "paths">;
   readonly encryption?: () => EncryptedRouting | undefined;
+  /** Returns true while the agent has yet to open the host firewall for this cluster and WireGuard port. */
+  readonly isOpeningFirewall: (cluster: Cluster, wireguardPort: number | undefined) => boolean;
 }
 
 /** Monitors the health of a running agent. */
@@ -76,6 +79,7 @@ export class RunningDiagnosis {
   readonly #underlayTcpProbes: ConnectionProbes;
   readonly #foreignRules: ForeignRules;
   readonly #reception: ReceptionCheck;
+  readonly #openingWait = new OpeningWait();
   readonly #pathMtus = new PathMtuTracker();
   readonly #kernelTables = new KernelTables((path) => readText(`/proc/${path}`, MAX_PROC_BYTES));
   readonly #addressPools: AddressPools;
@@ -204,7 +208,10 @@ export class RunningDiagnosis {
       this.#runCheck("firewall", () => {
         if (isDcosMode(config)) return;
         const gossip = state.gossip() === undefined ? undefined : config.gossip_port;
-        this.#inspectFirewall(cluster, gossip, this.#dependencies.encryption?.(), kernel.nftables.generation());
+        const encryption = this.#dependencies.encryption?.();
+        const isOpening = this.#dependencies.isOpeningFirewall(cluster, encryption?.port);
+        if (this.#openingWait.postpones(isOpening, clock.monotonic())) return;
+        this.#inspectFirewall(cluster, gossip, encryption, kernel.nftables.generation());
       });
     }
     source.publishProblems(problemsToPublish(this.findings()));

@@ -8,7 +8,7 @@ import { listPortMapperBridges } from "./mapped-bridges.ts";
 import type { HostFirewall } from "./start.ts";
 
 /** Allows cluster and container traffic through firewalld, ufw and iptables. */
-export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen">> = {
+export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen" | "hasTried">> = {
   name: "host_firewall",
   since: "a5a9f4e",
   needs: [clusterFeature],
@@ -29,6 +29,7 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
       overlayApplied: ({ cluster, networks, encryption }) =>
         firewall.update(cluster, networks, source.self.addresses, encryption?.port),
       whenOpen: firewall.whenOpen,
+      hasTried: firewall.hasTried,
       stop: () => firewall.stop().finally(() => changes.close()),
     };
   },

@@ -48,6 +48,8 @@ export interface HostFirewall {
   ) => void;
   /** Resolves when a pass has tried to allow the bridges of all applied overlays, or after a few seconds. */
   readonly whenOpen: () => Promise<void>;
+  /** Returns true once a pass has tried to allow the traffic of this cluster and WireGuard port. */
+  readonly hasTried: (cluster: Cluster, wireguardPort: number | undefined) => boolean;
   /** Stops reconciling. The firewall rules stay in place, so that container traffic continues. */
   stop(): Promise<void>;
 }
@@ -55,6 +57,7 @@ export interface HostFirewall {
 export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   const { config, kernel, files, log, clock = systemClock, otherBridges, retries } = options;
   let lastUpdate: Parameters<HostFirewall["update"]> | undefined;
+  let triedUpdate: typeof lastUpdate;
   const bridges = new BridgesInUse(kernel);
   /** Ruleset generation and desired state after the last successful pass. A pass is skipped if neither has changed. */
   let appliedState = "";
@@ -76,10 +79,11 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   const controller = startController(clock, {
     name: "rules",
     async run() {
-      const served = pending;
+      const [served, update] = [pending, lastUpdate];
       try {
         await runPass();
       } finally {
+        triedUpdate = update;
         served?.resolve();
         if (pending === served) pending = undefined;
       }
@@ -112,6 +116,7 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
       if (pending === undefined || controller.status().failuresInARow > 0) return Promise.resolve();
       return waitAtMost(MAX_WAIT_MS, pending.promise, clock);
     },
+    hasTried: (cluster, wireguardPort) => triedUpdate?.[0] === cluster && triedUpdate[3] === wireguardPort,
     stop: () => controller.stop(),
   };
 }
