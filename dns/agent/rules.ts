@@ -116,7 +116,8 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       yield {
         object: "DNS zone mesos",
         cause: `clients have queried .mesos names, but no master serves them at ${dns.unservedMesosZone.upstreams.join(", ")}`,
-        remedy: "on each master, set mesos_dns to on, set mesos_master to the Mesos masters, and restart the agent",
+        remedy:
+          "on each master, enable Mesos-DNS and name the Mesos masters: `dcos-net config set mesos_dns on mesos_master URLS`",
         impact: "names such as leader.mesos do not resolve",
       };
     },

@@ -3,11 +3,12 @@ import type { FailureCause } from "./errors.ts";
 
 const REMEDIES: Readonly<Record<FailureCause, (name: string) => string>> = {
   "binding-required": () =>
-    "set l7_acme_eab_key_id and l7_acme_eab_key_file to the external account binding from your CA, and restart the agent",
+    "enter your CA's external account binding: `dcos-net config set l7_acme_eab_key_id ID l7_acme_eab_key_file FILE`",
   account: () => "check your account at the CA, l7_acme_eab_key_id and l7_acme_eab_key_file, and restart the agent",
-  contact: () => "correct l7_acme_email, and restart the agent",
+  contact: () => "correct the address: `dcos-net config set l7_acme_email ADDRESS`",
   unreachable: () => "check l7_acme, and that this node can resolve and reach the ACME server over HTTPS",
-  untrusted: () => "set l7_acme_authorities to the CA certificates that verify the ACME server, and restart the agent",
+  untrusted: () =>
+    "name the CA certificates that verify the ACME server: `dcos-net config set l7_acme_authorities FILE`",
   node: () => "resolve the reported error on this node",
   unavailable: () => "wait for the CA to recover, and check its status page",
   "rate-limit": () =>

@@ -36,7 +36,7 @@ export function explainOmission(host: string): { readonly problem: string; reado
   if (isHostname(host))
     return {
       problem: "l7_acme_names has no matching entry",
-      remedy: `${remedy}, or extend l7_acme_names and restart the agent`,
+      remedy: `${remedy}, or extend l7_acme_names with \`dcos-net config set\``,
     };
   if (host.startsWith("*"))
     return {

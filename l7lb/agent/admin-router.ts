@@ -18,7 +18,7 @@ import { type PoolDependencies, startBalancer } from "./start-balancer.ts";
 
 const POLL_INTERVAL_MS = 500;
 const LISTENER_HINT =
-  "to change the pool's listeners, set l7_admin_router_port, l7_admin_router_http_port or l7_admin_router_address, and restart the agent";
+  "to change the pool's listeners, set l7_admin_router_port, l7_admin_router_http_port or l7_admin_router_address with `dcos-net config set`";
 
 export interface AdminRouterDependencies extends PoolDependencies {
   /** True once the cluster view is complete and obsolete load balancers have released their ports. */

@@ -69,9 +69,7 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
     // The zone stays served for the other tests, because its loss would be an outage.
     startServer(1, process.execPath, STATE_SERVER, MASTER, "5050", lab.path(1, "mesos-leader"));
     await retry(async () => expect(await resolve("leader.mesos")).to.include("SERVFAIL"));
-    await remedies.follow("mesos-zone", /on each master, set mesos_dns to on, set mesos_master/, () =>
-      lab.restart(1, { mesos_dns: "on", mesos_master: `http://${MASTER}:5050` }),
-    );
+    await remedies.apply("mesos-zone", "dcos-net config set", { URLS: `http://${MASTER}:5050` });
     await retry(async () => expect(await resolve("+short", "leader.mesos")).to.equal(`${MASTER}\n`));
   });
 

@@ -114,7 +114,10 @@ describePeer("the commands that findings print, on hosts with systemd", NEEDS, f
     expect(`${(await readStatus(worker)).agent?.settings?.values["dns_workers"]?.value}`).to.equal("2");
   });
 
-  it("apply an ignored local setting to the cluster", async () => {
+  it("remove an ignored local setting, or apply it to the cluster", async () => {
+    await changeSettings(worker, { vxlan_port: "4789" });
+    await worker.must(RELOAD);
+    await onWorker.apply("setting-ignored", "dcos-net config unset");
     await changeSettings(worker, { vxlan_port: "4789" });
     await worker.must(RELOAD);
     await onWorker.apply("setting-ignored", "dcos-net config set");

@@ -46,7 +46,7 @@ export const SETTINGS_RULES: readonly DiagnosisRule<SettingsObservations>[] = [
         yield {
           object: `setting ${key}`,
           cause: `${origin} sets ${JSON.stringify(local)}, but the cluster's value ${JSON.stringify(cluster)} is in effect`,
-          remedy: `remove the local value and reload the agent, or apply the local value to all nodes: \`dcos-net config set ${key} ${JSON.stringify(local)}\``,
+          remedy: `remove the local value with \`dcos-net config unset ${key} --local\`, or apply the local value to all nodes: \`dcos-net config set ${key} ${JSON.stringify(local)}\``,
         };
       }
     },
