@@ -17,6 +17,7 @@ import { hasWords, paginateRows, readWindow, sortRows, WINDOW_KEYS } from "./win
 
 /** Limits the scans for selected workloads to a twentieth of the time. */
 const PAUSE_TO_WORK_RATIO = 20;
+const MAX_PAUSE_MS = 60_000;
 /** The list of policies counts the denials among this many of the latest. */
 const MAX_COUNTED_DENIALS = 2000;
 
@@ -94,7 +95,7 @@ function countSelected(state: ApiState): Promise<QueryResult<ReadonlyMap<string,
 }
 
 function pauseAfterScan(_: unknown, durationMs: number): number {
-  return durationMs * PAUSE_TO_WORK_RATIO;
+  return Math.min(MAX_PAUSE_MS, durationMs * PAUSE_TO_WORK_RATIO);
 }
 
 function visitSelected(

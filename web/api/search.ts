@@ -92,7 +92,7 @@ function* listCandidates(state: ApiState, verdicts: Verdicts): Generator<Candida
     yield [[name, ...ranges], () => ({ kind: "network", name, text, link: buildLink("networks", name) })];
   }
   for (const { name, services, workloads } of groupWorkloads(getWorkloadIndex(state).sorted)) {
-    const text = `${formatCount(services.length, "service")}, ${formatCount(workloads.length, "workload")}`;
+    const text = `${formatCount(services.size, "service")}, ${formatCount(workloads, "workload")}`;
     yield [[name], () => ({ kind: "group", name, text, link: `services?${new URLSearchParams({ group: name })}` })];
   }
   for (const vip of listLocalVips(state, verdicts)) {

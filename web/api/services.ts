@@ -1,11 +1,12 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { POOL_SOURCE } from "../../inventory/task.ts";
+import { mapSliced } from "../../lib/scheduling/time-slice.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { listSelectingPolicies } from "../../policy/api/selecting.ts";
 import { type Application, labelApplication, linkApplication, listApplications } from "./applications.ts";
 import { buildLink, linkNodes, linkPolicy } from "./link.ts";
-import type { GroupSummary, ServiceLink, ServiceRow, ServicesView } from "./shape.ts";
+import type { Condition, GroupSummary, ServiceLink, ServiceRow, ServicesView } from "./shape.ts";
 import { toVerdict, Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
 import { linkVip } from "./vips.ts";
@@ -17,37 +18,43 @@ import { assessIndexedWorkload, findNamedIds, listWorkloads } from "./workloads.
 const MAX_SAMPLED_REPLICAS = 5;
 const MAX_LISTED_SERVICES = 6;
 
-/** Most urgent first. */
-type Replicas = readonly [IndexedWorkload, ...IndexedWorkload[]];
+interface Service {
+  /** The replica that most needs attention. */
+  readonly worst: IndexedWorkload;
+  replicas: number;
+}
 
+/** Holds only counts, because the overview groups every workload on each refresh. */
 interface Group {
   readonly name: string;
-  readonly workloads: Replicas;
-  readonly services: readonly Replicas[];
+  readonly condition: Condition;
+  readonly services: Map<string, Service>;
+  readonly nodes: Set<string>;
+  workloads: number;
 }
 
-/** Arranges workloads by group and service, and lists the most urgent of each first. */
+/** Counts workloads by group and service. Both the argument and the result list the most urgent first. */
 export function groupWorkloads(workloads: readonly IndexedWorkload[]): Group[] {
-  const rank = ({ workloads: [worst] }: Group): number => SORT_RANK[worst.condition];
-  return [...Map.groupBy(workloads, ({ group }) => group)]
-    .map(([name, members]): Group => {
-      const services = [...Map.groupBy(members, ({ service }) => service).values()];
-      return { name, workloads: members as unknown as Replicas, services: services as unknown as Replicas[] };
-    })
-    .sort((a, b) => rank(a) - rank(b) || b.workloads.length - a.workloads.length || compareText(a.name, b.name));
+  const groups = new Map<string, Group>();
+  for (const workload of workloads) {
+    const { group: name, service: serviceName, condition } = workload;
+    const group = groups.get(name) ?? { name, condition, services: new Map(), nodes: new Set<string>(), workloads: 0 };
+    if (group.workloads++ === 0) groups.set(name, group);
+    group.nodes.add(workload.node);
+    const service = group.services.get(serviceName);
+    if (service === undefined) group.services.set(serviceName, { worst: workload, replicas: 1 });
+    else service.replicas += 1;
+  }
+  return [...groups.values()].sort(
+    (a, b) =>
+      SORT_RANK[a.condition] - SORT_RANK[b.condition] || b.workloads - a.workloads || compareText(a.name, b.name),
+  );
 }
 
-export function summarizeGroup({ name, workloads, services }: Group): GroupSummary {
-  const links = services
-    .slice(0, MAX_LISTED_SERVICES)
-    .map((each) => ({ text: labelService(each), link: linkService(each) }));
-  return {
-    name,
-    condition: workloads[0].condition,
-    services: { links, total: services.length },
-    workloads: workloads.length,
-    nodes: new Set(workloads.map(({ node }) => node)).size,
-  };
+export function summarizeGroup({ name, condition, workloads, services, nodes }: Group): GroupSummary {
+  const listed = services.values().take(MAX_LISTED_SERVICES);
+  const links = Array.from(listed, (service) => ({ text: labelService(service), link: linkService(service) }));
+  return { name, condition, services: { links, total: services.size }, workloads, nodes: nodes.size };
 }
 
 /** Lists the services by group. Supports the filter `group`. */
@@ -59,16 +66,27 @@ export async function servicesView(state: ApiState, query: URLSearchParams): Pro
   const index = getWorkloadIndex(state);
   const named = findNamedIds(state.facts(), params.search);
   const matches = (entry: IndexedWorkload): boolean =>
-    window.words.length === 0 || named.has(entry.id) || hasWords(window.words, [index.readSearchText(entry)]);
-  const groups = groupWorkloads(listWorkloads(state, verdicts)).filter(({ name }) => (params.group ?? name) === name);
-  const services = groups.flatMap((group) => group.services).filter((replicas) => replicas.some(matches));
-  const page = paginateRows(services, window, (replicas) => replicas);
-  const frontends = indexFrontends(new Set(page.rows.flat().map(({ key }) => key)), applications, state, verdicts);
-  const shown = new Set(page.rows.map(([{ group }]) => group));
+    named.has(entry.id) || hasWords(window.words, [index.readSearchText(entry)]);
+  const workloads = listWorkloads(state, verdicts);
+  const groups = new Map(groupWorkloads(workloads).map((group) => [group.name, group]));
+  const findService = ({ group, service }: IndexedWorkload) => groups.get(group)?.services.get(service);
+  const matching = window.words.length === 0 ? undefined : new Set(workloads.filter(matches).map(findService));
+  const services = [...groups.values()]
+    .flatMap((group) => ((params.group ?? group.name) === group.name ? [...group.services.values()] : []))
+    .filter((service) => matching?.has(service) ?? true);
+  const page = paginateRows(services, window, (service) => service);
+  const replicas = new Map<Service | undefined, IndexedWorkload[]>(page.rows.map((service) => [service, []]));
+  for (const workload of workloads) replicas.get(findService(workload))?.push(workload);
+  const keys = new Set([...replicas.values()].flat().map(({ key }) => key));
+  const frontends = indexFrontends(keys, applications, state, verdicts);
+  const shown = new Set(page.rows.flatMap(({ worst }) => groups.get(worst.group) ?? []));
   return {
     ...page,
-    rows: page.rows.map((replicas) => toRow(replicas, frontends, state, verdicts)),
-    groups: groups.filter(({ name }) => shown.has(name)).map(summarizeGroup),
+    // Each row is compared with every policy.
+    rows: await mapSliced(page.rows, (service) =>
+      toRow(service, replicas.get(service) ?? [], frontends, state, verdicts),
+    ),
+    groups: Array.from(shown, summarizeGroup),
   };
 }
 
@@ -104,22 +122,23 @@ export function indexFrontends(
   return index;
 }
 
-function labelService([{ runtime, service }]: Replicas): string {
+function labelService({ worst: { runtime, service } }: Service): string {
   return runtime === POOL_SOURCE ? `load balancer ${service}` : service;
 }
 
-function linkService([{ key, group, service }, ...others]: Replicas): string {
-  return others.length === 0 ? buildLink("tasks", key) : `tasks?${new URLSearchParams({ group, service })}`;
+function linkService({ worst: { key, group, service }, replicas }: Service): string {
+  return replicas === 1 ? buildLink("tasks", key) : `tasks?${new URLSearchParams({ group, service })}`;
 }
 
 function toRow(
-  replicas: Replicas,
+  service: Service,
+  replicas: readonly IndexedWorkload[],
   frontends: ReadonlyMap<string, readonly ServiceLink[]>,
   state: ApiState,
   verdicts: Verdicts,
 ): ServiceRow {
   const { inventory, nodes } = state.facts();
-  const [worst] = replicas;
+  const { worst } = service;
   const verdict = toVerdict(assessIndexedWorkload(worst, verdicts));
   const affected = replicas.filter(({ condition }) => condition === worst.condition).length;
   const sampled = replicas.slice(0, MAX_SAMPLED_REPLICAS).flatMap(({ id }) => inventory.get(id) ?? []);
@@ -131,8 +150,8 @@ function toRow(
   return {
     group: worst.group,
     name: worst.service,
-    label: labelService(replicas),
-    link: linkService(replicas),
+    label: labelService(service),
+    link: linkService(service),
     ...verdict,
     ...(affected < replicas.length && { state: `${affected} of ${replicas.length}: ${verdict.state}` }),
     ready: replicas.filter(({ condition }) => condition === "ok").length,
