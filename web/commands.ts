@@ -11,7 +11,7 @@ export const COMMANDS = {
   serviceDenials: (name: string) => `dcos-net policy denied --task=${quoteWord(name)}`,
   certificates: () => "dcos-net certificate ls",
   firstWorkload: () => "dcos-net compose up",
-  firstPolicy: () => "dcos-net policy apply policy.yaml",
+  firstPolicy: () => "dcos-net policy example",
   firstBalancer: () => "dcos-net publish",
   vips: () => "dcos-net vip ls",
   vip: (name: string) => `dcos-net vip show ${quoteArgument(name)}`,

@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { expect } from "chai";
 import type { Page } from "playwright-core";
 import { type Api, startApi } from "../../agent/http/server.ts";
@@ -11,11 +9,10 @@ import { eventually } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
-import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
+import { AXE, browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
 import { PageCluster } from "../support/web/page-cluster.ts";
 import { sampleTraffic } from "../support/web/sample-traffic.ts";
 
-const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const MARKUP = "<img src=x onerror=alert(1)>";
 const REPORT = { ...sampleTraffic(10), services: [{ name: "db.wiki", framework: "wiki", project: MARKUP }] };
 
@@ -80,6 +77,8 @@ describe("the service map with 150 services", function () {
       "24 denied",
       "75% failed",
     ]);
+    for (const name of ["24 denied by shop-api", "shop-api"])
+      expect(await page.getByRole("link", { name, exact: true }).getAttribute("href")).to.equal("#/policies/shop-api");
     expect(await page.locator(".chart", { hasText: "Failures per minute" }).innerText()).not.to.include("denied");
     await page.locator(".map-group").getByRole("link", { name: MARKUP }).click();
     await page.getByText("6 services, 5 of 291 arrows").waitFor();

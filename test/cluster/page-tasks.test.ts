@@ -8,7 +8,7 @@ import { describeLab, eventually } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
-import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
+import { AXE, browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
 
 // One test for each task that an operator does in the web UI, against real faults in one shared lab. The browser shows
 // n1. Faults that take time to detect are injected at the start, so that their detection times overlap.
@@ -119,6 +119,12 @@ describeLab("operator tasks in the web UI", function () {
       .locator("h1", { hasText: `found for ${text}` })
       .waitFor();
     return shows(pattern);
+  }
+
+  async function expectAccessible(): Promise<void> {
+    await page.evaluate(AXE);
+    const run = "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => id + nodes[0].html))";
+    expect(await page.evaluate(run)).to.deep.equal([]);
   }
 
   async function capture(name: string): Promise<void> {
@@ -248,9 +254,11 @@ describeLab("operator tasks in the web UI", function () {
     await search("lab", /Group lab 2 services/);
     await main().getByRole("link", { name: "lab", exact: true }).click();
     await shows(/Services of lab.*2 workloads on 1 node/);
+    await expectAccessible();
     await row("web").getByRole("link", { name: "front" }).click();
     await shows(/ingress 1 from nodes any.*cart\.lab web\.lab tcp\/80 refused.*Selected workloads.* web lab /);
     await capture("policy");
+    await expectAccessible();
     await follow("cart.lab");
     await follow(/^cart$/);
     await shows(/Policies –.*Recent denials.*cart\.lab web\.lab tcp\/80 refused ingress front/);
@@ -356,6 +364,7 @@ describeLab("operator tasks in the web UI", function () {
     await shows(/not served: HAPROXY_0_AUTH .* admin\.test/, row("admin"));
     await follow("admin.test");
     expect(await shows(/Reported by n2 .*fails at the label hop on n2/)).not.to.include("hunter2");
+    await expectAccessible();
     await openTab("Certificates");
     await shows(/valid .* soon\.pem n2/, row("soon.test"));
     await lab.signal(2, "SIGKILL");

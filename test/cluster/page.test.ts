@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { expect } from "chai";
 import type { BrowserContext, Page } from "playwright-core";
 import { OpenApi } from "../support/agent/open-api.ts";
@@ -10,9 +8,8 @@ import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 import { AdminRouter } from "../support/web/admin-router.ts";
-import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
+import { AXE, browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
 
-const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 /** The URL fragment of every view. */
 const VIEWS = [
   "now",

@@ -46,7 +46,7 @@ export function assessUnserved({ tasks: [task] }: LabeledApplication, balancers:
   if (nodes.length === 0) return assessAs("unknown", "not served: no node runs a load balancer");
   if (coverage.isPending) return assessAs("unknown", "waiting for the load balancers");
   if (coverage.gaps.length > 0) return assessAs("unknown", "not served by the load balancers that responded");
-  if (selectsGroups(labels, groups)) return assessAs("unknown", "not served: no port has a route");
+  if (selectsGroups(labels, groups)) return assessAs("unknown", "not served: no load balancer reports a route");
   const wanted = listGroups(labels).join(" or ") || DEFAULT_GROUP;
   return assessAs("unknown", `not served: no load balancer has the group ${wanted}`);
 }

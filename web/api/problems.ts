@@ -5,7 +5,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
-import { buildLink, findingKey } from "./link.ts";
+import { buildLink, findingKey, linkPolicy } from "./link.ts";
 import type { Link, Problem } from "./shape.ts";
 import { getWorkloadIndex } from "./workload-index.ts";
 
@@ -20,8 +20,9 @@ export const indexTasksById = memoByObject(
 /** Adds links to the objects that each finding is about. */
 export function toProblems(findings: readonly Finding[], state: Pick<ApiState, "facts" | "now">): Problem[] {
   return findings.map((finding) => {
-    const { severity, object, cause, remedy, since, impact, subjects } = finding;
+    const { severity, object, cause, remedy, since, impact, subjects, policies = [] } = finding;
     const links = subjects.slice(0, MAX_LINKS).flatMap((subject) => linkSubject(subject, state) ?? []);
+    links.push(...policies.slice(0, MAX_LINKS).map((name) => ({ ...linkPolicy(name), text: `Policy ${name}` })));
     return { key: findingKey(finding), severity, object, cause, remedy, since, ...(impact && { impact }), links };
   });
 }

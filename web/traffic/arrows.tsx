@@ -1,5 +1,7 @@
 import { trafficPartyKey, weigh } from "../../diagnosis/traffic/pairs.ts";
 import { VISITORS } from "../../diagnosis/traffic/report.ts";
+import { linkTo } from "../address.ts";
+import type { Point } from "./geometry.ts";
 import { type Arrow, failureShare, judgeTraffic, type Verdict } from "./graph.ts";
 import { type Layout, placeLabels } from "./layout.ts";
 
@@ -51,18 +53,37 @@ export function Arrows({ arrows, layout, pointed }: ArrowsProps) {
         {arrows.filter(isInFront).map(draw)}
       </svg>
       {problems.map((arrow) => (
-        <span
-          key={arrow.key}
-          class={`arrow-label ${selectClasses(arrow)}`}
-          style={{ left: `${labels.get(arrow.key)?.x}px`, top: `${labels.get(arrow.key)?.y}px` }}
-          aria-hidden="true"
-        >
-          {arrow.denied > 0
-            ? `${arrow.denied.toLocaleString()} denied`
-            : `${Math.round(100 * failureShare(arrow))}% failed`}
-        </span>
+        <Label key={arrow.key} arrow={arrow} classes={selectClasses(arrow)} at={labels.get(arrow.key)} />
       ))}
     </>
+  );
+}
+
+/** A denial links to its policy, or to the list if several policies refused the traffic. */
+function Label({
+  arrow,
+  classes,
+  at,
+}: {
+  readonly arrow: Arrow;
+  readonly classes: string;
+  readonly at: Point | undefined;
+}) {
+  const { denied, policies } = arrow;
+  const common = { class: `arrow-label ${classes}`, style: { left: `${at?.x}px`, top: `${at?.y}px` } };
+  const text = denied > 0 ? `${denied.toLocaleString()} denied` : `${Math.round(100 * failureShare(arrow))}% failed`;
+  if (policies.size === 0)
+    return (
+      <span {...common} aria-hidden="true">
+        {text}
+      </span>
+    );
+  const title = `${text} by ${[...policies].join(", ")}`;
+  const href = linkTo(["policies", ...(policies.size === 1 ? policies : [])]);
+  return (
+    <a {...common} href={href} title={title} aria-label={title} draggable={false}>
+      {text}
+    </a>
   );
 }
 

@@ -14,6 +14,8 @@ export interface Arrow extends Counts {
   readonly key: string;
   readonly from: string;
   readonly to: string;
+  /** The policies that refused some of the traffic. */
+  readonly policies: Set<string>;
 }
 
 export interface Card {
@@ -55,7 +57,10 @@ export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs"
     addCounts(incoming, pair);
     if (!ports.includes(formatPairPort(pair))) ports.push(formatPairPort(pair));
     const key = JSON.stringify([from, to]);
-    if (from !== to) arrows.set(key, addCounts(arrows.get(key) ?? { key, from, to, ...zeroCounts() }, pair));
+    if (from === to) continue;
+    const arrow = arrows.get(key) ?? { key, from, to, policies: new Set<string>(), ...zeroCounts() };
+    arrows.set(key, addCounts(arrow, pair));
+    for (const policy of pair.policies ?? []) arrow.policies.add(policy);
   }
   for (const { ports } of cards.values()) ports.sort();
   return { cards: [...cards.values()].sort(compareKeys), arrows: [...arrows.values()].sort(compareKeys) };

@@ -11,7 +11,7 @@ import { pairKey, weigh } from "../../diagnosis/traffic/pairs.ts";
 import type { Counts, NodeTraffic, PairTraffic, TrafficParty, TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { linkTo } from "../address.ts";
 import { formatTrafficCommand } from "../commands.ts";
-import { State, UserText } from "../state.tsx";
+import { LinkList, State, UserText } from "../state.tsx";
 import { type Column, Table } from "../table.tsx";
 import { formatParty } from "./parties.ts";
 import type { Filter } from "./poll.ts";
@@ -55,7 +55,7 @@ export function listCountColumns(rows: readonly Counts[], { vip }: Filter, secon
       head: "Denied",
       cell: ({ denied }) => <Problems count={denied} is="degraded" />,
       kind: "number",
-      meaning: "The number of packets that a network policy refused. `dcos-net policy denied` names the policy.",
+      meaning: "The number of packets that a network policy refused.",
     },
     {
       head: "Bytes",
@@ -98,6 +98,15 @@ export function listCountColumns(rows: readonly Counts[], { vip }: Filter, secon
   return columns.filter(({ head }) => head !== "Denied" || vip === undefined);
 }
 
+const POLICY_COLUMN: Column<PairTraffic> = {
+  head: "Denied by",
+  cell: ({ policies = [] }) => (
+    <LinkList links={policies.map((text) => ({ text, link: `policies/${encodeURIComponent(text)}` }))} />
+  ),
+  hasLinks: true,
+  meaning: "The network policies that refused the traffic.",
+};
+
 /** The text equivalent of the service map. */
 export function PairTable({ report: { pairs, other, seconds }, filter }: ReportProps) {
   const [showsAll, setShowsAll] = useState(false);
@@ -121,6 +130,7 @@ export function PairTable({ report: { pairs, other, seconds }, filter }: ReportP
       kind: "extra",
       meaning: "The virtual IP that the client used.",
     },
+    ...(pairs.some(({ policies }) => policies?.length) ? [POLICY_COLUMN] : []),
     ...listCountColumns(pairs, filter, seconds),
   ];
   return (

@@ -80,8 +80,8 @@ function Body({ address, answers }: ViewProps) {
       <CoverageNotes coverage={view.coverage} />
       {view.total === 0 && address.query.size === 0 ? (
         <FirstStep title="No policies yet" command={COMMANDS.firstPolicy()}>
-          A network policy limits the connections to and from the workloads that it selects. Write one in a file, and
-          apply it:
+          A network policy limits the connections to and from the workloads that it selects. Save the example in a file,
+          edit it, and run <code>dcos-net policy apply FILE</code>.
         </FirstStep>
       ) : (
         <>

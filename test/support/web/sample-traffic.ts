@@ -42,11 +42,11 @@ export function sampleTraffic(groupCount: number): TrafficReport {
       }),
     );
   };
-  const problems: Readonly<Record<string, Partial<Counts>>> = {
+  const problems: Readonly<Record<string, Partial<PairTraffic>>> = {
     "catalog.shop index.shop": { successes: 0, failures: 240 },
     "worker.shop index.shop": { successes: 0, failures: 60 },
     "admin.shop reports.shop": { successes: 460, failures: 40 },
-    "cron.shop api.shop": { successes: 0, failures: 12, denied: 24 },
+    "cron.shop api.shop": { successes: 0, failures: 12, denied: 24, policies: ["shop-api"] },
     "orders.support db.support": { successes: 30, failures: 90 },
   };
   for (const [index, group] of groups.entries()) {

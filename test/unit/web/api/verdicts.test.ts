@@ -99,6 +99,12 @@ describe("the states in the web UI", () => {
     ]);
   });
 
+  it("links a denial to its policy", async () => {
+    const state = stateWith([finding("policy-denied", { severity: "notice", policies: ["db"] })]);
+    const { problems } = await overviewView(state, query());
+    expect(problems[0]?.links).to.deep.equal([{ text: "Policy db", link: "policies/db" }]);
+  });
+
   it("fails a service only if all of its backends fail", () => {
     const broken = assessAs("failing", "not listening");
     expect(assessBackends([broken, broken]).condition).to.equal("failing");
