@@ -10,8 +10,7 @@ import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
-const FIRST_ROUTE =
-  "docker run --detach --network dcos --label HAPROXY_GROUP=external --label HAPROXY_0_VHOST=www.example.com nginx";
+const FIRST_ROUTE = "docker run --detach --network dcos --label HAPROXY_0_VHOST=www.example.com nginx";
 
 const COLUMNS: readonly Column<L7Row>[] = [
   {

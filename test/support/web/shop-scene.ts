@@ -39,13 +39,14 @@ interface Service {
  */
 export async function startShop(lab: ClusterLab): Promise<void> {
   await lab.up("--nodes", "3", "--docker", "--l7");
+  for (const host of [1, 2]) await lab.restart(host, { l7_group_label: "optional" });
   await lab.restart(3, { l7: "off" });
   const authority = new TestAuthority();
   lab.onClose(() => authority.remove());
   const { certificate, key } = authority.issue([HOSTNAME], { days: 90 });
   writeFileSync(join(lab.labs.root, "lab", "certificates", "shop.pem"), certificate + key);
   await lab.api(1, "/v1/policies", { apply: POLICIES });
-  const route = (hostname: string) => ({ HAPROXY_GROUP: "external", HAPROXY_0_VHOST: hostname });
+  const route = (hostname: string) => ({ HAPROXY_0_VHOST: hostname });
   const db = await run(lab, "shop", "db", { hosts: [2], port: 5432 });
   const cache = await run(lab, "shop", "cache", { hosts: [1], port: 6379 });
   const calls = [...db, ...cache];
@@ -67,7 +68,7 @@ export async function startShop(lab: ClusterLab): Promise<void> {
 async function run(lab: ClusterLab, project: string, name: string, service: Service): Promise<string[]> {
   const { hosts, port, calls = [], labels: own } = service;
   const names = { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name };
-  const labels = own === undefined ? names : { ...names, "dcos.framework": project, "dcos.task": name, ...own };
+  const labels = { ...names, ...(hosts.length > 1 && { "dcos.framework": project, "dcos.task": name }), ...own };
   const requests = calls
     .map((server) => `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w ${PROBE_SECONDS} ${server};`)
     .join(" ");

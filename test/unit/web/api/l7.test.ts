@@ -113,6 +113,14 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
     expect(hostnames).to.deep.equal(["admin.test", "shop.test"]);
   });
 
+  it("assumes the default group for a container that has only a hostname label", async () => {
+    const framework = { id: "docker.S0.docker", name: "docker" };
+    cluster.add(sampleTask({ framework, l7: { values: { HAPROXY_0_VHOST: "app.test" } } }));
+    const state = withBalancers({ a1: { ...report([]), groups: ["internal"] } });
+    const cause = "not served: no load balancer has the group external";
+    expect(await listRows(state)).to.deep.equal([["app.docker", "unknown", cause, 0]]);
+  });
+
   it("explains that the cluster has no load balancer", async () => {
     addApplication("shop");
     const cause = "not served: no node runs a load balancer";

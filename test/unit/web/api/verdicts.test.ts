@@ -100,7 +100,7 @@ describe("the states in the web UI", () => {
   });
 
   it("links a denial to its policy", async () => {
-    const state = stateWith([finding("policy-denied", { severity: "notice", policies: ["db"] })]);
+    const state = stateWith([finding("policy-refuses", { severity: "notice", policies: ["db"] })]);
     const { problems } = await overviewView(state, query());
     expect(problems[0]?.links).to.deep.equal([{ text: "Policy db", link: "policies/db" }]);
   });
