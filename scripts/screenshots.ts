@@ -82,7 +82,7 @@ async function captureLab(): Promise<void> {
   try {
     await startShop(lab);
     if (!WANTS_ALL) {
-      await capture(onHost(1), [{ file: "docs/images/page-now.png", view: "now", colorScheme: "light", size: WIDE }]);
+      await capture(onHost(3), [{ file: "docs/images/page-now.png", view: "now", colorScheme: "light", size: WIDE }]);
       return;
     }
     const [db] = (await lab.api<WorkloadsView>(3, "/ui/data/tasks?service=db")).rows;

@@ -45,8 +45,8 @@ export async function searchView(state: ApiState, query: URLSearchParams): Promi
   const ranked = [
     ...rankCandidates(words, listRouteCandidates(applications, certificates.rows)),
     ...rankCandidates(words, listCandidates(state, verdicts)),
-    ...rankWorkloads(words, findNamedIds(state.facts(), params.search), state, verdicts),
     ...rankCandidates(words, listPolicyCandidates(state)),
+    ...rankWorkloads(words, findNamedIds(state.facts(), params.search), state, verdicts),
     ...rankCandidates(words, listEndedCandidates(state)),
   ];
   ranked.sort(([a], [b]) => a - b);

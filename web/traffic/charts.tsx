@@ -28,8 +28,8 @@ const CHARTS: readonly (ChartKind & { readonly isShown?: (minute: Counts) => boo
   },
   // A denied TCP connection is also a failure, so the two cannot be stacked.
   {
-    title: "Denied packets per minute",
-    series: [{ label: "denied", tone: "denial", value: ({ denied }) => denied }],
+    title: "Denied per minute",
+    series: [{ label: "packets", tone: "denial", value: ({ denied }) => denied }],
     format,
     isShown: ({ denied }) => denied > 0,
   },
