@@ -1,9 +1,9 @@
 import { memoByObject } from "../../agent/http/page.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import { DEFAULT_GROUP } from "../../inventory/l7-labels.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { listTaskPorts } from "../../l7lb/marathon-lb/application.ts";
 import { planPorts } from "../../l7lb/marathon-lb/edge-labels.ts";
+import { addDefaultGroup, usesHostnameLabel } from "../../l7lb/marathon-lb/hostname-label.ts";
 import { readPort } from "../../l7lb/marathon-lb/port.ts";
 import { listGroups, selectsGroups } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
@@ -42,11 +42,14 @@ export const listRequestedHosts = memoByObject(({ body }: RegisteredTask): reado
 /** Explains the absence of an application that has no problem. Another program, such as marathon-lb, may serve it. */
 export function assessUnserved({ tasks: [task] }: LabeledApplication, balancers: Balancers): Assessment {
   const { nodes, groups, coverage } = balancers;
-  const labels = task.body.l7?.values ?? {};
+  const own = task.body.l7?.values ?? {};
+  // A load balancer that requires a group label reports its absence as a problem.
+  const labels = usesHostnameLabel(own, [task.body]) ? addDefaultGroup(own) : own;
   if (nodes.length === 0) return assessAs("unknown", "not served: no node runs a load balancer");
   if (coverage.isPending) return assessAs("unknown", "waiting for the load balancers");
   if (coverage.gaps.length > 0) return assessAs("unknown", "not served by the load balancers that responded");
-  if (selectsGroups(labels, groups)) return assessAs("unknown", "not served: no load balancer reports a route");
-  const wanted = listGroups(labels).join(" or ") || DEFAULT_GROUP;
+  const wanted = listGroups(labels).join(" or ");
+  if (wanted === "" || selectsGroups(labels, groups))
+    return assessAs("unknown", "not served: no load balancer reports a route");
   return assessAs("unknown", `not served: no load balancer has the group ${wanted}`);
 }

@@ -121,6 +121,13 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
     expect(await listRows(state)).to.deep.equal([["app.docker", "unknown", cause, 0]]);
   });
 
+  it("does not blame the group of a new container that the last report lacks", async () => {
+    const framework = { id: "docker.S0.docker", name: "docker" };
+    cluster.add(sampleTask({ framework, l7: { values: { HAPROXY_0_VHOST: "app.test" } } }));
+    const cause = "not served: no load balancer reports a route";
+    expect(await listRows(withBalancers({ a1: report([]) }))).to.deep.equal([["app.docker", "unknown", cause, 0]]);
+  });
+
   it("explains that the cluster has no load balancer", async () => {
     addApplication("shop");
     const cause = "not served: no node runs a load balancer";
