@@ -50,7 +50,7 @@ export async function startZooKeeper(context: LabContext, layout: LabLayout, bri
   ];
   files.replace(`${dir}/zoo.cfg`, `${lines.join("\n")}\n`, 0o644);
   const command = [
-    ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", `${dir}:${JAR}`],
+    ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", `${dir}:${JAR}`],
     ...["org.apache.zookeeper.server.quorum.QuorumPeerMain", `${dir}/zoo.cfg`],
   ];
   // Save the command so that users can restart ZooKeeper in the underlay namespace after simulating an outage.

@@ -38,7 +38,7 @@ export function configureZooKeeper(directory: string, settings: ZooKeeperSetting
   ];
   writeFileSync(join(directory, "zoo.cfg"), `${lines.join("\n")}\n`);
   return [
-    ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", `${directory}:${JAR}`],
+    ...["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", `${directory}:${JAR}`],
     ...["org.apache.zookeeper.server.quorum.QuorumPeerMain", join(directory, "zoo.cfg")],
   ];
 }

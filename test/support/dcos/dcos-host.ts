@@ -387,6 +387,6 @@ function zooKeeperScript({ address }: Host): string {
   const config = ["tickTime=1000", "dataDir=/run/test/zookeeper", `clientPortAddress=${address}`, "clientPort=2181"];
   return `mkdir -p /run/test/zookeeper
     printf '%s\\n' ${[...config, "admin.enableServer=false"].join(" ")} >/run/test/zoo.cfg
-    exec java -Xmx128m -XX:TieredStopAtLevel=1 -cp /run/test:/usr/share/java/zookeeper.jar \
+    exec java -Xmx128m -XX:TieredStopAtLevel=1 -XX:-UsePerfData -cp /run/test:/usr/share/java/zookeeper.jar \
       org.apache.zookeeper.server.quorum.QuorumPeerMain /run/test/zoo.cfg\n`;
 }

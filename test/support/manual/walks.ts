@@ -39,8 +39,9 @@ const API = "http://127.0.0.1:62080";
 const LEASES = "/var/lib/cni/networks/dcos";
 const AS_NOBODY = "setpriv --reuid 65534";
 /** ZooKeeper may never answer a connection that it accepts during startup, so each probe has a timeout. */
-const START_ZOOKEEPER = `java -Xmx128m -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false \\
-  -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.ZooKeeperServerMain 2181 /run/zookeeper &>/dev/null &
+const START_ZOOKEEPER = `java -Xmx128m -XX:TieredStopAtLevel=1 -XX:-UsePerfData \\
+  -Dzookeeper.admin.enableServer=false -cp /usr/share/java/zookeeper.jar \\
+  org.apache.zookeeper.server.ZooKeeperServerMain 2181 /run/zookeeper &>/dev/null &
 until (exec 3<>/dev/tcp/127.0.0.1/2181; echo srvr >&3; timeout ${PROBE_SECONDS} grep -q Mode <&3) 2>/dev/null; do
   kill -0 $!; sleep 0.3
 done`;
