@@ -4,14 +4,15 @@ import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
 import type { WorkloadPage } from "../../agent/http/workloads.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
-import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
+import type { L7View } from "../../web/api/shape-l7.ts";
 import { isAgentInactive, type StatusReport } from "./format.ts";
 
 /** The verdict comes from the status file, so a slow API only makes the totals unknown. */
 const QUERY_TIMEOUT_MS = 5000;
-const MAX_HOSTNAMES = 3;
+const MAX_APPLICATIONS = 200;
+const MAX_ROUTES = 3;
 const UNKNOWN = "unknown, because the agent's API did not answer";
 
 /** The totals that the status file lacks. */
@@ -20,7 +21,9 @@ interface Totals {
   readonly localWorkloads: number;
   /** The number of container addresses with published ports. */
   readonly withPorts: number;
-  readonly hostnames: readonly string[];
+  /** The hostnames and ports of the layer 7 load balancers. */
+  readonly routes: readonly string[];
+  readonly hasAllRoutes: boolean;
 }
 
 /** Summarizes the cluster for a terminal. An agent that is not working has no current state to summarize. */
@@ -44,15 +47,19 @@ export async function summarizeNode(app: App, { agent, findings }: StatusReport,
 async function fetchTotals(app: App, node: string): Promise<Totals | undefined> {
   const query = <T>(path: string) => queryAgent(app, {}, path, undefined, QUERY_TIMEOUT_MS) as Promise<T>;
   try {
-    const [all, local, ports, pools] = await Promise.all([
+    const [all, local, ports, { rows, total, coverage }] = await Promise.all([
       query<WorkloadPage>("/v1/workloads?limit=1"),
       query<WorkloadPage>(`/v1/workloads?${new URLSearchParams({ limit: "1", node })}`),
       query<FactPage>("/v1/facts?kind=host-ports&limit=1"),
-      query<readonly PoolEntry[]>("/v1/l7"),
+      // Only this route combines the load balancers of all nodes.
+      query<L7View>(`/ui/data/l7?limit=${MAX_APPLICATIONS}`),
     ]);
-    const routes = pools.flatMap(({ backends }) => backends.flatMap(({ reachedBy }) => reachedBy));
-    const hostnames = [...new Set(routes.flatMap((route) => /^[^:/ ]+\.[^:/ ]+/.exec(route) ?? []))].sort();
-    return { workloads: all.total, localWorkloads: local.total, withPorts: ports.total, hostnames };
+    const served = rows.flatMap((row) => (row.isServed ? row.routes : []));
+    // An application that has a hostname is also reachable by its ID or port, which users rarely look for.
+    const named = served.filter(({ link }) => link !== undefined);
+    const routes = [...new Set((named.length > 0 ? named : served).map(({ text }) => text))].sort();
+    const hasAllRoutes = rows.length === total && !coverage.isPending && coverage.gaps.length === 0;
+    return { workloads: all.total, localWorkloads: local.total, withPorts: ports.total, routes, hasAllRoutes };
   } catch (error) {
     if (error instanceof NetError) return undefined;
     throw error;
@@ -76,11 +83,12 @@ function describeEncryption({ encryption }: AgentStatus): Cell {
   return encryption?.mode === "required" ? text : { text, tone: "warning" };
 }
 
-function describePublished({ vips }: AgentStatus, { hostnames, withPorts }: Totals): string {
+function describePublished({ vips }: AgentStatus, { routes, hasAllRoutes, withPorts }: Totals): string {
   const parts = [
-    ...(hostnames.length === 0 ? [] : [formatList(hostnames, MAX_HOSTNAMES)]),
+    ...(routes.length === 0 ? [] : [formatList(routes, MAX_ROUTES)]),
     ...(vips?.services ? [formatCount(vips.services, "virtual IP")] : []),
     ...(withPorts === 0 ? [] : [`ports of ${formatCount(withPorts, "container")}`]),
+    ...(hasAllRoutes ? [] : ["the list of hostnames is incomplete"]),
   ];
   return parts.join("; ") || "nothing";
 }

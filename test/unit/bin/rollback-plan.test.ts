@@ -218,6 +218,12 @@ describe("rollback", () => {
     expect(existsSync(join(root, "tasks/shop.yaml"))).to.equal(false);
   });
 
+  it("converts a duration to the number that every release reads", async () => {
+    write("config.yaml", "resync_ms: 1m\nkernel_poll_ms: 100");
+    await convert("0.4.0");
+    expect(JSON.parse(read("config.yaml"))).to.include({ resync_ms: 60_000, kernel_poll_ms: 100 });
+  });
+
   it("does not expose a task without its multi-line template", async () => {
     const labels = { HAPROXY_GROUP: "external", HAPROXY_0_BACKEND_HEAD: "a\nb", team: "shop" };
     write("tasks/a.json", JSON.stringify({ tasks: [{ name: "a", labels }] }));
