@@ -15,7 +15,6 @@ const MAIN_COMMANDS: Readonly<Record<string, Readonly<Record<string, string>>>> 
   "Connect and protect containers:": {
     compose: "run a Docker Compose project across hosts",
     publish: "serve containers over HTTPS, with automatic certificates",
-    network: "create and list networks that span all hosts",
     policy: "control which containers can connect to each other",
     encryption: "encrypt the traffic between hosts",
   },

@@ -26,6 +26,7 @@ const SUGGESTIONS: readonly (readonly [words: readonly string[], meant: string])
   [["install", "plugins", "plugin"], "`dcos-net cni install`"],
   [["uninstall", "remove", "purge", "reset", "clean"], "`dcos-net cleanup`"],
   [["up", "down", "demo", "try"], "`dcos-net lab --help`"],
+  [["expose", "https", "ingress", "proxy", "tls"], "`dcos-net publish`"],
   [["encrypt", "wireguard"], "`dcos-net encryption set required`"],
   [["policies", "firewall", "allow", "deny", "acl"], "`dcos-net policy --help`"],
 ];

@@ -1,3 +1,4 @@
+import { basename } from "node:path";
 import type { Command } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
@@ -43,7 +44,11 @@ export function addConfig(program: Command, app: App): void {
       show(app.out, json, settings, (rows) =>
         table(
           ["KEY", "VALUE", "FROM"],
-          rows.map(({ key, value, unit, origin }) => [key, formatValue(value, unit), origin]),
+          rows.map(({ key, value, unit, origin }) => [
+            key,
+            formatValue(value, unit),
+            { text: origin, short: basename(origin) },
+          ]),
         ),
       );
       if (keys.length < KEYS.length)

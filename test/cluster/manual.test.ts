@@ -6,7 +6,7 @@ import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bar
 import { describeDocker } from "../support/machine/docker-engines.ts";
 import { cniUnavailableReason } from "../support/machine/podman.ts";
 import { importRedis, prepareHost, WORK_DIR } from "../support/manual/hosts.ts";
-import { matchesOutput, type Step } from "../support/manual/manual.ts";
+import { JOIN_TOKEN, matchesOutput, type Step } from "../support/manual/manual.ts";
 import { type StepOptions, TUTORIAL, WALKS, type Walk, walkSteps } from "../support/manual/walks.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { retry } from "../support/wait.ts";
@@ -17,7 +17,6 @@ const QUERIES = [
   /^dcos-net (?:status|trace|traffic|\w+ (?:ls|show|status|inspect|denied|peers|explain|endpoints))\b/,
   / compose exec /,
 ];
-const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
 const PROGRAMS = ["podman", "haproxy", "openssl", "jq", "docker-compose", "redis-server", "redis-cli", "wireguard-go"];
 const STRICT = "set -e -o pipefail";
 

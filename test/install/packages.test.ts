@@ -6,7 +6,7 @@ import { expect } from "chai";
 import { BareContainer } from "../support/lab/bare-container.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { BareRoot } from "../support/machine/bare-root.ts";
-import { findCommand } from "../support/manual/manual.ts";
+import { findCommand, readPage } from "../support/manual/manual.ts";
 import { FIRST_RELEASE, releasedArchive, requireRelease } from "../support/released.ts";
 
 const PACKAGES = fileURLToPath(new URL("../../packaging/packages.ts", import.meta.url));
@@ -186,12 +186,13 @@ describe("packages on a bare host that was set up with the archive of the first 
   it("install and upgrade with the manual's commands", async () => {
     const architecture = (await root.must("dpkg --print-architecture")).trim();
     await root.must(`echo 'APT::Install-Recommends "false";' >/etc/apt/apt.conf.d/offline`);
-    for (const [revision, page] of [
-      [1, "docs/start/getting-started.md"],
-      [2, "docs/operations/upgrade.md"],
+    const [install = ""] = /(?<=`)apt install [^`]+/.exec(readPage("docs/start/install.md")) ?? [];
+    for (const [revision, command] of [
+      [1, install],
+      [2, findCommand("docs/operations/upgrade.md", "apt")],
     ] as const) {
       await root.must(`cd "$(mktemp -d)"; cp /root/dcos-net_*-${revision}_*.deb .
-        ${findCommand(page, "apt").replace("amd64", architecture)}`);
+        ${command.replace("amd64", architecture)}`);
       expect(await root.must("dpkg-query --show dcos-net")).to.match(new RegExp(`-${revision}$`, "m"));
     }
   }).timeout(LIMIT_MS);

@@ -29,7 +29,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   l7lb: "l7 certificates",
   mesos: "mesos/ fake-mesos/ recordio zookeeper",
   overlay: "configuration encryption filter flow guard isolation multicast nat path routing tunnel underlay wireguard",
-  packaging: "install/ install-script",
+  packaging: "install/ install-script tutorial",
   test: "tidy/ harness",
   upgrade: "released/ released inherited mixed old-host rollback versions",
   web: "page service-map",

@@ -27,7 +27,7 @@ describe("the manual", () => {
   const steps = pages.flatMap((page) => parseSteps(page));
 
   it("has every command covered in test/support/manual/walks.ts", () => {
-    const covered = new Set(WALKS.flatMap(walkSteps).map(({ page, line }) => `${page}:${line}`));
+    const covered = new Set(WALKS.flatMap((walk) => walkSteps(walk)).map(({ page, line }) => `${page}:${line}`));
     const missing = steps.filter((step) => !covered.has(`${step.page}:${step.line}`) && !isTestedElsewhere(step));
     expect(missing.map(({ page, line, command }) => `${page}:${line} ${command}`)).to.deep.equal([]);
   });

@@ -42,11 +42,15 @@ export async function installSystemctl({ machine }: BareHost): Promise<void> {
   await machine.must(["chmod", "+x", "/run/ours/systemctl"]);
 }
 
+/** Returns the script that builds the files of the image `busybox`, with the programs that the manual uses. */
+export function busyboxScript(rootfs: string, tar: string): string {
+  return imageScript(rootfs, tar).replace("httpd nc", "httpd wget nc sed ip chmod");
+}
+
 /** Gives a host the manual's prerequisites: Docker, Podman, the example images and `systemctl`. */
 export async function prepareHost(host: BareHost): Promise<void> {
   const { machine } = host;
   await configurePodman(machine);
-  const rootfs = imageScript("/run/rootfs", "/run/rootfs.tar").replace("httpd nc", "httpd wget nc sed ip");
   // Cgroups outlive the machine's namespaces, so containers must use the parent cgroup that the machine removes.
   const podman = `#!/bin/sh
     verb=$1; shift
@@ -57,11 +61,11 @@ export async function prepareHost(host: BareHost): Promise<void> {
   await installSystemctl(host);
   await machine.write("/etc/containers/containers.conf.d/dcos-net.conf", PODMAN_NETWORK);
   await machine.script(`
-    ${rootfs}
+    ${busyboxScript("/run/rootfs", "/run/rootfs.tar")}
     sed -i '/^\\[network\\]/,/^\\[engine\\]/{/^\\[engine\\]/!d}' /etc/containers/containers.conf
     chmod +x /run/ours/podman
     rm -rf /etc/docker
-    mkdir -p ${WORK_DIR}
+    mkdir -p ${WORK_DIR}/hello
   `);
   await startDocker(machine);
   await machine.script(`
@@ -76,10 +80,12 @@ export async function startDocker(machine: Machine): Promise<void> {
   await retry(() => machine.must(["docker", "version"]));
 }
 
-/** Builds the image `redis` from the machine's Redis. As in the official image, protected mode is off. */
+/** Writes an archive with the machine's Redis to standard output. */
+export const REDIS_FILES = `programs="$(command -v redis-server) $(command -v redis-cli)"
+  tar --create --dereference --hard-dereference $programs $(ldd $programs | grep -o '/[^ ]*[.]so[^ ]*' | sort -u)`;
+/** As in the official image, protected mode is off. */
+export const REDIS_COMMAND = 'CMD ["redis-server", "--protected-mode", "no"]';
+
 export async function importRedis({ machine }: BareHost): Promise<void> {
-  await machine.script(`
-    programs="$(command -v redis-server) $(command -v redis-cli)"
-    tar --create --dereference --hard-dereference $programs $(ldd $programs | grep -o '/[^ ]*[.]so[^ ]*' | sort -u) |
-      docker import --change 'CMD ["redis-server", "--protected-mode", "no"]' - redis`);
+  await machine.script(`${REDIS_FILES} | docker import --change '${REDIS_COMMAND}' - redis`);
 }

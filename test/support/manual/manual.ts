@@ -3,6 +3,7 @@ import { isIP } from "node:net";
 import { dirname, join } from "node:path";
 
 export const ROOT = join(import.meta.dir, "../../..");
+export const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
 
 const CONFIG = "/etc/dcos-net/config.json";
 const CODE_BLOCK = /^( *)```(.*)\n([\s\S]*?)^\1```/gm;

@@ -51,7 +51,8 @@ const CLUSTER_INTACT = checkNodes(
   'all(.status == "alive") and any(.leader) and map(.subnets.dcos[0]) == ["10.240.0.0/24", "10.240.1.0/24"]',
 );
 const MASTER_IS_A = `${CLUSTER_INTACT}; ${checkNodes('map(.role) == ["master", "agent"]')}`;
-const REQUEST_HELLO = "curl -sf --header 'Host: hello.example.com' http://192.168.7.11/ | grep 'Hello from node-a'";
+const REQUEST_HELLO = "curl -sf --header 'Host: hello.example.com' http://192.168.7.11/ | grep 'Hello, visitor [0-9]'";
+const GREETING = /^Hello, visitor \d/;
 const hasSetting = (key: string, value: string): string => `dcos-net config show | grep -E '^${key} +"?${value}\\b'`;
 /** The script fails if `command` succeeds. `set -e` ignores a plain `!` before the last command. */
 const not = (command: string): string => `if ${command}; then false; fi`;
@@ -64,7 +65,18 @@ const COMPOSE_1 = {
   "hello-web-1": "hello_web_1",
   "hello-db-1": "hello_db_1",
 };
-const ON_TUTORIAL_HOSTS = { page: TUTORIAL, on: ["a", "b"], replace: { ...COMPOSE_1, "~/": `${WORK_DIR}/` } } as const;
+const ON_TUTORIAL_HOSTS = {
+  page: TUTORIAL,
+  on: ["a", "b"],
+  directory: `${WORK_DIR}/hello`,
+  // These hosts have no CA. test/systemd/tutorial.test.ts runs the page with one.
+  replace: {
+    ...COMPOSE_1,
+    "~/": `${WORK_DIR}/`,
+    "--email admin@example.com": "--no-acme",
+    "https://hello.example.com/": "--header 'Host: hello.example.com' http://192.168.7.11/",
+  },
+} as const;
 const BACKUP = { page: "docs/operations/backup.md", on: ["a"], replace: { "/root/": "./" } } as const;
 
 const SET_UP: Walk = {
@@ -73,8 +85,8 @@ const SET_UP: Walk = {
   steps: {
     "dcos-net init": { verify: "dcos-net status" },
     "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
-    "dcos-net node ls": { prints: /node-a.* alive .*10\.240\.0\.0\/24.*node-b.* alive .*10\.240\.1\.0\/24/s },
-    "dcos-net compose status": { prints: /db +node-a.*web +node-b/s },
+    curl: { prints: GREETING, verify: "ip route get 10.240.0.1 | grep dcos-wg" },
+    "dcos-net ps": { prints: /db\.hello .* node-a.*web\.hello .* node-b/s },
     "dcos-net trace l7": { prints: /hello.web/ },
   },
 };
@@ -127,20 +139,13 @@ const GUIDES: readonly Walk[] = [
       "dcos-net network rm": { isRetried: true, verify: "! dcos-net network ls | grep -wE 'payments|lan'" },
     },
   },
-  {
-    page: "docs/guides/fast-paths.md",
-    on: ["a"],
-    steps: {
-      "dcos-net config set": { verify: "ip route show table 4171 | grep 10.240.1.0/24" },
-      "dcos-net status": { prints: /direct.*node-b/ },
-      "dcos-net config unset": { verify: `${not("ip route show table all | grep 'table 4171'")}; ${REQUEST_HELLO}` },
-    },
-  },
+  // This page ends without encryption, which the fast paths need.
   {
     page: "docs/guides/encryption.md",
     on: ["a"],
     steps: {
       "dcos-net encryption set required": {
+        before: "dcos-net encryption set off",
         verify: `ip route get 10.240.1.1 | grep dcos-wg; ${REQUEST_HELLO}`,
       },
       "dcos-net encryption status": { prints: /node-b.* encrypted/ },
@@ -149,6 +154,15 @@ const GUIDES: readonly Walk[] = [
         verify: `${not("cmp /var/lib/dcos-net/wireguard.key /run/old-key")}; ${REQUEST_HELLO}`,
       },
       "dcos-net encryption set off": { verify: `ip route get 10.240.1.1 | grep vtep1024; ${REQUEST_HELLO}` },
+    },
+  },
+  {
+    page: "docs/guides/fast-paths.md",
+    on: ["a"],
+    steps: {
+      "dcos-net config set": { verify: "ip route show table 4171 | grep 10.240.1.0/24" },
+      "dcos-net status": { prints: /direct.*node-b/ },
+      "dcos-net config unset": { verify: `${not("ip route show table all | grep 'table 4171'")}; ${REQUEST_HELLO}` },
     },
   },
   {
@@ -197,7 +211,7 @@ const GUIDES: readonly Walk[] = [
     page: "docs/guides/policy-audit.md",
     on: ["a"],
     steps: {
-      curl: { prints: /^Hello from node-a/ },
+      curl: { prints: GREETING },
       "dcos-net policy denied": { prints: /^(?=.*tcp\/80\b)(?=.*tcp\/6379)(?=.*hello-audit)/s },
       "dcos-net policy suggest >": { verify: `grep tcp/6379 ${WORK_DIR}/suggested.yaml` },
       "dcos-net policy apply hello.yaml": {
@@ -240,6 +254,7 @@ const REFERENCES: readonly Walk[] = [
     on: ["a"],
     steps: {
       "dcos-net pool endpoints": { prints: /8000 +192\.168\.7\.11/ },
+      curl: { prints: GREETING },
       "dcos-net pool delete": { verify: "! curl -s http://192.168.7.11:8000/" },
     },
   },
@@ -389,11 +404,8 @@ const DISMANTLING: readonly Walk[] = [
     from: "## Clean up",
     until: "### Leave the cluster",
     steps: {
-      "cd ~/hello && docker compose down": { verify: "! docker network inspect hello_default" },
-      "rm /etc": {
-        before: `test ! -e ${WORK_DIR}/hello/compose.override.yaml`,
-        verify: "! dcos-net l7 ls | grep hello",
-      },
+      "docker compose down": { verify: "! docker network inspect hello_default" },
+      "dcos-net compose remove": { verify: `test ! -e ${WORK_DIR}/hello/compose.override.yaml` },
     },
   },
   {
@@ -498,9 +510,9 @@ export const WALKS: readonly Walk[] = [
 /** Commands that these hosts cannot run, as "page: command prefix", with the file that runs the same command. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "README.md: apt-get": "scripts/fresh-root",
-  "README.md: dcos-net init": "test/cluster/manual.test.ts",
+  "README.md: curl": "test/systemd/tutorial.test.ts",
   "docs/start/demo.md: make demo": "scripts/fresh-root",
-  "docs/start/getting-started.md: apt": "test/install/packages.test.ts",
+  "docs/start/getting-started.md: curl -fsSL": "test/systemd/tutorial.test.ts",
   "docs/start/install.md: curl": "test/systemd/install-script.test.ts",
   "docs/mesos/load-balancers.md: docker": "test/install/image.test.ts",
   "docs/start/install.md: install": "test/install/contents.test.ts",
@@ -521,10 +533,12 @@ export function isTestedElsewhere({ page, command }: Step): boolean {
   return Object.keys(TESTED_ELSEWHERE).some((prefix) => `${page}: ${command}`.startsWith(prefix));
 }
 
-export function walkSteps({ page, from, until }: Walk): Step[] {
+export function walkSteps({ page, from, until }: Walk, includesAll = false): Step[] {
   const first = from === undefined ? 0 : findHeading(page, from);
   const last = until === undefined ? Number.POSITIVE_INFINITY : findHeading(page, until);
-  return parseSteps(page).filter((step) => step.line > first && step.line < last && !isTestedElsewhere(step));
+  return parseSteps(page).filter(
+    (step) => step.line > first && step.line < last && (includesAll || !isTestedElsewhere(step)),
+  );
 }
 
 function findHeading(page: string, heading: string): number {
