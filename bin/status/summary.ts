@@ -4,6 +4,7 @@ import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
 import type { WorkloadPage } from "../../agent/http/workloads.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
+import { POOL_SOURCE } from "../../inventory/task.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import type { L7View } from "../../web/api/shape-l7.ts";
@@ -46,10 +47,16 @@ export async function summarizeNode(app: App, { agent, findings }: StatusReport,
 
 async function fetchTotals(app: App, node: string): Promise<Totals | undefined> {
   const query = <T>(path: string) => queryAgent(app, {}, path, undefined, QUERY_TIMEOUT_MS) as Promise<T>;
+  // Each load balancer registers itself as a workload.
+  const count = async (filter: Record<string, string>): Promise<number> => {
+    const path = `/v1/workloads?${new URLSearchParams({ limit: "1", ...filter })}`;
+    const [all, own] = await Promise.all([path, `${path}&runtime=${POOL_SOURCE}`].map(query<WorkloadPage>));
+    return (all?.total ?? 0) - (own?.total ?? 0);
+  };
   try {
-    const [all, local, ports, { rows, total, coverage }] = await Promise.all([
-      query<WorkloadPage>("/v1/workloads?limit=1"),
-      query<WorkloadPage>(`/v1/workloads?${new URLSearchParams({ limit: "1", node })}`),
+    const [workloads, localWorkloads, ports, { rows, total, coverage }] = await Promise.all([
+      count({}),
+      count({ node }),
       query<FactPage>("/v1/facts?kind=host-ports&limit=1"),
       // Only this route combines the load balancers of all nodes.
       query<L7View>(`/ui/data/l7?limit=${MAX_APPLICATIONS}`),
@@ -59,7 +66,7 @@ async function fetchTotals(app: App, node: string): Promise<Totals | undefined> 
     const named = served.filter(({ link }) => link !== undefined);
     const routes = [...new Set((named.length > 0 ? named : served).map(({ text }) => text))].sort();
     const hasAllRoutes = rows.length === total && !coverage.isPending && coverage.gaps.length === 0;
-    return { workloads: all.total, localWorkloads: local.total, withPorts: ports.total, routes, hasAllRoutes };
+    return { workloads, localWorkloads, withPorts: ports.total, routes, hasAllRoutes };
   } catch (error) {
     if (error instanceof NetError) return undefined;
     throw error;

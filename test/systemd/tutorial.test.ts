@@ -89,9 +89,13 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
     for (const host of getPair().lan.hosts)
       await retry(async () => {
         const status = await host.must("NO_COLOR=1 script -qec 'stty cols 80; dcos-net status' /dev/null </dev/null");
-        expect(status.replaceAll("\r", "")).to.match(
-          /^healthy\nnodes +2 alive.*\ncontainers +2 in the cluster, 1 on this node\nencryption +required.*\npublished +hello\.example\.com.*$/,
-        );
+        expect(status.split(/\r?\n/).map((line) => line.replace(/;.*| \(.*\)/, ""))).to.deep.equal([
+          "healthy",
+          "nodes       2 alive",
+          "containers  2 in the cluster, 1 on this node",
+          "encryption  required, peers: 1 encrypted",
+          "published   hello.example.com",
+        ]);
       });
   });
 

@@ -2,9 +2,10 @@ import { expect } from "chai";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { FEATURES } from "../../../bin/features.ts";
+import { FULL_HELP_ARGS } from "../../../bin/help.ts";
 
 describe("the list of commands", () => {
-  const build = () => buildCommandTree(createApp(FEATURES, { line() {}, note() {} }, {}));
+  const build = () => buildCommandTree(createApp(FEATURES, { line() {}, note() {} }, {}), FULL_HELP_ARGS);
 
   it("starts with the everyday commands, and has each command once", () => {
     const program = build();
