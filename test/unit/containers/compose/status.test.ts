@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
 import type { ProjectState } from "../../../../containers/compose/api.ts";
 import { formatComposeStatus, summarizeProjects } from "../../../../containers/compose/status.ts";
 
@@ -9,7 +10,7 @@ function format(...states: Partial<ProjectState>[]): string {
     self: index === 0,
     projects: [{ project: "shop", defined: ["cache", "store", "web"], services: [], files: [], ...state }],
   }));
-  return formatComposeStatus(summarizeProjects({ nodes, unknown: [] })).join("\n");
+  return renderPlain(formatComposeStatus(summarizeProjects({ nodes, unknown: [] }))).join("\n");
 }
 
 describe("compose status", () => {
@@ -22,7 +23,7 @@ describe("compose status", () => {
     const projects = [{ project: "shop", defined: ["db", "web"], here: ["web"], services: [], files: [] }];
     const nodes = [{ id: "1", name: "n1", self: true, projects }];
     const unknown = [{ id: "2", name: "n2", cause: "no agent is reachable" }];
-    const text = formatComposeStatus(summarizeProjects({ nodes, unknown })).join("\n");
+    const text = renderPlain(formatComposeStatus(summarizeProjects({ nodes, unknown }))).join("\n");
     expect(text).to.include("no report from n2").and.not.include("Not placed");
   });
 
