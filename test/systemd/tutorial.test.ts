@@ -104,7 +104,8 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
     for (const step of listSteps("## Clean up")) await run(step);
     await master.must("dcos-net leave");
     for (const host of lan.hosts) {
-      expect(await host.must("ls -A ~/hello /etc/dcos-net")).to.not.match(/override|config\.json|secret/);
+      expect(await host.must("ls -A ~/hello /etc/dcos-net")).to.not.match(/override|secret/);
+      expect(await host.must("dcos-net config get l7; dcos-net config get cluster_secret_file")).to.equal("off");
       expect(await host.must("ip link; ss -ltn")).to.not.match(/dcos|:443 /);
     }
   });
