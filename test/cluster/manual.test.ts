@@ -20,6 +20,10 @@ const QUERIES = [
 const PROGRAMS = ["podman", "haproxy", "openssl", "jq", "docker-compose", "redis-server", "redis-cli", "wireguard-go"];
 const STRICT = "set -e -o pipefail";
 
+function findOptions({ steps = {} }: Walk, { command }: Step): StepOptions {
+  return Object.entries(steps).find(([prefix]) => command.startsWith(prefix))?.[1] ?? {};
+}
+
 describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
   // Each step builds on the previous ones, so later failures would only add noise and timeouts.
   this.bail(true);
@@ -84,7 +88,7 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
   async function runStep(host: BareHost, walk: Walk, step: Step): Promise<void> {
     const [, file, directory] = /^scp -p (\S+) node-b:(\S+)$/.exec(step.command) ?? [];
     if (file !== undefined && directory !== undefined) return copyToNodeB(host, file, directory);
-    const options = Object.entries(walk.steps ?? {}).find(([prefix]) => step.command.startsWith(prefix))?.[1] ?? {};
+    const options = findOptions(walk, step);
     if (options.before !== undefined) await host.must(`${STRICT}; ${options.before}`);
     const attempt = () => runCommand(host, walk, step, options);
     const isRetried = options.isRetried || QUERIES.some((query) => query.test(step.command));
@@ -99,6 +103,9 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     for (const step of walkSteps(walk)) {
       it(`${step.page}:${step.line}: ${step.command.split("\n")[0]}`, async () => {
         for (const host of selectHosts(walk, step)) await runStep(host, walk, step);
+        const { verifyAll } = findOptions(walk, step);
+        if (verifyAll === undefined) return;
+        for (const host of selectHosts(walk, step)) await retry(() => host.must(`${STRICT}; ${verifyAll}`));
       });
     }
   }

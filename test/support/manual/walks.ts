@@ -14,6 +14,8 @@ export interface StepOptions {
   readonly isRetried?: boolean;
   /** Checks the step's effect. It is retried until it succeeds. */
   readonly verify?: string;
+  /** Like `verify`, for an effect that needs the step on all hosts. */
+  readonly verifyAll?: string;
   /** A directory that the text tells the reader to copy after the step. */
   readonly copiesToNodeB?: string;
 }
@@ -454,7 +456,7 @@ const AFTERWARD: readonly Walk[] = [
     from: "## Set up a static cluster",
     steps: {
       mkdir: { before: "rm -rf /etc/dcos-net /var/lib/dcos-net; dcos-net cni install" },
-      systemctl: { verify: "dcos-net status; dcos-net overlay peers | grep '10.240.[01].0/24'" },
+      systemctl: { verifyAll: "dcos-net status; dcos-net overlay peers | grep '10.240.[01].0/24'" },
     },
   },
   // The diagnostic commands run again, now with faults to find.
