@@ -4,7 +4,7 @@ import type { DrainFact, NodeFact, StatusFact } from "../../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { Inventory, Workload } from "../../inventory/workload.ts";
-import { buildLink, findingKey, workloadKey } from "../api/link.ts";
+import { buildLink, findingKey, labelWorkload, workloadKey } from "../api/link.ts";
 import type { Condition, EndedWorkload, HistoryEntry, HistoryMinute, HistoryView } from "../api/shape.ts";
 
 /**
@@ -276,11 +276,17 @@ function failureChange({ owner, body: { overlay, error } }: StatusFact, { nodes 
 }
 
 function workloadChange(workload: Workload, text: string) {
-  const { service, node, nodeName, tasks } = workload;
+  const { node, nodeName, tasks } = workload;
   // On a host that is not a node, the address is more useful than the Mesos agent ID.
   const agent = tasks[0]?.body.agent;
   const where = node === agent?.id && nodeName === node ? (agent.addresses[0] ?? node) : nodeName;
-  return { kind: "task", object: service, text, link: buildLink("tasks", workloadKey(workload)), where } as const;
+  return {
+    kind: "task",
+    object: labelWorkload(workload),
+    text,
+    link: buildLink("tasks", workloadKey(workload)),
+    where,
+  } as const;
 }
 
 /**

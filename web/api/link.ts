@@ -1,3 +1,4 @@
+import { POOL_SOURCE } from "../../inventory/task.ts";
 import type { Workload } from "../../inventory/workload.ts";
 import type { Link, Links } from "./shape.ts";
 
@@ -26,4 +27,9 @@ export function workloadKey({ id, tasks }: Workload): string {
 /** Identifies a finding in links. */
 export function findingKey({ kind, object }: { readonly kind: string; readonly object: string }): string {
   return `${kind} ${object}`;
+}
+
+/** The default pool is called `external`, which otherwise means a peer outside the cluster. */
+export function labelWorkload({ runtime, service }: { readonly runtime: string; readonly service: string }): string {
+  return runtime === POOL_SOURCE ? `load balancer ${service}` : service;
 }

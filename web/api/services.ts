@@ -1,11 +1,10 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import { POOL_SOURCE } from "../../inventory/task.ts";
 import { mapSliced } from "../../lib/scheduling/time-slice.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { listSelectingPolicies } from "../../policy/api/selecting.ts";
 import { type Application, labelApplication, linkApplication, listApplications } from "./applications.ts";
-import { buildLink, linkNodes, linkPolicy } from "./link.ts";
+import { buildLink, labelWorkload, linkNodes, linkPolicy } from "./link.ts";
 import type { Condition, GroupSummary, ServiceLink, ServiceRow, ServicesView } from "./shape.ts";
 import { toVerdict, Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
@@ -53,7 +52,7 @@ export function groupWorkloads(workloads: readonly IndexedWorkload[]): Group[] {
 
 export function summarizeGroup({ name, condition, workloads, services, nodes }: Group): GroupSummary {
   const listed = services.values().take(MAX_LISTED_SERVICES);
-  const links = Array.from(listed, (service) => ({ text: labelService(service), link: linkService(service) }));
+  const links = Array.from(listed, (service) => ({ text: labelWorkload(service.worst), link: linkService(service) }));
   return { name, condition, services: { links, total: services.size }, workloads, nodes: nodes.size };
 }
 
@@ -122,10 +121,6 @@ export function indexFrontends(
   return index;
 }
 
-function labelService({ worst: { runtime, service } }: Service): string {
-  return runtime === POOL_SOURCE ? `load balancer ${service}` : service;
-}
-
 function linkService({ worst: { key, group, service }, replicas }: Service): string {
   return replicas === 1 ? buildLink("tasks", key) : `tasks?${new URLSearchParams({ group, service })}`;
 }
@@ -150,7 +145,7 @@ function toRow(
   return {
     group: worst.group,
     name: worst.service,
-    label: labelService(service),
+    label: labelWorkload(service.worst),
     link: linkService(service),
     ...verdict,
     ...(affected < replicas.length && { state: `${affected} of ${replicas.length}: ${verdict.state}` }),
