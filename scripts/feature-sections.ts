@@ -5,7 +5,7 @@ import { FEATURES } from "../bin/features.ts";
 const SECTIONS = {
   Node: ["api", "listeners"],
   Cluster: ["cluster", "definition"],
-  "Overlay networks": ["overlay", "guard", "encryption", "direct-routing", "flow-cache"],
+  "Overlay networks": ["overlay", "guard", "encryption", "direct-routing", "flow-cache", "multicast"],
   "Containers and tasks": ["docker", "cni_server", "mesos-task-dns"],
   DNS: ["dns"],
   "Virtual IPs": ["l4lb"],

@@ -70,7 +70,7 @@ function renderTable(table: Table, terminal: Terminal, omitted: Set<string>): st
     if (totalWidth(keep(natural)) > room) isKept[header.indexOf(heading)] = false;
   const rows = all.map(keep);
   const widths = fitWidths(rows, room);
-  if (widths === undefined) return renderRecords(header, body, indent, terminal);
+  if (widths === undefined || confusesNames(rows, widths[0] ?? 0)) return renderRecords(header, body, indent, terminal);
   for (const [at, heading] of header.entries()) if (!isKept[at]) omitted.add(heading);
   if (measureColumns(rows, widestPart).some((width, at) => width > (widths[at] ?? 0))) omitted.add("full names");
   const isRight = keep(header).map((heading) => right.includes(heading));
@@ -93,6 +93,12 @@ function fitWidths(rows: readonly (readonly Text[])[], room: number): number[] |
     }
   }
   return totalWidth(widths) <= room ? widths : undefined;
+}
+
+/** Returns true if two names in the first column would look the same at this width. */
+function confusesNames(rows: Grid["rows"], width: number): boolean {
+  const names = new Set(rows.flatMap(([first]) => splitUnbreakable(first?.text ?? "")));
+  return new Set(names.values().map((name) => elide(name, width))).size < names.size;
 }
 
 function totalWidth(widths: readonly number[]): number {

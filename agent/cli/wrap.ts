@@ -7,20 +7,27 @@ const PROGRAM = "(?:dcos-net|docker|podman|systemctl|sysctl|nft|ip6?tables|firew
  */
 const PIECE = new RegExp(`(?<=^ *|: )${PROGRAM} .*|(?:\`[^\`]*\`|[^ ,])+,* *|,+ *| +`, "g");
 
+/** The position after the hyphen in a range of addresses. */
+const RANGE_MIDDLE = /(?<=^[\da-f]*[.:][\da-f.:]*-)(?=[\da-f]+[.:])/;
+
+function splitPieces(text: string): string[] {
+  return (text.match(PIECE) ?? []).flatMap((piece) => piece.split(RANGE_MIDDLE));
+}
+
 export function widthOf(text: string): number {
   return Bun.stringWidth(text);
 }
 
 /** Returns the parts of a text that `wrap` never splits. */
 export function splitUnbreakable(text: string): string[] {
-  return (text.match(PIECE) ?? []).map((piece) => piece.trimEnd());
+  return splitPieces(text).map((piece) => piece.trimEnd());
 }
 
 /** Breaks a text after spaces and commas. A part that is longer than `width` gets a line of its own. */
 export function wrap(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";
-  for (const piece of text.match(PIECE) ?? []) {
+  for (const piece of splitPieces(text)) {
     if (line.trim() !== "" && widthOf(line + piece.trimEnd()) > width) {
       lines.push(line.trimEnd());
       line = "";

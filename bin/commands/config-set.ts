@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { show } from "../../agent/cli/output.ts";
+import { isTerminal, show } from "../../agent/cli/output.ts";
 import type { SettingValue } from "../../agent/config/kinds.ts";
 import { isKey } from "../../agent/config/schema.ts";
 import { listClusterKeys } from "../../agent/config/scope.ts";
@@ -87,6 +87,8 @@ async function changeCluster(app: App, [key, value]: Assignment, options: Option
   const request = { action: value === undefined ? "unset" : "set", key, value, dryRun, force };
   const result = (await queryAgent(app, options, "/v1/settings", request)) as SettingChange;
   show(app.out, options.json === true, result, formatChange);
+  if (options.json !== true && isTerminal(app.out) && isKey(SCHEMA, key) && SCHEMA[key].scope === "cluster-default")
+    app.out.note("This is the value for all nodes. To change only this node, add --local.");
 }
 
 async function changeNode(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {

@@ -17,7 +17,7 @@ import { addConfigSet } from "./config-set.ts";
 const SCOPES: Readonly<Record<Scope, string>> = {
   node: "this node",
   cluster: "the whole cluster (dcos-net config set)",
-  "cluster-default": "this node, with a cluster-wide default (dcos-net config set)",
+  "cluster-default": "all nodes (dcos-net config set), unless a node has its own value (--local)",
 };
 
 export function addConfig(program: Command, app: App): void {

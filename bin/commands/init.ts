@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import { integerInRange, repeatable } from "../../agent/cli/checked.ts";
-import { formatAge, show } from "../../agent/cli/output.ts";
+import { formatAge, isTerminal, show } from "../../agent/cli/output.ts";
 import type { Key } from "../../agent/config/schema.ts";
 import { isSetLocally } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
@@ -128,9 +128,7 @@ export async function init(app: App, given: InitOptions, saved: SavedCluster | u
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
   if (existing !== undefined) checkSameBackup(existing.record, saved, OPERATION);
-  const isNew = existing === undefined && saved === undefined;
-  const options =
-    isNew && token === undefined && shouldAsk(given) ? { ...given, ...(await askOnTerminal(app)) } : given;
+  const options = (existing ?? saved ?? token) === undefined ? await withAnswers(app, given) : given;
   const wasComplete = existing?.record.isComplete === true;
   const { address, publicAddress, ranges, plan, settings } = existing
     ? await planRepeat(app, existing, options)
@@ -141,7 +139,7 @@ export async function init(app: App, given: InitOptions, saved: SavedCluster | u
     throw alreadyMemberError(OPERATION, "the cluster was created with a different token", remedy);
   }
   const output = { address, ranges, files: describeFiles(plan), settings };
-  const report = formatReport(host, settings);
+  const report = formatReport(host, settings, !dryRun && isTerminal(out));
   const warnings = wasComplete ? [] : listWarnings(app, existing?.host ?? host, plan, options, saved);
   if (dryRun) {
     for (const warning of warnings) out.note(`warning: ${warning}`);
@@ -175,10 +173,11 @@ export async function init(app: App, given: InitOptions, saved: SavedCluster | u
   await markComplete(files, config);
 }
 
-function shouldAsk({ preset, privateRanges, encrypt, json, prompt }: InitOptions): boolean {
-  return (
-    [preset, privateRanges, encrypt, json].every((each) => each === undefined) && prompt !== false && isInteractive()
-  );
+/** Asks a person for the preset and for encryption, unless an option has made either choice. */
+async function withAnswers(app: App, options: InitOptions): Promise<InitOptions> {
+  const { preset, privateRanges, encrypt, json, prompt } = options;
+  const isPlain = (preset ?? privateRanges ?? encrypt ?? json) === undefined && prompt !== false;
+  return isPlain && isInteractive() ? { ...options, ...(await askOnTerminal(app)) } : options;
 }
 
 /** Restores the backup before the agent starts, so that the agent never allocates from other ranges. */

@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import { parseDuration } from "../../agent/cli/arguments.ts";
-import { show } from "../../agent/cli/output.ts";
+import { isTerminal, show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import type { EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
@@ -128,7 +128,7 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   await completeJoin(app, host, offer.node, ports);
   const others = await listLivePeers(host.config);
   show(out, json, { node, ...output, others, changed }, () => [
-    ...formatReport(host, settings),
+    ...formatReport(host, settings, isTerminal(app.out)),
     `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
@@ -163,7 +163,7 @@ async function repeatJoin(
   if (isJoining && member !== undefined) await completeJoin(app, host, member, ports);
   const others = await listLivePeers(host.config);
   show(out, json, { node, member, files, settings, others, changed }, () => [
-    ...(isJoining ? formatReport(host, settings) : []),
+    ...(isJoining ? formatReport(host, settings, isTerminal(app.out)) : []),
     `${node} ${isJoining ? "has joined" : "is already a member of"} the cluster. Peers: ${others.join(", ") || "none"}.`,
   ]);
 }

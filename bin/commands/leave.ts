@@ -186,7 +186,7 @@ function rejectIfInUse(used: readonly CleanupStep[], tried: string): void {
   throw new NetError("busy", {
     tried,
     said: used.map(({ what, reason }) => `${what}: ${reason}`).join("; "),
-    remedy: "remove the containers first, or use --force",
+    remedy: "remove the containers first (see `dcos-net ps`), or use --force",
   });
 }
 

@@ -51,7 +51,7 @@ async function listCandidates({ commands, operands, option }: Position, app: App
   const help = command.createHelp();
   const path = commands.slice(1).map((each) => each.name());
   const listValues = async ({ argChoices }: Argument | Option, name: string): Promise<readonly Candidate[]> =>
-    argChoices?.map((word) => ({ word })) ?? listNames(app, [...path, name].join(" "), operands);
+    argChoices?.map((word) => ({ word })) ?? listNames(app, [...path, name].join(" "), { operands, typed });
   if (option !== undefined) return [...(await listValues(option, option.long ?? ""))];
   if (typed.startsWith("-"))
     return help.visibleOptions(command).map(({ long = "", description }) => ({ word: long, doc: description }));

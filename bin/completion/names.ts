@@ -2,7 +2,7 @@ import { queryAgent } from "../../agent/cli/api-option.ts";
 import { fetchWorkloads } from "../../agent/cli/workloads.ts";
 import { isKey } from "../../agent/config/schema.ts";
 import type { App } from "../../agent/feature.ts";
-import { formatService } from "../../inventory/workload.ts";
+import { formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import type { PolicyListBody } from "../../policy/api/policies.ts";
 import { KEYS, SCHEMA } from "../features.ts";
@@ -12,12 +12,18 @@ export interface Candidate {
   readonly doc?: string;
 }
 
-type Source = (app: App, operands: readonly string[]) => Promise<readonly Candidate[]> | readonly Candidate[];
+/** The command's earlier arguments, and the start of the current word. */
+export interface Input {
+  readonly operands: readonly string[];
+  readonly typed: string;
+}
+
+type Source = (app: App, input: Input) => Promise<readonly Candidate[]> | readonly Candidate[];
 
 /** Each pattern matches a command's path, followed by one of its options or by the name of an argument. */
 const SOURCES: readonly (readonly [RegExp, Source])[] = [
-  [/^config (get|explain|set|unset) keys?$/, listSettings],
-  [/^config set value$/, listSettingValues],
+  [/^config set (key|value)$/, listAssignments],
+  [/^config (get|explain|unset) keys?$/, listSettings],
   // The nodes of these commands are in a lab or in a nodes file.
   [/^(lab|agent|overlay|dns) .*node$/, () => []],
   [/ (--)?node$|^node forget id$/, fromList<{ hostname: string }>("/v1/nodes", ({ hostname }) => hostname)],
@@ -30,9 +36,9 @@ const SOURCES: readonly (readonly [RegExp, Source])[] = [
 ];
 
 /** Lists the values for one option or argument. Without a working agent, there are no names of cluster objects. */
-export async function listNames(app: App, place: string, operands: readonly string[]): Promise<readonly Candidate[]> {
+export async function listNames(app: App, place: string, input: Input): Promise<readonly Candidate[]> {
   try {
-    return (await SOURCES.find(([pattern]) => pattern.test(place))?.[1](app, operands)) ?? [];
+    return (await SOURCES.find(([pattern]) => pattern.test(place))?.[1](app, input)) ?? [];
   } catch (error) {
     if (error instanceof NetError) return [];
     throw error;
@@ -47,11 +53,14 @@ function listSettings(): Candidate[] {
   return KEYS.map((key) => ({ word: key, doc: SCHEMA[key].doc }));
 }
 
-/** The operands of `config set` alternate between keys and values. */
-function listSettingValues(_: App, operands: readonly string[]): Candidate[] {
-  const key = operands.at(-1) ?? "";
-  if (operands.length % 2 === 0) return listSettings();
-  return isKey(SCHEMA, key) ? (SCHEMA[key].choices ?? []).map((choice) => ({ word: String(choice) })) : [];
+/** `config set` takes both `KEY VALUE` and `KEY=VALUE`. */
+function listAssignments(_: App, { operands, typed }: Input): Candidate[] {
+  const listChoices = (key: string, prefix: string): Candidate[] =>
+    isKey(SCHEMA, key) ? (SCHEMA[key].choices ?? []).map((choice) => ({ word: prefix + choice })) : [];
+  const pending = operands.reduce((key, word) => (key === "" && !word.includes("=") ? word : ""), "");
+  if (pending !== "") return listChoices(pending, "");
+  const [, key] = /^(\w+)=/.exec(typed) ?? [];
+  return key === undefined ? listSettings() : listChoices(key, `${key}=`);
 }
 
 async function listPolicies(app: App): Promise<Candidate[]> {
@@ -59,6 +68,11 @@ async function listPolicies(app: App): Promise<Candidate[]> {
   return policies.map(({ document }) => ({ word: document.name }));
 }
 
-async function listWorkloads(app: App): Promise<Candidate[]> {
-  return (await fetchWorkloads(app, {}, "/v1/workloads", {})).map((workload) => ({ word: formatService(workload) }));
+async function listWorkloads(app: App, { typed }: Input): Promise<Candidate[]> {
+  const workloads = await fetchWorkloads(app, {}, "/v1/workloads", {});
+  // Most instances start with their service's name, so they would stop the shell from completing a service.
+  const services = workloads.map(formatService).filter((name) => name.startsWith(typed));
+  return (services.length > 0 ? services : workloads.map(({ instance }) => shortenId(instance))).map((word) => ({
+    word,
+  }));
 }

@@ -63,13 +63,18 @@ export function checkSameSettings({ config, configFile }: NewHost, explicit: Set
   throw alreadyMemberError(tried, difference, `change ${key} in ${configFile} with \`dcos-net config set\``);
 }
 
-export function formatReport({ configFile }: NewHost, report: readonly ReportedSetting[]): Line[] {
+/** A brief report lists only the values that differ from the preset. */
+export function formatReport({ configFile }: NewHost, report: readonly ReportedSetting[], isBrief = false): Line[] {
   if (report.length === 0) return [];
-  const rows = report.map(({ key, value, setBy }) => {
+  const listed = report.filter(({ setBy }) => !isBrief || setBy !== undefined);
+  const rows = listed.map(({ key, value, setBy }) => {
     const origin = setBy === undefined ? "" : `  (${setBy.startsWith("--") ? "from" : "kept from"} ${setBy})`;
     return [key, `${value === "" ? "(empty)" : value}${origin}`];
   });
-  return [`Settings in ${configFile}:`, ...fields(Object.fromEntries(rows))];
+  const heading = isBrief
+    ? `The settings are in ${configFile}; see \`dcos-net config show\`.`
+    : `Settings in ${configFile}:`;
+  return [heading, ...fields(Object.fromEntries(rows))];
 }
 
 function formatOption(key: Key): string {

@@ -13,15 +13,15 @@ import { UsageError } from "../../agent/cli/checked.ts";
 import { loadNodeNames } from "../../agent/cli/node-names.ts";
 import { hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
-import { findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
+import { fetchWorkloads, findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App, Examples } from "../../agent/feature.ts";
 import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { TaskPage } from "../../agent/http/tasks.ts";
 import { ambiguousError } from "../../inventory/find.ts";
 import { prefer } from "../../inventory/reachable.ts";
-import { keyOfTask } from "../../inventory/task.ts";
-import { formatInstance, shortenId } from "../../inventory/workload.ts";
+import { keyOfTask, POOL_SOURCE } from "../../inventory/task.ts";
+import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
@@ -104,6 +104,7 @@ async function drainNode(app: App, selector: string, options: Options): Promise<
   const body = { target: "node", id, drain: options.off !== true };
   if (!wait) return setDrain(app, body, options);
   const entry = await requestChange(app, body, options);
+  await warnOfLastReplicas(app, options);
   const path = `/v1/drains/connections?${new URLSearchParams({ node: id })}`;
   const progress = await waitForDrain({
     request: async () => (await queryAgent(app, options, path)) as DrainProgress,
@@ -139,11 +140,28 @@ async function requestChange(app: App, body: DrainRequest, options: Options): Pr
   })) as DrainEntry;
 }
 
+/** Standard error of a `--json` command is reserved for an error document. */
+async function warnOfLastReplicas(app: App, options: Options): Promise<void> {
+  if (options.json) return;
+  const workloads = await fetchWorkloads(app, options, "/v1/workloads", {}).catch(ignoreUnknownWorkload);
+  const running = workloads.filter(({ state, runtime }) => state === "running" && runtime !== POOL_SOURCE);
+  const services = [...Map.groupBy(running, formatService)].flatMap(([name, replicas]) =>
+    replicas.every(({ drained }) => drained) ? name : [],
+  );
+  if (services.length > 0)
+    app.out.note(
+      `warning: every replica of ${formatList(services)} is drained, so load balancers have no backend for it`,
+    );
+}
+
 async function setDrain(app: App, body: DrainRequest, options: Options): Promise<void> {
   const entry = await requestChange(app, body, options);
   const { target, id, since, owner } = entry;
   const name = `${target} ${shortenKey(id)}`;
-  if (body.drain) return show(app.out, options.json === true, entry, () => [`${name} is drained`]);
+  if (body.drain) {
+    await warnOfLastReplicas(app, options);
+    return show(app.out, options.json === true, entry, () => [`${name} is drained`]);
+  }
   const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
   // Another node may still list the canceled request of a former node, which it had taken over.
   const others = drains.flatMap((each) =>

@@ -54,7 +54,7 @@ export const l7lbFeature: Feature = {
   metrics: [...TLS_METRICS, ...L7_METRICS],
   findings: L7_FINDINGS,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
-  handOver: async (context) => (await import("./rollback.ts")).listAcmeLosses(context),
+  handOver: async (context) => (await import("./rollback.ts")).listHostnameLosses(context),
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };
 

@@ -10,10 +10,15 @@ export function listRollbackEffects(context: RollbackContext): RollbackEffect[] 
   }));
 }
 
-export function listAcmeLosses({ config, release }: RollbackContext): RollbackEffect[] {
-  const selectsAll = config.l7_acme !== "" && parseAcmeNames(config.l7_acme_names).suffixes.includes("");
-  if (!selectsAll || !isBefore(release, "0.5.0")) return [];
-  return [{ loss: "the certificates that only * in l7_acme_names selects; list their hostnames to keep them" }];
+/** Lists what a hostname label loses in a release that needs a group label and a list of ACME names. */
+export function listHostnameLosses({ config, release }: RollbackContext): RollbackEffect[] {
+  if (config.l7 !== "on" || !isBefore(release, "0.5.0")) return [];
+  const effects: RollbackEffect[] = [];
+  if (config.l7_group_label === "optional")
+    effects.push({ loss: "the routes of containers without HAPROXY_GROUP, except for Compose on a closed network" });
+  if (config.l7_acme !== "" && parseAcmeNames(config.l7_acme_names).suffixes.includes(""))
+    effects.push({ loss: "the certificates that only * in l7_acme_names selects; list their hostnames to keep them" });
+  return effects;
 }
 
 /** Lists what layer 7 loses without the cluster definition. */

@@ -218,6 +218,13 @@ describe("rollback", () => {
     expect(existsSync(join(root, "tasks/shop.yaml"))).to.equal(false);
   });
 
+  it("names the routes and certificates that a hostname label loses", async () => {
+    write("config.yaml", "{ l7: on, l7_group_label: optional, l7_acme: staging, l7_acme_names: '*' }");
+    expect((await plan("0.4.0")).losses.join())
+      .to.include("without HAPROXY_GROUP")
+      .and.include("only *");
+  });
+
   it("converts a duration to the number that every release reads", async () => {
     write("config.yaml", "resync_ms: 1m\nkernel_poll_ms: 100");
     await convert("0.4.0");

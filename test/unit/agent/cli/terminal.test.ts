@@ -49,6 +49,22 @@ describe("terminal output", () => {
     expect(render(rows, 25)[1]).to.equal("fronte…uction  worke…n-12");
   });
 
+  it("never gives two names the same short form", () => {
+    const rows = table(
+      ["KEY", "VALUE"],
+      [
+        ["l7_http_port", "10.0.0.1"],
+        ["l7_https_port", "10.0.0.2"],
+      ],
+    );
+    expect(render(rows, 20).slice(0, 2)).to.deep.equal(["KEY    l7_http_port", "VALUE  10.0.0.1"]);
+  });
+
+  it("wraps a range of addresses at its hyphen", () => {
+    const rows = table(["KEY", "VALUE"], [["pool", "fd01:c::-fd01:c::ffff:ffff"]]);
+    expect(render(rows, 25).slice(1)).to.deep.equal(["pool  fd01:c::-", "      fd01:c::ffff:ffff"]);
+  });
+
   it("colors headings, states and problems", () => {
     expect(render([...table(["STATE"], [[verdict("down", false)]]), "! broken"], 80, true)).to.deep.equal([
       "\u001b[1mSTATE\u001b[0m",

@@ -15,6 +15,12 @@ describe("dcos-net drain task", () => {
       expect(listDrained()).to.deep.equal([]);
     });
 
+  it("warns once the last replica of a service is drained", async () => {
+    sample().learn(taskFact("m1", sampleTask({ id: "app.2" })));
+    expect((await run("drain", "task", "app.1")).notes).to.not.include("every replica");
+    expect((await run("drain", "task", "app.2")).notes).to.include("warning: every replica of app.marathon is drained");
+  });
+
   it("cancels the drain of a task that has ended, and shows a drain in `ps`", async () => {
     const ending = taskFact("n2", { ...API_TASK, id: "ab".repeat(32) });
     sample().learn(ending);
