@@ -204,7 +204,7 @@ print_next_step() {
     return
   fi
   echo "Installed dcos-net $(/usr/bin/dcos-net version 2>/dev/null)."
-  if [ -e /etc/dcos-net/config.json ] || [ -e /etc/dcos-net/nodes.json ]; then
+  if grep -qs cluster_secret_file /etc/dcos-net/config.json || [ -e /etc/dcos-net/nodes.json ]; then
     echo "Next, check this node: dcos-net status"
   else
     echo "Next, create a cluster: dcos-net init"

@@ -78,7 +78,9 @@ async function listen(hostname: string, port: number, handler: Application, { na
     throw new NetError("io", {
       tried: `listen on ${hostname} port ${port}, TCP`,
       said: messageOf(cause),
-      remedy: "find the process that is using the port: ss -lntp",
+      remedy: messageOf(cause).includes("EADDRNOTAVAIL")
+        ? "set api_address to an address of this host"
+        : "find the process that is using the port: ss -lntp",
       cause,
     });
   }

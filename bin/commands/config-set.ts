@@ -8,6 +8,7 @@ import { isKey } from "../../agent/config/schema.ts";
 import { listClusterKeys } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
 import type { SettingChange } from "../../agent/http/settings.ts";
+import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { SCHEMA } from "../features.ts";
 import type { NodeChange } from "../settings/change.ts";
@@ -85,10 +86,16 @@ async function changeCluster(app: App, [key, value]: Assignment, options: Option
   if (managed !== undefined) throw usageError(`${key} is managed by ${managed.by}`, managed.remedy);
   const { dryRun, force } = options;
   const request = { action: value === undefined ? "unset" : "set", key, value, dryRun, force };
-  const result = (await queryAgent(app, options, "/v1/settings", request)) as SettingChange;
+  const hasLocalValue = isKey(SCHEMA, key) && SCHEMA[key].scope === "cluster-default";
+  const localHint = "To change only this node, add --local.";
+  const result = (await queryAgent(app, options, "/v1/settings", request).catch((error: unknown) => {
+    const isUnavailable = error instanceof NetError && error.code === "unavailable";
+    if (isUnavailable && hasLocalValue && options.json !== true) app.out.note(localHint);
+    throw error;
+  })) as SettingChange;
   show(app.out, options.json === true, result, formatChange);
-  if (options.json !== true && isTerminal(app.out) && isKey(SCHEMA, key) && SCHEMA[key].scope === "cluster-default")
-    app.out.note("This is the value for all nodes. To change only this node, add --local.");
+  if (options.json !== true && isTerminal(app.out) && hasLocalValue)
+    app.out.note(`This is the value for all nodes. ${localHint}`);
 }
 
 async function changeNode(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {

@@ -68,15 +68,24 @@ export function assessHostname(request: Request, { pool, certificates }: Observa
     return result("failed", { problem: `${error.at ?? ""} ${error.problem}`.trim(), remedy: error.remedy });
   }
   if (certificate?.state === "failed") return result("failed", certificate);
-  const isReady = backends.some(({ servers }) => servers.some((each) => each.haproxy === "ok" && isInService(each)));
-  if (!isReady) {
-    const problem = backends.map(explainOutage).find(Boolean) ?? "HAProxy has not loaded the route yet";
+  const problem = explainUnready(backends);
+  if (problem !== undefined) {
     return result("pending", { problem, remedy: `run \`dcos-net trace l7 ${formatUrl(hostname, false, config)}\`` });
   }
   if (!isTls) return result("http-only", certificate);
   if (certificate?.state === "valid") return result("serving");
   const remedy = "the agent keeps trying; check with `dcos-net certificate ls`";
   return result("pending", { problem: "the CA has not issued the certificate yet", remedy });
+}
+
+function explainUnready(backends: PoolEntry["backends"]): string | undefined {
+  const loaded = backends.flatMap(({ servers }) =>
+    servers.filter((each) => each.haproxy === "ok" && isInService(each)),
+  );
+  if (loaded.length === 0) return backends.map(explainOutage).find(Boolean) ?? "HAProxy has not loaded the route yet";
+  // Without a health check, a task stays in service even if it or a policy refuses HAProxy.
+  const errors = loaded.flatMap(({ connectError }) => connectError ?? []);
+  return errors.length === loaded.length ? `HAProxy cannot connect to the task: ${errors[0]}` : undefined;
 }
 
 function selectCertificate(hostname: string, all: readonly LocalCertificate[]): LocalCertificate | undefined {

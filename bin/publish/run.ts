@@ -6,6 +6,7 @@ import type { Config } from "../../agent/config/config.ts";
 import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
 import { readAuthorities } from "../../l7lb/agent/acme.ts";
 import { resolveDirectoryUrl } from "../../l7lb/agent/acme-settings.ts";
@@ -33,6 +34,14 @@ export interface PublishOptions extends CertificateOptions {
 export async function publish(app: App, options: PublishOptions): Promise<void> {
   checkOptions(options);
   const settings = app.settings();
+  if (settings.config.cluster_secret_file === "" && readStatus(app.files, settings.config.run_dir) === undefined) {
+    const remedy = "run `dcos-net init` or `dcos-net join` first";
+    throw new NetError("not-found", {
+      tried: "enable the load balancer",
+      said: "this host is not in a cluster",
+      remedy,
+    });
+  }
   const changes = planSettings(settings, options);
   const config: Config = { ...settings.config, ...changes };
   requireHaproxy(config.l7_haproxy);

@@ -69,8 +69,9 @@ async function observe(app: App, config: Config, self: string, verified: Set<str
     else hostnames.push({ ...found, state: "pending", problem: "HAProxy has not loaded the certificate yet" });
   }
   const isShown = ({ problem }: PoolProblem): boolean => hostnames.some((each) => each.problem?.endsWith(problem));
-  // A note on a hostname label names the port that the label has selected.
-  const isRelevant = ({ isNote, at }: PoolProblem): boolean => isNote !== true || at?.endsWith("_VHOST") === true;
+  // A note on a hostname label names the port that the label has selected, or corrects its spelling.
+  const isRelevant = ({ isNote, at = "", remedy }: PoolProblem): boolean =>
+    isNote !== true || [at, remedy].some((text) => text.includes("_VHOST"));
   return { hostnames, problems: pool.problems.filter((each) => isRelevant(each) && !isShown(each)) };
 }
 

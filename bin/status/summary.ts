@@ -50,12 +50,13 @@ function describeEncryption({ encryption }: AgentStatus): Cell {
   return encryption?.mode === "required" ? text : { text, tone: "warning" };
 }
 
-function describePublished({ vips }: AgentStatus, { routes, hasAllRoutes, withPorts }: Totals): string {
+function describePublished({ vips }: AgentStatus, { routes, failingRoutes, hasAllRoutes, withPorts }: Totals): Cell {
   const parts = [
     ...(routes.length === 0 ? [] : [formatList(routes, MAX_ROUTES)]),
     ...(vips?.services ? [formatCount(vips.services, "virtual IP")] : []),
     ...(withPorts === 0 ? [] : [`ports of ${formatCount(withPorts, "container")}`]),
+    ...(failingRoutes === 0 ? [] : [`${formatCount(failingRoutes, "failing route")} (see \`dcos-net ui\`)`]),
     ...(hasAllRoutes ? [] : ["the list of hostnames is incomplete"]),
   ];
-  return parts.join("; ") || "nothing";
+  return { text: parts.join("; ") || "nothing", tone: failingRoutes === 0 ? undefined : "warning" };
 }

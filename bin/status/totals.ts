@@ -19,6 +19,8 @@ export interface Totals {
   readonly withPorts: number;
   /** The hostnames of the layer 7 load balancers, or their ports if they have no hostname. */
   readonly routes: readonly string[];
+  /** The number of labeled applications that clients cannot reach. */
+  readonly failingRoutes: number;
   readonly hasAllRoutes: boolean;
 }
 
@@ -42,7 +44,7 @@ export async function fetchTotals(app: App, node: string, timeoutMs: number): Pr
       workloads,
       localWorkloads,
       withPorts: total,
-      ...(view === undefined ? { routes: [], hasAllRoutes: false } : listRoutes(view)),
+      ...(view === undefined ? { routes: [], failingRoutes: 0, hasAllRoutes: false } : listRoutes(view)),
     }),
     ignoreNetError,
   );
@@ -59,11 +61,13 @@ async function waitForAllNodes(fetchView: () => Promise<L7View>, timeoutMs: numb
   return view;
 }
 
-function listRoutes({ rows, total, coverage }: L7View): Pick<Totals, "routes" | "hasAllRoutes"> {
-  const served = rows.flatMap((row) => (row.isServed ? row.routes : []));
+function listRoutes({ rows, total, coverage }: L7View): Pick<Totals, "routes" | "failingRoutes" | "hasAllRoutes"> {
+  const failing = rows.filter(({ condition, certificate }) => [condition, certificate?.condition].includes("failing"));
+  const served = rows.flatMap((row) => (row.isServed && !failing.includes(row) ? row.routes : []));
   const named = served.filter(({ link }) => link !== undefined);
   return {
     routes: [...new Set((named.length > 0 ? named : served).map(({ text }) => text))].sort(),
+    failingRoutes: failing.length,
     hasAllRoutes: rows.length === total && !coverage.isPending && coverage.gaps.length === 0,
   };
 }

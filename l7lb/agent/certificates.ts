@@ -116,6 +116,11 @@ export class RunningCertificates {
     return this.#isReady;
   }
 
+  /** The error that keeps the store from becoming ready, and thus every load balancer from starting. */
+  get startProblem(): string | undefined {
+    return this.#isReady ? undefined : this.#failure?.problem;
+  }
+
   problems(): readonly FileProblem[] {
     return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.#listFileProblems()];
   }

@@ -24,7 +24,10 @@ export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations
     return {
       ...(tls && { tls }),
       unplacedPools,
-      balancers: [...(L7_STATE.read(state)?.pools() ?? [])].map((report) => observeBalancer(report, findRefusal)),
+      balancers: [...(L7_STATE.read(state)?.pools() ?? [])].map((report) => ({
+        ...(tls?.startProblem !== undefined && { problem: tls.startProblem }),
+        ...observeBalancer(report, findRefusal),
+      })),
     };
   },
 };

@@ -129,7 +129,15 @@ export class RunningL7 implements L7State {
     const adminRouter = this.#adminRouter?.problem;
     const refusals = [...(this.acme?.problems() ?? [])];
     const uncovered = this.acme && { uncovered: this.#findUncovered() };
-    return { certificates, problems, refusals, ...uncovered, ...(adminRouter !== undefined && { adminRouter }) };
+    const { startProblem } = this.#certificates;
+    return {
+      certificates,
+      problems,
+      refusals,
+      ...uncovered,
+      ...(startProblem !== undefined && { startProblem }),
+      ...(adminRouter !== undefined && { adminRouter }),
+    };
   }
 
   /** Returns undefined until the load balancer knows its hostnames. */

@@ -39,6 +39,8 @@ export interface TlsReport {
   readonly problems: readonly FileProblem[];
   /** The hostnames for which ACME issuance failed, with the errors. */
   readonly refusals: readonly AcmeRefusal[];
+  /** Set while an error in the first load of the certificates keeps the load balancers from starting. */
+  readonly startProblem?: string;
   /** Absent unless ACME is enabled. */
   readonly uncovered?: readonly UncoveredHostname[];
   /** The error that makes the masters unreachable through the `admin-router` pool, if any. */

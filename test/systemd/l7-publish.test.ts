@@ -7,7 +7,7 @@ import { restAtFullLevel } from "../support/level.ts";
 import { imageScript } from "../support/machine/image.ts";
 import { describePeer } from "../support/machine/needs.ts";
 import { findCommand } from "../support/manual/manual.ts";
-import { PROBE_SECONDS } from "../support/wait.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import { readAgentPid, usePair } from "./cluster.ts";
 
 const GUIDE = "docs/guides/https.md";
@@ -75,6 +75,28 @@ describePeer("dcos-net publish", { programs: ["dpkg-deb", "debootstrap", "zstd",
     expect(stdout).to.match(/^https:\/\/shop\.example\.com\/ +serving\nshop$/m);
     expect(stderr).to.include("terms of service");
     expect(await request(`http://${master.address}:9091/`)).to.equal(CURL_CONNECTION_REFUSED);
+  });
+
+  it("undoes a setting with which the load balancer cannot start", async () => {
+    const { code, stderr } = await master.run("dcos-net config set l7_haproxy /usr/sbin/nope");
+    expect([code, await master.must("dcos-net config get l7_haproxy")], stderr).to.deep.equal([1, "/usr/sbin/haproxy"]);
+    expect(stderr).to.include("pool external: cannot start /usr/sbin/nope");
+  });
+
+  it("reports a misspelled hostname label, and a task that refuses HAProxy", async () => {
+    const start = (name: string, label: string) =>
+      `docker run --detach --name ${name} --network dcos --expose 80 --label ${label} busybox sleep 1d`;
+    await authority.addHostname("mute.example.com");
+    await worker.must(`${start("typo", "HAPROXY_0_VHOTS=typo.example.com")}
+      ${start("mute", "HAPROXY_0_VHOST=mute.example.com")}`);
+    await retry(async () => {
+      await request("http://mute.example.com/");
+      const { code, stdout } = await master.run(`dcos-net publish --timeout ${PROBE_SECONDS}s`);
+      expect(stdout).to.include("HAPROXY_0_VHOTS").and.include("mute.example.com: HAProxy cannot connect to the task");
+      expect(code).to.equal(1);
+    });
+    await worker.must("docker rm --force typo mute");
+    await master.retry("dcos-net publish");
   });
 
   it("changes nothing the second time", async () => {
