@@ -144,7 +144,9 @@ async function requestChange(app: App, body: DrainRequest, options: Options): Pr
 async function warnOfLastReplicas(app: App, options: Options): Promise<void> {
   if (options.json) return;
   const workloads = await fetchWorkloads(app, options, "/v1/workloads", {}).catch(ignoreUnknownWorkload);
-  const running = workloads.filter(({ state, runtime }) => state === "running" && runtime !== POOL_SOURCE);
+  const running = workloads.filter(
+    ({ state, runtime, ports }) => state === "running" && runtime !== POOL_SOURCE && ports.length > 0,
+  );
   const services = [...Map.groupBy(running, formatService)].flatMap(([name, replicas]) =>
     replicas.every(({ drained }) => drained) ? name : [],
   );

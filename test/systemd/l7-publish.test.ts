@@ -83,22 +83,6 @@ describePeer("dcos-net publish", { programs: ["dpkg-deb", "debootstrap", "zstd",
     expect(stderr).to.include("pool external: cannot start /usr/sbin/nope");
   });
 
-  it("reports a misspelled hostname label, and a task that refuses HAProxy", async () => {
-    const start = (name: string, label: string) =>
-      `docker run --detach --name ${name} --network dcos --expose 80 --label ${label} busybox sleep 1d`;
-    await authority.addHostname("mute.example.com");
-    await worker.must(`${start("typo", "HAPROXY_0_VHOTS=typo.example.com")}
-      ${start("mute", "HAPROXY_0_VHOST=mute.example.com")}`);
-    await retry(async () => {
-      await request("http://mute.example.com/");
-      const { code, stdout } = await master.run(`dcos-net publish --timeout ${PROBE_SECONDS}s`);
-      expect(stdout).to.include("HAPROXY_0_VHOTS").and.include("mute.example.com: HAProxy cannot connect to the task");
-      expect(code).to.equal(1);
-    });
-    await worker.must("docker rm --force typo mute");
-    await master.retry("dcos-net publish");
-  });
-
   it("changes nothing the second time", async () => {
     for (const options of ["", `--email admin@example.com ${authority.options}`]) {
       const result: Publication = JSON.parse(await expectUnchanged(`dcos-net publish --json ${options}`, 0));
@@ -136,6 +120,22 @@ describePeer("dcos-net publish", { programs: ["dpkg-deb", "debootstrap", "zstd",
     await master.must("dcos-net publish");
     expect(await request("https://shop.example.com/")).to.equal(0);
     expect(authority.pebble.issued).to.equal(1);
+  });
+
+  it("reports a misspelled hostname label, and a task that refuses HAProxy", async () => {
+    const start = (name: string, label: string) =>
+      `docker run --detach --name ${name} --network dcos --expose 80 --label ${label} busybox sleep 1d`;
+    await authority.addHostname("mute.example.com");
+    await worker.must(`${start("typo", "HAPROXY_0_VHOTS=typo.example.com")}
+      ${start("mute", "HAPROXY_0_VHOST=mute.example.com")}`);
+    await retry(async () => {
+      await request("http://mute.example.com/");
+      const { code, stdout } = await master.run(`dcos-net publish --timeout ${PROBE_SECONDS}s`);
+      expect(stdout).to.include("HAPROXY_0_VHOTS").and.include("mute.example.com: HAProxy cannot connect to the task");
+      expect(code).to.equal(1);
+    });
+    await worker.must("docker rm --force typo mute");
+    await master.retry("dcos-net publish");
   });
 
   it("prints the label and the DNS record if there is no hostname", async () => {

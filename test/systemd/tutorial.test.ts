@@ -58,7 +58,7 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
     const typed = command
       .replace("docker compose", "docker-compose")
       .replace(JOIN_TOKEN, token)
-      .replace(/^dcos-net publish .*/, `$& ${authority.options}`);
+      .replace(/^dcos-net publish --email .*/, `$& ${authority.options}`);
     for (const host of hosts) {
       const printed = await host.must(`set -o pipefail; URL=${url}; cd ~/hello; ${typed}`);
       if (output !== "") expect(matchesOutput(output, printed), printed).to.equal(true);
