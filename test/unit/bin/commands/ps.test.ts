@@ -57,6 +57,13 @@ describe("dcos-net ps", () => {
     expect((await run("ps")).output).to.include(id);
   });
 
+  it("shortens a long service name to the terminal's width", async () => {
+    sample().learn(taskFact("m1", sampleTask({ id: "orders.1", name: `orders-${"x".repeat(50)}` })));
+    const lines = (await runCommand(["ps", "--api", `127.0.0.1:${port()}`], {}, 80)).output.split("\n");
+    expect(Math.max(...lines.map(({ length }) => length))).to.equal(80);
+    expect(lines.join("\n")).to.match(/^orders-x+…x+\.marathon +m1\.example /m);
+  });
+
   for (const [command, piped, named] of [
     ["task ls", /^app .* 10\.\S+ +9\.0\.1\.6/m, /^app .* m1\.example +9\.0\.1\.6/m],
     ["facts --kind node", /^node +n2 +n2 /m, /^node +n2 +n2\.example /m],
