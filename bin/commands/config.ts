@@ -2,7 +2,7 @@ import { basename } from "node:path";
 import type { Command } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { show, table } from "../../agent/cli/output.ts";
+import { isTerminal, show, table } from "../../agent/cli/output.ts";
 import { environmentVariable } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
 import { isForCompatibility } from "../../agent/config/inherited.ts";
@@ -31,7 +31,7 @@ export function addConfig(program: Command, app: App): void {
       // Tolerate invalid settings, because users run this command to diagnose them.
       const { config: values, origins, problems, warnings } = readEffectiveSettings(app.files, app.inspectSettings());
       for (const problem of [...problems, ...warnings]) app.out.note(`! ${problem}`);
-      const isComplete = all || json || app.out.columns?.() === undefined;
+      const isComplete = all || json || !isTerminal(app.out);
       const keys = KEYS.filter(
         (key) => isComplete || !isForCompatibility(SCHEMA[key]) || values[key] !== SCHEMA[key].fallback,
       );
