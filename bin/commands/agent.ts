@@ -21,10 +21,10 @@ import { formatFailure } from "../failure.ts";
 const EXIT_INVALID_SETTINGS = 78;
 
 /**
- * Time after shutdown at which the process is forced to exit. A feature that failed to stop may hold sockets or timers
- * that would keep the process alive.
+ * The time that a stopped agent has to flush its log and sockets. Without a forced exit, any pending retry would delay
+ * a restart, and `status` would report a running agent.
  */
-const EXIT_TIMEOUT_MS = 10_000;
+const EXIT_TIMEOUT_MS = 500;
 
 interface Options {
   readonly nodes?: string;
@@ -56,7 +56,11 @@ container traffic continues, and other nodes wait for the agent to return. SIGUS
 agent, but notifies the other nodes that it is leaving. SIGHUP reloads the settings, the nodes file,
 secrets and overlay configuration. The nodes file is also reloaded automatically when it changes.`,
     )
-    .action((options: Options) => run(app, options).catch((error) => handleFailure(app, error)));
+    .action((options: Options) =>
+      run(app, options)
+        .catch((error) => handleFailure(app, error))
+        .finally(() => setTimeout(() => process.exit(), EXIT_TIMEOUT_MS).unref()),
+    );
 }
 
 async function handleFailure(app: App, error: unknown): Promise<void> {
@@ -98,7 +102,7 @@ async function run(app: App, options: Options): Promise<void> {
       isStatic,
     },
     app.features,
-  ).finally(() => setTimeout(() => process.exit(), EXIT_TIMEOUT_MS).unref());
+  );
 }
 
 function withOptions(settings: Settings, { nodes, node, role, join, secretFile, runDir }: Options): Settings {

@@ -43,8 +43,6 @@ export class QueryCache {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    // The expiry timers would keep a stopped agent's process alive.
-    clock.scope?.signal.addEventListener("abort", () => this.clear());
   }
 
   /** Returns the latest result, and starts another run if one is due. Waits briefly, and only for the first run. */

@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import type { ClockScope } from "../../../../lib/clock.ts";
 import { type Query, QueryCache } from "../../../../web/agent/query-cache.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
@@ -24,15 +23,6 @@ describe("the web UI's cache of slow queries", () => {
     runs[0]?.resolve("late");
     await clock.advance(0);
     expect(await cache.read(query)).to.deep.equal({ value: "late" });
-  });
-
-  it("leaves no timer once its feature has stopped", async () => {
-    const [parent, stopping] = [fakeClock(), new AbortController()];
-    const clock = { ...parent, scope: { signal: stopping.signal } as ClockScope };
-    await new QueryCache(clock).read({ key: "nodes", run: async () => "done", pauseMs: () => 0 });
-    expect(parent.pending()).to.equal(1);
-    stopping.abort();
-    expect(parent.pending()).to.equal(0);
   });
 
   it("runs again after the query's pause, and replaces the value with an error", async () => {
