@@ -46,5 +46,7 @@ async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Tra
   const name = `task ${shortenId(server.task)} at ${endpointOf(server)}`;
   const connection = { hop: "task", name, protocol: "tcp", ip: parseIp(server.ip), port: server.port } as const;
   const first = await connect(host, connection);
-  return first.result === "connected" ? [] : [await explainConnection(context, host, connection, first)];
+  if (first.result === "connected") return [];
+  const refusal = await context.findPolicyRefusal(host, server.ip, `tcp/${server.port}`);
+  return [refusal ?? (await explainConnection(context, host, connection, first))];
 }

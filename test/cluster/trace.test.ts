@@ -9,6 +9,7 @@ import { TRACE_FAULTS } from "../support/diagnosis/trace-faults.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, eventually } from "../support/lab/lab.ts";
 import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
+import { enforcePolicies } from "../support/policy/lab.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -206,6 +207,16 @@ describeLab("trace", () => {
   it("sends a request through the layer 7 load balancer", async () => {
     const { stdout } = await works("dcos-net trace l7 http://web.test/");
     expect(stdout).to.match(/answer +http:\/\/web\.test\/ returned 200.*\nall hops are ok\n$/);
+  });
+
+  it("names the policy that refuses the layer 7 load balancer", async () => {
+    await enforcePolicies(lab, [{ name: "closed", tasks: { name: "web" }, ingress: [] }]);
+    try {
+      expect((await trace(1, "l7 http://web.test/")).broken).to.deep.include({ hop: "policy", policies: ["closed"] });
+    } finally {
+      await enforcePolicies(lab, []);
+    }
+    await works("dcos-net trace l7 http://web.test/");
   });
 
   it("tests a local destination from another node", async () => {
