@@ -126,3 +126,9 @@ export function catchNetError<T>(action: () => T): T | NetError {
     return asNetError(error);
   }
 }
+
+/** A rejection handler for an optional query. It rethrows other errors, which are bugs. */
+export function ignoreNetError(error: unknown): undefined {
+  if (error instanceof NetError) return undefined;
+  throw error;
+}

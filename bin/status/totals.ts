@@ -4,7 +4,7 @@ import type { FactPage } from "../../agent/http/facts.ts";
 import type { WorkloadPage } from "../../agent/http/workloads.ts";
 import { POOL_SOURCE } from "../../inventory/task.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
+import { ignoreNetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import type { L7View } from "../../web/api/shape-l7.ts";
 
@@ -70,9 +70,4 @@ function listRoutes({ rows, total, coverage }: L7View): Pick<Totals, "routes" | 
     failingRoutes: failing.length,
     hasAllRoutes: rows.length === total && !coverage.isPending && coverage.gaps.length === 0,
   };
-}
-
-function ignoreNetError(error: unknown): undefined {
-  if (error instanceof NetError) return undefined;
-  throw error;
 }

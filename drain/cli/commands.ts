@@ -23,7 +23,7 @@ import { prefer } from "../../inventory/reachable.ts";
 import { keyOfTask, POOL_SOURCE } from "../../inventory/task.ts";
 import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { NetError } from "../../lib/error.ts";
+import { ignoreNetError, NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import type { DrainProgress } from "../api/progress.ts";
 import { describeProgress, waitForDrain } from "./wait.ts";
@@ -143,7 +143,8 @@ async function requestChange(app: App, body: DrainRequest, options: Options): Pr
 /** Standard error of a `--json` command is reserved for an error document. */
 async function warnOfLastReplicas(app: App, options: Options): Promise<void> {
   if (options.json) return;
-  const workloads = await fetchWorkloads(app, options, "/v1/workloads", {}).catch(ignoreUnknownWorkload);
+  // The drain is already stored, so a failed query must not fail the command.
+  const workloads = (await fetchWorkloads(app, options, "/v1/workloads", {}).catch(ignoreNetError)) ?? [];
   const running = workloads.filter(
     ({ state, runtime, ports }) => state === "running" && runtime !== POOL_SOURCE && ports.length > 0,
   );

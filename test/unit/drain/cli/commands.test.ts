@@ -1,10 +1,11 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../inventory/task.ts";
+import { runCommand } from "../../../support/agent/command-line.ts";
 import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
-  const { sample, run } = useSampleWorkloads();
+  const { sample, port, run } = useSampleWorkloads();
   const listDrained = () => [...sample().state.facts().drains.values()].map(({ body }) => body.id);
 
   for (const name of ["api.shop", "shop-api-1", "c0ffee111111", "9.0.1.9", API_ID])
@@ -19,6 +20,23 @@ describe("dcos-net drain task", () => {
     sample().learn(taskFact("m1", sampleTask({ id: "app.2" })));
     expect((await run("drain", "task", "app.1")).notes).to.not.include("every replica");
     expect((await run("drain", "task", "app.2")).notes).to.include("warning: every replica of app.marathon is drained");
+  });
+
+  it("succeeds if only the query for that warning fails", async () => {
+    const proxy = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      async fetch(request) {
+        const { pathname, search } = new URL(request.url);
+        if (pathname === "/v1/workloads") return new Response("overloaded", { status: 503 });
+        const body = request.method === "GET" ? null : await request.text();
+        const headers = { "content-type": "application/json" };
+        return fetch(`http://127.0.0.1:${port()}${pathname}${search}`, { method: request.method, headers, body });
+      },
+    });
+    const outcome = await runCommand(["drain", "node", "n2", "--api", `127.0.0.1:${proxy.port}`]);
+    await proxy.stop(true);
+    expect(outcome).to.deep.equal({ status: 0, output: "node n2 is drained", notes: "stored on 1 of 1 node" });
   });
 
   it("cancels the drain of a task that has ended, and shows a drain in `ps`", async () => {
