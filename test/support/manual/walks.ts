@@ -407,7 +407,9 @@ const DISMANTLING: readonly Walk[] = [
     until: "### Leave the cluster",
     steps: {
       "docker compose down": { verify: "! docker network inspect hello_default" },
-      "dcos-net compose remove": { verify: `test ! -e ${WORK_DIR}/hello/compose.override.yaml` },
+      "dcos-net compose remove": {
+        verify: `test ! -e ${WORK_DIR}/hello/compose.override.yaml && ! dcos-net l7 ls | grep hello`,
+      },
     },
   },
   {

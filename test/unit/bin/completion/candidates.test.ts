@@ -19,6 +19,7 @@ describe("completion", () => {
   for (const [line, expected] of [
     ["st", ["status", "store"]],
     ["lab up --no", ["--nodes"]],
+    ["drain task --", ["--api", "--json", "--output", "--off", "--force", "--help"]],
     ["--config f overlay ex", ["explain"]],
     ["help no", ["node"]],
     ["facts --kind no", ["node"]],
