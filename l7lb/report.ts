@@ -114,3 +114,7 @@ export function explainOutage({ servers }: BackendEntry): string | undefined {
   const count = servers.length === 1 ? "the only task is not" : `none of the ${servers.length} tasks is`;
   return `${count} in service (${endpointOf(example)}: ${explainServer(example)})`;
 }
+
+export function formatPoolProblem({ object, at, problem, remedy, isNote }: PoolProblem): string {
+  return `${isNote ? "note:" : "!"} ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`;
+}

@@ -22,6 +22,7 @@ import {
   UNUSUAL_PATH,
 } from "./request.ts";
 import { listRouteEntries } from "./routes.ts";
+import { toWildcard } from "./tls/wildcard.ts";
 
 const PLAIN_URL = "use a valid hostname, and a path without dot segments, repeated slashes or unnecessary escapes";
 const MISSING_ROUTE = "check the routes and their problems with `dcos-net l7 ls`";
@@ -224,7 +225,7 @@ function traceTls({ isTls, host, port }: L7TraceRequest, frontend: Frontend | un
 }
 
 function traceCertificate(host: string, certificates: TraceInput["certificates"]): L7Hop {
-  const parent = host.replace(/^[^.]+/, "*");
+  const parent = toWildcard(host);
   for (const [file, names] of certificates) {
     if (names.includes(host) || names.includes(parent)) return pass("certificate", `${file} covers ${host}`);
   }

@@ -1,10 +1,11 @@
 import { formatService } from "../../inventory/workload.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
+import { escapeControls } from "../../lib/text/controls.ts";
 import type { App } from "../feature.ts";
 import type { FoundWorkload, WorkloadEntry } from "../http/workloads.ts";
 import type { ApiOptions } from "./api-option.ts";
-import { escapeControls, fetchWorkloads, findReplicas } from "./workloads.ts";
+import { fetchWorkloads, findReplicas } from "./workloads.ts";
 
 // In some commands, a task or a virtual IP has always taken precedence over other workloads with the same name.
 

@@ -1,3 +1,4 @@
+import { escapeControls } from "../../lib/text/controls.ts";
 import { type Cell, COLUMN_GAP, isTable, type Line, measureColumns, type Table, type Tone } from "./lines.ts";
 import { elide, splitUnbreakable, widthOf, wrap } from "./wrap.ts";
 
@@ -145,12 +146,8 @@ function renderGrid({ rows, widths, isRight, indent, elides }: Grid, terminal: T
 
 function toText(cell: Cell, isOneLine = true): Text {
   const { text, short = text, tone = undefined } = typeof cell === "string" ? { text: cell } : cell;
-  return { text: escapeControls(isOneLine ? short.replace(/[\t\n]/g, " ") : short), style: tone };
-}
-
-/** Names and labels are user input, which must not move the cursor or reverse the line. */
-function escapeControls(text: string): string {
-  return text.replace(/[^\P{Cc}\t\n]|\p{Bidi_Control}/gu, "?");
+  const spaced = isOneLine ? short.replace(/[\t\n]/g, " ") : short;
+  return { text: spaced.replace(/[^\t\n]+/g, escapeControls), style: tone };
 }
 
 function paint({ text, style }: Text, { hasColor }: Terminal): string {

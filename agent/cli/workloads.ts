@@ -2,6 +2,7 @@ import { compareWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
 import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
+import { escapeControls } from "../../lib/text/controls.ts";
 import type { App } from "../feature.ts";
 import type { FoundWorkload, WorkloadEntry, WorkloadPage } from "../http/workloads.ts";
 import { type ApiOptions, queryAgentPages } from "./api-option.ts";
@@ -74,9 +75,4 @@ export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "
 /** Formats a port as `8080→80/tcp(http)`, with the host port first. */
 export function formatPort(port: PortRange): string {
   return formatPortRange(port) + (port.name === undefined ? "" : `(${port.name})`);
-}
-
-/** The owner of a workload chooses its names and labels, which must not control the operator's terminal. */
-export function escapeControls(text: string): string {
-  return text.replace(/\p{Cc}/gu, "?");
 }

@@ -1,12 +1,13 @@
 import type { Command } from "commander";
 import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
 import { type Cell, formatCount, type Line, show, table, verdict } from "../../agent/cli/output.ts";
-import { escapeControls, fetchWorkloads, formatPort, formatState } from "../../agent/cli/workloads.ts";
+import { fetchWorkloads, formatPort, formatState } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { WorkloadEntry } from "../../agent/http/workloads.ts";
 import { mergePortRanges } from "../../inventory/port-ranges.ts";
 import { formatService, shortenId } from "../../inventory/workload.ts";
 import { formatList } from "../../lib/log.ts";
+import { escapeControls } from "../../lib/text/controls.ts";
 
 interface Options extends ApiOptions {
   readonly node?: string;

@@ -2,6 +2,7 @@ import { type Line, type Tone, table } from "../../agent/cli/lines.ts";
 import type { Config } from "../../agent/config/config.ts";
 import { DEFAULT_GROUP } from "../../inventory/l7-labels.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
+import { formatPoolProblem } from "../../l7lb/report.ts";
 import type { NodeChange } from "../settings/change.ts";
 import type { HostnameState } from "./hostnames.ts";
 import type { Outcome } from "./wait.ts";
@@ -36,10 +37,7 @@ export function formatPublication(result: Publication, config: Config): Line[] {
     "",
     ...(rows.length === 0 ? describeNextSteps(result, config) : table(["URL", "STATE"], rows)),
     ...hostnames.flatMap(explainHostname),
-    ...problems.map(
-      ({ object, at, problem, remedy, isNote }) =>
-        `${isNote ? "note:" : "!"} ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`,
-    ),
+    ...problems.map(formatPoolProblem),
   ];
 }
 

@@ -6,6 +6,7 @@ import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
 import { explainOutage, isInService } from "../../l7lb/report.ts";
+import { toWildcard } from "../../l7lb/tls/wildcard.ts";
 
 /** A hostname that a label requests from this node. */
 export interface Request {
@@ -89,7 +90,7 @@ function explainUnready(backends: PoolEntry["backends"]): string | undefined {
 }
 
 function selectCertificate(hostname: string, all: readonly LocalCertificate[]): LocalCertificate | undefined {
-  const names = [hostname, hostname.replace(/^[^.]+/, "*")];
+  const names = [hostname, toWildcard(hostname)];
   const covering = all.filter(
     ({ name, source, state }) => state !== "unused" && (source === "file" ? names.includes(name) : name === hostname),
   );

@@ -4,6 +4,7 @@ import { olderReleaseError } from "../../cluster/definition/support.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
+import { toWildcard } from "../tls/wildcard.ts";
 import {
   type CertificateEntry,
   type CertificateInventory,
@@ -136,7 +137,7 @@ function findAcmeEntries(inventory: CertificateInventory, name: string, tried: s
 }
 
 function findSupplied({ certificates }: CertificateInventory, name: string): CertificateEntry | undefined {
-  const names = [name, name.replace(/^[^.]*/, "*")];
+  const names = [name, toWildcard(name)];
   return certificates.find(
     (each) => each.source === "file" && (each.file === name || (each.name !== "*" && names.includes(each.name))),
   );

@@ -5,7 +5,7 @@ import { formatAge, type Line, show, table, verdict } from "../../agent/cli/outp
 import type { App } from "../../agent/feature.ts";
 import type { PoolEntry } from "../api/l7.ts";
 import { endpointOf } from "../pool.ts";
-import { type BackendEntry, explainOutage, explainServer, isInService } from "../report.ts";
+import { type BackendEntry, explainOutage, explainServer, formatPoolProblem, isInService } from "../report.ts";
 import { addL7Check } from "./l7-check.ts";
 import { addMarathonLb } from "./l7-marathon-lb.ts";
 
@@ -54,9 +54,7 @@ export function formatPools(pools: readonly PoolEntry[]): Line[] {
       ...(failure === undefined ? [] : [`! ${failure}`]),
       ...table(["SERVICE", "MODE", "TASKS", "HAPROXY", "ROUTES"], rows),
       ...backends.flatMap(formatIdleServers),
-      ...problems.map(({ object, at, problem, remedy, isNote }) => {
-        return `${isNote ? "note:" : "!"} ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`;
-      }),
+      ...problems.map(formatPoolProblem),
     ];
   });
 }

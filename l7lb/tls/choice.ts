@@ -1,5 +1,6 @@
 import { isDefaultFile } from "./file-names.ts";
 import { classifyProblem, type FileProblem, type Identity } from "./identities.ts";
+import { toWildcard } from "./wildcard.ts";
 
 const DAY_MS = 86_400_000;
 /** Larger than any expiry time, so that priority outweighs expiry in `rank`. */
@@ -46,7 +47,7 @@ export function selectCertificates(identities: readonly Identity[], now: number)
   const displaced = new Set<Identity>();
   for (const name of [...best.keys()].sort()) {
     const exact = candidatesFor(name);
-    const wildcards = name.startsWith("*") || !name.includes(".") ? [] : candidatesFor(name.replace(/^[^.]*/, "*"));
+    const wildcards = name.startsWith("*") || !name.includes(".") ? [] : candidatesFor(toWildcard(name));
     const isDisplaced = (identity: Identity): boolean =>
       [...exact, ...wildcards].some((other) => displaces(other, identity, now));
     for (const identity of exact) {

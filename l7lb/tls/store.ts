@@ -17,6 +17,7 @@ import { createSelfSigned } from "./make.ts";
 import { isCertificate, parsePemBlocks, splitPem } from "./pem.ts";
 import type { CertificateReport } from "./report.ts";
 import { CertificateValidator, type ValidatorOptions } from "./validator.ts";
+import { toWildcard } from "./wildcard.ts";
 import { matchesAddress, readCertificate } from "./x509.ts";
 
 /** A reserved hostname (RFC 2606) for the self-signed certificate and the first crt-list entry. */
@@ -129,14 +130,13 @@ export class CertificateStore {
 
   /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
   hasOwn(name: string): boolean {
-    return this.#operatorHostnames.has(name) || this.#operatorHostnames.has(name.replace(/^[^.]*/, "*"));
+    return this.#operatorHostnames.has(name) || this.#operatorHostnames.has(toWildcard(name));
   }
 
   /** Returns true if a served certificate matches the hostname or IP address, whether or not it has expired. */
   covers(host: string): boolean {
     const address = tryParseIp(host.replace(/^\[|\]$/g, ""));
-    if (address === undefined)
-      return [host, host.replace(/^[^.]*/, "*")].some((name) => this.#servedHostnames.has(name));
+    if (address === undefined) return [host, toWildcard(host)].some((name) => this.#servedHostnames.has(name));
     // Clients send no SNI for an address.
     const fallback = this.#stored.get(this.#fallback);
     return fallback !== undefined && matchesAddress(fallback.text, formatIp(address));

@@ -4,7 +4,7 @@ import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/
 import type { App } from "../../agent/feature.ts";
 import { truncateList } from "../../lib/log.ts";
 import type { AuditCoverage, DenialEntry, DenialsBody, SuggestionsBody } from "../api/policy-audit.ts";
-import { formatDeniedPort, formatParty } from "../denials/denial.ts";
+import { formatDeniedPort, formatOutcome, formatParty } from "../denials/denial.ts";
 import { parsePolicy } from "../document.ts";
 import { formatPolicy } from "../format.ts";
 
@@ -78,9 +78,8 @@ function formatDenials(body: DenialsBody): Line[] {
 
 function formatRow(entry: DenialEntry): string[] {
   const { outcome, current, client, server, direction, policies, count, lastSeen } = entry;
-  const now = current === "refused" || current === "audited" ? current : "allowed";
   return [
-    now === outcome ? outcome : `${outcome}, now ${now}`,
+    formatOutcome(outcome, current),
     formatParty(client),
     formatParty(server),
     formatDeniedPort(entry),

@@ -95,6 +95,12 @@ export function formatDeniedPort({ protocol, port }: DenialTraffic): string {
   return protocol === "icmp" ? protocol : `protocol ${protocol}`;
 }
 
+/** Formats the outcome of a denial, and the outcome under the current policies if that differs. */
+export function formatOutcome(outcome: Denial["outcome"], current: Decision["outcome"]): string {
+  const now = current === "refused" || current === "audited" ? current : "allowed";
+  return now === outcome ? outcome : `${outcome}, now ${now}`;
+}
+
 export function hasPorts(protocol: string): protocol is "tcp" | "udp" | "sctp" {
   return protocol === "tcp" || protocol === "udp" || protocol === "sctp";
 }

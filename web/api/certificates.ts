@@ -2,6 +2,7 @@ import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { CERTIFICATE_SOURCE } from "../../l7lb/agent/state.ts";
 import { type CertificateEntry, collectCertificates } from "../../l7lb/api/certificate-inventory.ts";
+import { toWildcard } from "../../l7lb/tls/wildcard.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { QUERY_CACHE } from "../agent/query-cache.ts";
 import { PAUSE_PER_NODE_MS, toCoverage } from "./gaps.ts";
@@ -54,7 +55,7 @@ export async function certificatesView(state: ApiState, query: URLSearchParams):
 
 /** Returns the entries for the hostnames, including the wildcards that cover them. */
 export function findCertificates(rows: readonly CertificateRow[], hosts: readonly string[]): CertificateRow[] {
-  const names = new Set(hosts.flatMap((host) => [host, host.replace(/^[^.]+/, "*")]));
+  const names = new Set(hosts.flatMap((host) => [host, toWildcard(host)]));
   return rows.filter(({ name }) => names.has(name));
 }
 

@@ -6,6 +6,7 @@ import {
   type DenialFilter,
   denialKey,
   formatDeniedPort,
+  formatOutcome,
   formatParty,
   type Party,
 } from "../../policy/denials/denial.ts";
@@ -46,14 +47,13 @@ export async function toDenialList(state: ApiState, filter: Filter): Promise<Den
 
 function toRow(entry: DenialEntry): DenialRow {
   const { outcome, current, client, server, direction, policies, count, lastSeen } = entry;
-  const now = current === "refused" || current === "audited" ? current : "allowed";
   return {
     key: denialKey(entry),
     client: linkParty(client),
     server: linkParty(server),
     port: formatDeniedPort(entry),
     direction,
-    outcome: now === outcome ? outcome : `${outcome}, now ${now}`,
+    outcome: formatOutcome(outcome, current),
     policies: policies.map(linkPolicy),
     count,
     lastAt: Date.parse(lastSeen),

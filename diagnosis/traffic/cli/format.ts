@@ -39,7 +39,7 @@ export async function showTraffic(app: App, options: TrafficOptions): Promise<vo
 function formatTraffic(report: TrafficReport, view: TrafficOptions): Line[] {
   const { other, history, nodes, seconds, incomplete } = report;
   const pairs = mergeReplicas(report);
-  const gaps = formatMissingNodes(incomplete).map((line) => `incomplete: ${escapeControls(line)}`);
+  const gaps = formatMissingNodes(incomplete).map((line) => `incomplete: ${spellOutControls(line)}`);
   if (view.vip !== undefined) gaps.push("policy denials appear only as failures here; use --service to count them");
   if (pairs.length === 0 && (view.service ?? view.vip) !== undefined)
     gaps.push("no recent traffic matches this name; run `dcos-net traffic --since 1h` to list the recorded names");
@@ -73,7 +73,7 @@ function formatRefusals(pairs: readonly PairTraffic[]): string[] {
     return [
       `refused by ${formatPolicyNames(policies)} (see ${formatDenialsCommand(policies)}):`,
       ...truncateList([...new Set(names)], MAX_REFUSED_SHOWN).map((name) => `  ${name}`),
-    ].map(escapeControls);
+    ].map(spellOutControls);
   });
 }
 
@@ -96,7 +96,7 @@ function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: nu
     columns.push(["REQUESTS", ({ requests }) => requests], ["5XX", ({ errors }) => errors]);
   return table(
     [...heads, ...columns.map(([head]) => head)],
-    rows.map(([names, counts]) => [...names.map(escapeControls), ...columns.map(([, cell]) => String(cell(counts)))]),
+    rows.map(([names, counts]) => [...names.map(spellOutControls), ...columns.map(([, cell]) => String(cell(counts)))]),
     {
       right: columns.map(([head]) => head),
       optional: ["RECEIVED", "SENT", "THROUGHPUT", "RATE", "VIRTUAL IP", "REQUESTS"],
@@ -104,7 +104,7 @@ function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: nu
   );
 }
 
-/** Names are user input, and must not move the cursor or reverse the line. */
-function escapeControls(text: string): string {
+/** Names are user input, and must not control the terminal. Piped output keeps the released `\u{…}` notation. */
+function spellOutControls(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}]/gu, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`);
 }
