@@ -50,8 +50,10 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
     const { kernel, close } = open();
     const { run } = kernel.nftables;
     // Newer versions reject this form with the same message.
-    const refusing = (commands: readonly string[]) =>
-      run(commands.map((each) => each.replace(/typeof .*;/, "type mark . integer : mark ;")));
+    const reword = (text: string) => text.replace(/typeof .*;/, "type mark . integer : mark ;");
+    // The other commands stay objects, because text would send directly encoded commands through libnftables.
+    const refusing: typeof run = (commands) =>
+      run(commands.map((each) => (`${each}`.includes("typeof") ? reword(`${each}`) : each)));
     Object.assign(kernel.nftables, { run: refusing });
     try {
       planeWith(kernel, WEB).close();

@@ -188,6 +188,7 @@ describePeer("podman 5 on an overlay", NEEDS, function () {
     expect(found.match(/^Address: 10\./gm)).to.have.length(1);
     expect(await lookUp("blog-db")).to.contain("NXDOMAIN");
     await podman("rm", "--force", "--time", "0", "shop-db", "blog-db");
+    await podman("network", "rm", "shop", "blog");
   });
 
   itAtFullLevel("joins the overlay of a Quadlet network, and shares its addresses between networks", async () => {
