@@ -1,5 +1,5 @@
 import type { QueryBody, ZonesBody } from "../../dns/api/dns.ts";
-import { formatRcode } from "../../dns/codes.ts";
+import { formatRcode, RCODE } from "../../dns/codes.ts";
 import { type Endpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import { DOCKER_RESOLVER } from "../../dns/sandbox/access.ts";
 import { NO_ANSWER } from "../../kernel/sockets/client.ts";
@@ -116,7 +116,8 @@ export class NameTracer {
       queryServer(again, server, question, REPEATED_QUERY_MS),
     );
     if (isSilent(outcome)) this.#captures.set(key, capture);
-    else this.#context.missing.add(`one DNS query to ${formatIp(server.ip)} failed, but its captured retry succeeded`);
+    else if (outcome.rcode !== RCODE.SERVFAIL)
+      this.#context.missing.add(`one DNS query to ${formatIp(server.ip)} failed, but its captured retry succeeded`);
     return outcome;
   };
 
@@ -158,17 +159,20 @@ export class NameTracer {
     const isDocker = attempt.result === NO_ANSWER && equalIp(attempt.server.ip, DOCKER_RESOLVER.ip);
     if (!(isDocker || this.#isOwn(attempt)) || isPathFault(this.#captures.get(keyOf(attempt))?.explanation))
       return undefined;
-    const body = await this.queryAgent(attempt.question.name);
-    if (body?.forwarded === undefined) return undefined;
-    const { faults, hasWorking } = await traceUpstreams(this.#context, attempt.question, body);
-    const fault = hasWorking ? undefined : faults[0];
+    const forwarding = await this.#traceForwarding(attempt);
+    if (forwarding === undefined) return undefined;
+    const { fault } = forwarding;
     const symptom = `${prefix}${this.#describeServer(attempt)} did not answer in time`;
-    if (!isDocker) return fault && buildFailedHop("name", symptom, fault, fault.capture);
-    const cause = "Docker's resolver waits for the container's --dns servers, or else those in the host's resolv.conf";
-    return buildFailedHop("name", symptom, {
-      cause: fault === undefined ? cause : `${cause}; ${fault.cause}`,
-      remedy: "repair those servers, or replace them and restart the container",
-    });
+    if (isDocker) return buildFailedHop("name", symptom, blameDockerUpstreams("waits for", fault));
+    return fault && buildFailedHop("name", symptom, fault, fault.capture);
+  }
+
+  /** Returns undefined for a name that the node does not forward. `fault` is set only if all upstreams fail. */
+  async #traceForwarding({ question }: DnsAttempt): Promise<{ fault: UpstreamFault | undefined } | undefined> {
+    const body = await this.queryAgent(question.name);
+    if (body?.forwarded === undefined) return undefined;
+    const { faults, hasWorking } = await traceUpstreams(this.#context, question, body);
+    return { fault: hasWorking ? undefined : faults[0] };
   }
 
   /** Such a query never leaves the container, so the node's capture shows nothing. */
@@ -236,6 +240,11 @@ export class NameTracer {
     const [own] = this.#own;
     if (own === undefined) return undefined;
     if (this.#isOwn(response)) return isNegative(response) ? undefined : this.#explainOwnFailure(response);
+    // Newer engines return SERVFAIL where older ones stay silent.
+    if (response.rcode === RCODE.SERVFAIL && equalIp(response.server.ip, DOCKER_RESOLVER.ip)) {
+      const forwarding = await this.#traceForwarding(response);
+      if (forwarding !== undefined) return blameDockerUpstreams("gets no answer from", forwarding.fault);
+    }
     const body = await this.queryAgent(name);
     if (body?.zone === undefined || body.records.length === 0) return undefined;
     return {
@@ -259,6 +268,14 @@ export class NameTracer {
     ].flat();
     return causes.length === 0 ? undefined : { cause: causes.join("; ") };
   }
+}
+
+function blameDockerUpstreams(verb: string, fault: UpstreamFault | undefined): Reason {
+  const cause = `Docker's resolver ${verb} the container's --dns servers, or else those in the host's resolv.conf`;
+  return {
+    cause: fault === undefined ? cause : `${cause}; ${fault.cause}`,
+    remedy: "repair those servers, or replace them and restart the container",
+  };
 }
 
 function keyOf({ server, protocol }: Pick<DnsAttempt, "server" | "protocol">): string {

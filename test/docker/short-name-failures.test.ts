@@ -67,7 +67,10 @@ atFullLevel(() => {
       await b.must(`docker run -d --name lost --network shop --dns ${a.address} busybox sleep 9999`);
       await retry(async () => {
         const output = await b.must("dcos-net trace --from lost www.example.test:80 || true");
-        expect(output).to.match(/^first broken hop: .*Docker's resolver waits for the container's --dns servers/m);
+        // Docker 20 stays silent, and newer engines return SERVFAIL.
+        const verb = output.includes("returned SERVFAIL") ? "gets no answer from" : "waits for";
+        expect(output).to.match(RegExp(`^first broken hop: .*Docker's resolver ${verb} the container's --dns`, "m"));
+        expect(output).not.to.include("retry succeeded");
       });
       await b.must("docker rm -f lost");
       await a.must("nft delete table inet mute");
