@@ -89,14 +89,16 @@ atFullLevel(() => {
       await hosts.a.must(`nft 'add table inet refuse; add chain inet refuse input { ${rule} }'`);
       const refusal = await hosts.b.refused(inProject("dcos-net compose prepare --project-name other"));
       await hosts.a.must("nft delete table inet refuse");
-      expect(refusal).to.include("the overlay leader, node-a, did not respond; start a master");
+      expect(refusal).to.include("the overlay leader, node-a, did not respond; start or reconnect a master");
     });
 
     it("names the leader if the master has just died", async () => {
       // The requests race with failure detection, and the error must be helpful in either order.
       await hosts.a.must("kill -KILL $(cat /run/dcos-net/agent.pid)");
       for (const command of ["network create other", "compose prepare --project-name other"]) {
-        expect(await hosts.b.refused(inProject(`dcos-net ${command}`))).to.match(/overlay leader.*start a master/);
+        expect(await hosts.b.refused(inProject(`dcos-net ${command}`))).to.match(
+          /overlay leader.*start or reconnect a master/,
+        );
       }
     });
 
