@@ -189,9 +189,10 @@ async function traceService(
   const hop = await explainConnection(context, origin, connection, first);
   if (!isClean(hop)) return [hop];
   const loss = await traceEachBackend(context, origin, connection, probes, first.result === "connected");
-  if (loss !== undefined) return [hop, loss];
   // A draining backend keeps its flows.
   const stale = await traceStaleFlows(context, { ...connection, servers: listServers(service.backends) });
+  // A stale flow can cause the loss, if a probe happens to use its source port.
+  if (loss !== undefined) return [hop, ...stale, loss];
   return [hop, ...stale, ...(await traceFullSize(context, origin, connection, probes))];
 }
 

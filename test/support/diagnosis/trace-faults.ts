@@ -367,24 +367,34 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     breaks: site("forward", "udp dport 5300 drop"),
     trace: "--from $CLIENT echo.lab:5300/udp",
     cause: /^backend: backend \S+\/udp .*does not respond: .*inet site/,
-    traffic: echoes("$ECHO", 5300, 40_001),
+    traffic: echoes("$ECHO", 5300, 20_001),
     after: NO_SITE,
   },
   {
     name: "a tracked UDP flow to a host port leads to a container that is gone",
     on: 2,
-    breaks: `${oldNat("udp dport 5300 dnat to $WEB_NET.99")}; conntrack -D -p udp --sport 40002
-      ${echoes("10.77.0.2", 5300, 40_002)} || true; ${NO_OLD}`,
+    breaks: `${oldNat("udp dport 5300 dnat to $WEB_NET.99")}; conntrack -D -p udp --sport 20002
+      ${echoes("10.77.0.2", 5300, 20_002)} || true; ${NO_OLD}`,
     trace: "--from $CLIENT 10.77.0.2:5300",
     cause: /^flows: conntrack on node n2 has 1 stale flow to 10\.77\.0\.2:5300\/udp .*translation to [\d.]+\.99/,
-    traffic: echoes("10.77.0.2", 5300, 40_002),
+    traffic: echoes("10.77.0.2", 5300, 20_002),
   },
   {
     name: "a tracked UDP flow is older than its virtual IP",
     on: 1,
-    breaks: staleFlow("$CLIENT_IP", "192.0.2.53", 5300, "192.0.2.53", 40_003),
+    breaks: staleFlow("$CLIENT_IP", "192.0.2.53", 5300, "192.0.2.53", 20_003),
     trace: "--from $CLIENT 192.0.2.53:5300/udp",
     cause: /^flows: conntrack on node n1 has 1 stale flow to udp 192\.0\.2\.53:5300 without the translation/,
-    traffic: echoes("192.0.2.53", 5300, 40_003),
+    traffic: echoes("192.0.2.53", 5300, 20_003),
+  },
+  {
+    name: "a tracked UDP flow is older than its virtual IP, and one of the repeated probes is lost",
+    on: 1,
+    breaks: `${staleFlow("$CLIENT_IP", "192.0.2.53", 5300, "192.0.2.53", 20_004)}
+      ${site("forward", "ct original ip daddr 192.0.2.53 udp dport 5300 numgen inc mod 1000 == 8 drop")}`,
+    trace: "--from $CLIENT 192.0.2.53:5300/udp",
+    cause: /^flows: conntrack on node n1 has 1 stale flow to udp 192\.0\.2\.53:5300/,
+    traffic: echoes("192.0.2.53", 5300, 20_004),
+    after: NO_SITE,
   },
 ];
