@@ -195,9 +195,9 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect(await readAgentPid(worker)).to.not.equal(pid);
     expect((await readStatus(worker)).agent?.settings?.values["dns_workers"]?.value).to.equal(2);
 
-    const dropIn = `/run/systemd/system/${AGENT_UNIT}.service.d/picky.conf`;
+    const dropIns = `/run/systemd/system/${AGENT_UNIT}.service.d`;
     await worker.write(
-      dropIn,
+      `${dropIns}/picky.conf`,
       `[Service]\nExecStartPre=/bin/sh -c '! grep -q "dns_workers.: 3" /etc/dcos-net/config.json'\n`,
     );
     await worker.must("systemctl daemon-reload");
@@ -206,7 +206,7 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect(await readUnitState(worker, AGENT_UNIT)).to.deep.equal(RUNNING);
     expect((await readStatus(worker)).agent?.settings?.values["dns_workers"]?.value).to.equal(2);
 
-    await worker.must(`rm ${dropIn}; systemctl daemon-reload; dcos-net config unset dns_workers`);
+    await worker.must(`rm -r ${dropIns}; systemctl daemon-reload; dcos-net config unset dns_workers`);
     expect(await worker.must("cat /etc/dcos-net/config.json")).to.equal(original);
     await worker.write("/etc/dcos-net/tasks/broken.yaml", "tasks: [");
     await worker.must(`systemctl reload ${AGENT_UNIT}; rm /etc/dcos-net/tasks/broken.yaml`);
