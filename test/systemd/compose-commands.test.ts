@@ -61,7 +61,8 @@ function describeProject(traefik: string): object {
         user: "postgres",
         expose: [5432],
         volumes: ["db:/var/lib/postgresql"],
-        healthcheck: { test: "pg_isready", interval: "1s" },
+        // With the default of three retries, a slow `initdb` makes the database unhealthy, and `up` fails.
+        healthcheck: { test: "pg_isready", interval: "1s", retries: 1000 },
       },
     },
     volumes: { db: {} },
@@ -98,7 +99,8 @@ atFullLevel(() => {
       const { lan, worker } = pair();
       const databases = "docker ps -aq --filter label=com.docker.compose.service=db; docker volume ls --quiet";
       expect(await worker.must(databases), value).to.equal("");
-      for (const host of lan.hosts) await host.must(inProject("up --detach"));
+      const up = `${inProject("up --detach")} || { ${program} logs >&2; exit 1; }`;
+      for (const host of lan.hosts) await host.must(up);
       const query = (statement: string) => worker.retry(inProject(`exec -T app ${PSQL} "${statement}"`));
       await query("create table if not exists events (id serial, name text unique)");
       await query(`insert into events (name) values ('${value}') on conflict do nothing`);
