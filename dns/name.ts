@@ -33,7 +33,7 @@ export function readName(message: Uint8Array, start: number): ParsedName | undef
   let length = 1;
   let end: number | undefined;
   let pointers = 0;
-  for (let offset = start; ; ) {
+  for (let offset = start; ;) {
     const size = message[offset];
     if (size === undefined) return undefined;
     if (size === 0) return { name: TEXT.toString("latin1", 0, text), end: end ?? offset + 1 };

@@ -142,7 +142,7 @@ export class Publisher {
         : [...this.#pending].filter(([, encoded]) => encoded !== undefined);
     const all = withdrawals.length === 0 ? updates : [...withdrawals, ...updates];
     let size = MAX_BATCH_SIZE;
-    for (let at = 0; at < all.length; ) {
+    for (let at = 0; at < all.length;) {
       const batch = all.slice(at, at + size);
       const refusal = this.#write(batch);
       if (refusal === undefined) {

@@ -324,7 +324,7 @@ function getDelta(input: Reader): Delta {
   const floor = input.varint();
   const count = input.count(WIRE.list);
   const entries: LogEntry[] = [];
-  for (let last = from; entries.length < count; ) {
+  for (let last = from; entries.length < count;) {
     const key = input.text(WIRE.key);
     const version = addChecked(input, last, input.varint());
     if (key === "" || version === last || version > to) throw input.refusal("a fact is malformed");

@@ -449,7 +449,7 @@ export class GossipNode {
     const pieces: Delta[] = [];
     let { version } = before;
     const availableBytes = this.#settings.datagramBytes - this.#headSize;
-    for (let piece = this.#replica.delta({ ...before, version }, availableBytes); piece !== undefined; ) {
+    for (let piece = this.#replica.delta({ ...before, version }, availableBytes); piece !== undefined;) {
       pieces.push(piece);
       version = piece.to;
       piece = this.#replica.delta({ ...before, version }, availableBytes);

@@ -64,7 +64,7 @@ export function joinBackends(
   after: readonly Backend[],
   visit: (from: number | undefined, to: number | undefined) => void,
 ): void {
-  for (let from = 0, to = 0; from < before.length || to < after.length; ) {
+  for (let from = 0, to = 0; from < before.length || to < after.length;) {
     const [old, next] = [before[from], after[to]];
     const order = old === undefined ? 1 : next === undefined ? -1 : compareBackends(old, next);
     visit(order <= 0 ? from++ : undefined, order >= 0 ? to++ : undefined);

@@ -183,7 +183,7 @@ export function hostPrefix(ip: Ip): Prefix {
 export function prefixesBetween(first: Ip, last: Ip): Prefix[] {
   const { family } = first;
   const prefixes: Prefix[] = [];
-  for (let value = first.value; value <= last.value; ) {
+  for (let value = first.value; value <= last.value;) {
     let bits = 0;
     while (
       bits < WIDTH[family] &&

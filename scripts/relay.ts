@@ -8,16 +8,18 @@ const CROSS_COMPILERS: Readonly<Record<string, string>> = {
   x64: "x86_64-linux-gnu-gcc",
   arm64: "aarch64-linux-gnu-gcc",
 };
+/** C23, by the name that GCC 12 also accepts: Debian 12 has no newer cross compiler. */
+const STANDARD = "-std=c2x";
 const OPTIONS = ["-Os", "-Wall", "-Wextra", "-static", "-nostdlib", "-ffreestanding", "-fno-stack-protector", "-s"];
 
 /** Compiles the CNI relay. Returns undefined if no C compiler is available for `arch`. */
 export function compileRelay(arch: string): Buffer | undefined {
-  const names = [CROSS_COMPILERS[arch] ?? "", ...(arch === process.arch ? ["cc"] : [])];
+  const names = [...(arch === process.arch ? ["cc"] : []), CROSS_COMPILERS[arch] ?? ""];
   const compiler = names.find((name) => Bun.which(name) !== null);
   if (compiler === undefined) return undefined;
   const work = mkdtempSync(join(tmpdir(), "dcos-net-relay-"));
   try {
-    run([compiler, ...OPTIONS, "-Wl,-z,norelro", "-o", "relay", SOURCE], work);
+    run([compiler, STANDARD, ...OPTIONS, "-Wl,-z,norelro", "-o", "relay", SOURCE], work);
     return readFileSync(join(work, "relay"));
   } finally {
     rmSync(work, { recursive: true });

@@ -34,13 +34,17 @@ jobs:
       - name: Install prerequisites
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends make git nodejs npm ca-certificates
+          apt-get install --yes --no-install-recommends make git ca-certificates libatomic1
           git config --system --add safe.directory '*'
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The compatibility tests build earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+          package-manager-cache: false
       - run: .ci/run
       - if: ${{ !cancelled() && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') }}
         run: make test-full

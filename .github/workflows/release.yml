@@ -17,13 +17,17 @@ jobs:
       - name: Install prerequisites
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends make git nodejs npm ca-certificates
+          apt-get install --yes --no-install-recommends make git ca-certificates libatomic1
           git config --system --add safe.directory '*'
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The package revision is the number of commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+          package-manager-cache: false
       - run: make release
         env:
           TAG: ${{ github.ref_name }}

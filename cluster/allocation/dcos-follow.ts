@@ -33,7 +33,7 @@ export function planFollow(registry: Registry, state: DcosAllocations, isAlive: 
   }
   const problems: string[] = [];
   // A rejected host keeps its previous record, which may in turn block another host.
-  for (let before = -1; changed.size > 0 && before !== changed.size; ) {
+  for (let before = -1; changed.size > 0 && before !== changed.size;) {
     before = changed.size;
     const holders = indexHolders(registry.records.values().filter(({ id }) => !dropped.has(id) && !changed.has(id)));
     for (const record of changed.values()) {

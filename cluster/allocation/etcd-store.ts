@@ -97,7 +97,7 @@ class EtcdSession implements EngineSession {
   async list(directory: string): Promise<Map<string, Uint8Array>> {
     const entries = new Map<string, Uint8Array>();
     const prefixLength = `${this.path}/${directory}/`.length;
-    for (let request = { ...this.#directory(directory), limit: PAGE_ENTRIES }; ; ) {
+    for (let request = { ...this.#directory(directory), limit: PAGE_ENTRIES }; ;) {
       const { kvs, more } = await this.#range(directory, request);
       for (const { key, value } of kvs) entries.set(key.toString().slice(prefixLength), value);
       const last = kvs.at(-1);

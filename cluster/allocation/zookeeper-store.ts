@@ -40,7 +40,7 @@ async function waitForElection(
   const candidate = await session.createEphemeral(`${election}/candidate-`, encodeJson({ name }));
   const own = candidate.slice(election.length + 1);
   let wake: () => void = () => undefined;
-  for (let watched = ""; ; ) {
+  for (let watched = ""; ;) {
     const names = (await session.children(election)).sort(bySequence);
     const position = names.indexOf(own);
     if (position < 0) throw leadershipLostError("join the leader election", `${candidate} was removed`);

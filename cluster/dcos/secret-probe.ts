@@ -10,8 +10,7 @@ const TIMEOUT_MS = 5000;
 const HELLO_DELAY_MS = 200;
 
 export type ProbeOutcome =
-  | { readonly result: "accepted" | "refused" }
-  | { readonly result: "failed"; readonly problem: string };
+  { readonly result: "accepted" | "refused" } | { readonly result: "failed"; readonly problem: string };
 
 /**
  * Tests whether an agent shares a cluster key with `keys`, using the gossip stream handshake that all releases support.

@@ -99,12 +99,12 @@ export async function exchange(
     .bucketDigests()
     .flatMap((digest, bucket) => (digest === first.buckets?.[bucket] ? [] : bucket));
   const remote = new Map<string, string>();
-  for (let rest = differing; rest.length > 0; ) {
+  for (let rest = differing; rest.length > 0;) {
     const { hashes, consumed } = await rpc.call(peer, LIST, { buckets: rest });
     for (const [id, hash] of hashes) remote.set(id, hash);
     rest = rest.slice(consumed);
   }
-  for (let rest = [...remote.keys()].filter((id) => local.findById(id)?.hash !== remote.get(id)); rest.length > 0; ) {
+  for (let rest = [...remote.keys()].filter((id) => local.findById(id)?.hash !== remote.get(id)); rest.length > 0;) {
     const { records, consumed } = await rpc.call(peer, FETCH, { ids: rest.slice(0, PAGE_RECORDS) });
     definition.merge(records, peer);
     rest = rest.slice(consumed);

@@ -132,7 +132,7 @@ function findHighestFree(
   usedRanges: readonly UsedRange[],
   start: Ip,
 ): Prefix | undefined {
-  for (let last: Ip | undefined = start; last !== undefined && contains(space, last); ) {
+  for (let last: Ip | undefined = start; last !== undefined && contains(space, last);) {
     const candidate = networkPrefix({ ip: last, length });
     const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, candidate))?.prefix;
     if (conflict === undefined) return candidate;

@@ -3,6 +3,8 @@
  * response. If the server is unavailable or declines the call, the relay executes dcos-net instead. The relay uses no C
  * library, so one binary runs on any distribution. See wire.ts and cni/README.md#design-choices.
  */
+#include <stdbool.h>
+
 #if defined(__x86_64__)
 enum { READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, EXECVE = 59, EXIT = 231 };
 enum { READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319, FCNTL = 72, KILL = 62, SETSOCKOPT = 54, GETSOCKOPT = 55 };
@@ -48,7 +50,7 @@ static long move(long number, long fd, void *bytes, long size) {
   return done;
 }
 
-static int starts(const char *text, const char *prefix) {
+static bool starts(const char *text, const char *prefix) {
   while (*prefix && *text == *prefix) text++, prefix++;
   return !*prefix;
 }
@@ -78,7 +80,7 @@ static const char *skip_directory(const char *list) {
 }
 
 /* Reads the status of the plugin `name` in the first directory of `list`, and leaves the plugin's path in `path`. */
-static int find_plugin(const char *list, const char *name, char *path, struct status *found) {
+static bool find_plugin(const char *list, const char *name, char *path, struct status *found) {
   char *to = path;
   while (*list && *list != ':' && to < path + PATH_MAX) *to++ = *list++;
   *to = '/';
@@ -107,7 +109,7 @@ static void run_hidden_plugin(const char *list, char **env) {
     if (find_plugin(rest, name, path, &found)) sys(EXECVE, path, ((char *[]){path, 0}), env, 0);
 }
 
-static int set_timeout(long fd, long option, long seconds) {
+static bool set_timeout(long fd, long option, long seconds) {
   long timeout[] = {seconds, 0};
   return sys5(SETSOCKOPT, fd, SOL_SOCKET, option, timeout, sizeof timeout) == 0;
 }
@@ -154,7 +156,7 @@ void start(long *stack) {
   char **argv = (char **)(stack + 1), **env = argv + stack[0] + 1, *end = call.bytes + PART;
   if (stack[0] != 1) run_program(argv, env);
   char *input = append(call.bytes, end, argv[0]);
-  int has_input = 0;
+  bool has_input = false;
   for (char **variable = env; *variable; variable++) {
     if (starts(*variable, "CNI_PATH=")) run_hidden_plugin(*variable + 9, env);
     if (starts(*variable, "CNI_")) input = append(input, end, *variable);
@@ -168,7 +170,7 @@ void start(long *stack) {
   call.input = move(READ, 0, input, PART);
   long size = 8 + call.environment + call.input;
   long length = move(SENDTO, server, &call, size) == size ? read_reply(server) : -1;
-  int is_whole = length == 12L + reply.out + reply.err;
+  bool is_whole = length == 12L + reply.out + reply.err;
   if (is_whole && reply.status != DECLINED) {
     move(WRITE, 2, reply.bytes + reply.out, reply.err);
     sys(EXIT, move(WRITE, 1, reply.bytes, reply.out) == reply.out ? reply.status : 1, 0, 0, 0);

@@ -90,7 +90,7 @@ export class QueryRing {
     Atomics.add(words, DRAINS, 1);
     Atomics.store(words, WAKEUP, 0);
     const end = Atomics.load(words, WRITE_POSITION);
-    for (let taken = words[READ_POSITION] ?? 0; taken !== end; ) {
+    for (let taken = words[READ_POSITION] ?? 0; taken !== end;) {
       const position = taken & (RING_WORDS - 1);
       const start = RING + position;
       const fd = words[start] ?? SKIP;

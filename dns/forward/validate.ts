@@ -161,7 +161,7 @@ function hasValidData(message: Uint8Array, { type, dataAt, end }: WireRecord, re
  * target any offset, including such a byte.
  */
 function survivesRewrite(message: Uint8Array, start: number, rewrittenBytes: Uint8Array): boolean {
-  for (let offset = start; ; ) {
+  for (let offset = start; ;) {
     const size = message[offset] ?? 0;
     const end = size >= 0xc0 ? offset + 1 : offset + size;
     for (let index = offset; index <= end; index++) if (rewrittenBytes[index] === 1) return false;
@@ -172,7 +172,7 @@ function survivesRewrite(message: Uint8Array, start: number, rewrittenBytes: Uin
 
 /** Lowercases an uncompressed owner name so that the randomized case does not reach clients. */
 function lowerOwner(message: Uint8Array, start: number): void {
-  for (let offset = start; ; ) {
+  for (let offset = start; ;) {
     const size = message[offset] ?? 0;
     if (size === 0 || size > 63) return;
     for (let index = offset + 1; index <= offset + size; index++) message[index] = lower(message[index] ?? 0);

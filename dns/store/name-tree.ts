@@ -102,7 +102,7 @@ export class NameTree {
   #descend(name: Name, create: boolean): number {
     let node = this.#root;
     if (name === "") return node;
-    for (let end = TEXT.write(name); end >= 0 && node !== NULL; ) {
+    for (let end = TEXT.write(name); end >= 0 && node !== NULL;) {
       let start = end;
       while (start > 0 && TEXT[start - 1] !== DOT) start--;
       const child = this.#index.find(node, TEXT, start, end);

@@ -50,7 +50,7 @@ export class Btf {
     const firstId = base === undefined ? 0 : base.#positions.length - 1;
     const start = btf.#u32(4) + btf.#u32(8);
     const end = start + btf.#u32(12);
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const [kind, count] = [btf.#kind(at), btf.#count(at)];
       if (kind > LAST_KIND) throw btfError(`type kind ${kind} is unknown`);
       const name = kind === STRUCT || kind === ENUM || kind === FUNCTION ? btf.#name(at) : "";

@@ -150,7 +150,7 @@ export class BpfMap {
   /** Adds or replaces elements in order. Reports each rejected element to `onError` and continues. */
   setMany({ keys, values, count }: MapElements, onError: (index: number, error: Error) => void): void {
     const { keyBytes, valueBytes } = this.spec;
-    for (let start = 0; start < count; ) {
+    for (let start = 0; start < count;) {
       const attribute = this.#buildBatchAttribute(
         keys.subarray(start * keyBytes),
         count - start,
@@ -165,7 +165,7 @@ export class BpfMap {
 
   /** Deletes elements, ignoring missing keys. */
   deleteMany(keys: Uint8Array, count: number): void {
-    for (let start = 0; start < count; ) {
+    for (let start = 0; start < count;) {
       const attribute = this.#buildBatchAttribute(keys.subarray(start * this.spec.keyBytes), count - start);
       const result = tryBpf("mapDeleteBatch", attribute);
       if (result >= 0) return;

@@ -110,7 +110,7 @@ function load(
 /** Returns a descriptor of a module's type information. */
 function openModuleTypes(module: string): number {
   const name = new Uint8Array(new ArrayBuffer(MODULE_NAME_BYTES));
-  for (let id = 0; ; ) {
+  for (let id = 0; ;) {
     const next = encodeBpfAttribute({ u32: { 0: id } });
     bpf(`find the type information of module ${module}`, "btfNextId", next);
     id = new DataView(next.buffer).getUint32(4, true);

@@ -133,7 +133,7 @@ export type Attributes = ReadonlyMap<number, Uint8Array>;
  */
 export function readAttributes(bytes: Uint8Array, start = 0, wanted?: readonly number[]): Attributes {
   const attributes = new Map<number, Uint8Array>();
-  for (let offset = start; offset + NLA_HEADER <= bytes.length; ) {
+  for (let offset = start; offset + NLA_HEADER <= bytes.length;) {
     const length = attributeLength(bytes, offset);
     const type = readU16(bytes, offset + 2) & NLA_TYPE_MASK;
     if (wanted === undefined || wanted.includes(type)) {
@@ -150,7 +150,7 @@ export function forEachAttribute(
   start: number,
   visit: (type: number, payload: Uint8Array) => void,
 ): void {
-  for (let offset = start; offset + NLA_HEADER <= bytes.length; ) {
+  for (let offset = start; offset + NLA_HEADER <= bytes.length;) {
     const length = attributeLength(bytes, offset);
     visit(readU16(bytes, offset + 2) & NLA_TYPE_MASK, bytes.subarray(offset + NLA_HEADER, offset + length));
     offset += (length + 3) & ~3;

@@ -77,7 +77,7 @@ export interface Message {
 /** Splits a datagram into messages. Throws a `kernel` NetError if a length is invalid. */
 export function decodeMessages(bytes: Uint8Array): Message[] {
   const messages: Message[] = [];
-  for (let offset = 0; offset + HEADER_LENGTH <= bytes.length; ) {
+  for (let offset = 0; offset + HEADER_LENGTH <= bytes.length;) {
     const length = readU32(bytes, offset);
     if (length < HEADER_LENGTH || offset + length > bytes.length) {
       throw malformedReplyError(`invalid message length ${length} at offset ${offset} of ${bytes.length} bytes`);
@@ -173,7 +173,7 @@ export class Netlink {
    */
   transact(requests: readonly Request[]): (Error | undefined)[] {
     const outcome = new Array<Error | undefined>(requests.length).fill(undefined);
-    for (let start = 0; start < requests.length; ) {
+    for (let start = 0; start < requests.length;) {
       const end = endOfBatch(requests, start);
       try {
         this.transactOnce(requests, start, end, outcome);
@@ -253,7 +253,7 @@ export class Netlink {
       const { datagram, first } = this.buildDatagram([request.message.slice()], NLM_F_REQUEST | NLM_F_DUMP);
       const dump = new Dump(request, first, decode);
       await inThread("send a netlink request", (done) => write(descriptor, datagram, 0, datagram.length, null, done));
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const length = await inThread("read a netlink reply", (done) =>
           read(descriptor, buffer, 0, buffer.length, null, done),
         );
@@ -284,7 +284,7 @@ export class Netlink {
    * overflowed.
    */
   drain(isRelevant: (message: Message) => boolean = () => true): boolean {
-    for (let hasChanges = false; ; ) {
+    for (let hasChanges = false; ;) {
       const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_DONTWAIT, null);
       if (length === -EAGAIN) return hasChanges;
       if (length < 0 && length !== -ENOBUFS) throw errnoError(-length, { tried: "read netlink notifications" });

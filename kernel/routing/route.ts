@@ -182,7 +182,7 @@ function decodeNextHop(index: number | undefined, flags: number, attributes: Att
 /** Decodes a sequence of struct rtnexthop: length, flags, weight, link index and attributes. */
 function decodeMultipath(bytes: Uint8Array): NextHop[] {
   const hops: NextHop[] = [];
-  for (let offset = 0; offset + RTNEXTHOP_LENGTH <= bytes.length; ) {
+  for (let offset = 0; offset + RTNEXTHOP_LENGTH <= bytes.length;) {
     const length = readU16(bytes, offset);
     if (length < RTNEXTHOP_LENGTH || offset + length > bytes.length)
       throw malformedReplyError(`invalid next hop length ${length}`);

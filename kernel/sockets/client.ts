@@ -190,7 +190,7 @@ function toTransfer(result: number): Transfer {
 
 /** The interval grows to a tenth of the elapsed time, because slow operations rarely succeed. */
 async function poll<T>(limitMs: number, check: () => T | undefined): Promise<T | undefined> {
-  for (let elapsedMs = 0; ; ) {
+  for (let elapsedMs = 0; ;) {
     const result = check();
     if (result !== undefined || elapsedMs >= limitMs) return result;
     const start = systemClock.monotonic();

@@ -117,7 +117,7 @@ export class ReplyBatch {
     this.#hasSegmentation ??= supportsSegmentation(fd);
     const messages = this.#groupReplies();
     this.#write(messages);
-    for (let done = 0; done < messages; ) {
+    for (let done = 0; done < messages;) {
       const sent = this.#sendFrom(fd, done, messages);
       // Some paths, such as IPsec, do not support segmentation. Fall back to individual datagrams.
       if (sent < 1 && (this.#size[done] ?? 0) > 1) this.#sendSingly(fd, done);

@@ -200,7 +200,7 @@ function list(path: string): string[] {
     for (;;) {
       const length = systemCall(`list ${path}`, "getdents64", descriptor, buffer, buffer.length);
       if (length === 0) return names;
-      for (let offset = 0; offset < length; ) {
+      for (let offset = 0; offset < length;) {
         const size = view.getUint16(offset + 16, true);
         const name = fromCString(buffer.subarray(offset + 19, offset + size));
         if (name !== "." && name !== "..") names.push(name);

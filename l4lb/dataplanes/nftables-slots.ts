@@ -145,7 +145,7 @@ function buildMaglevTable(backends: readonly Backend[]): number[] {
     };
   });
   const slots = new Array<number>(size).fill(-1);
-  for (let free = size; free > 0; ) {
+  for (let free = size; free > 0;) {
     for (const turn of turns) {
       turn.credit += turn.share;
       for (; turn.credit >= 1 && free > 0; free--) {

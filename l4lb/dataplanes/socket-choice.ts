@@ -38,7 +38,7 @@ export function buildAliasTable(backends: readonly Backend[]): NewSlot[] {
   const alias = share.map((_, index) => index);
   const underfull = [...share.keys()].filter((index) => (share[index] ?? 0) < 1);
   const overfull = [...share.keys()].filter((index) => (share[index] ?? 0) >= 1);
-  for (let small = underfull.pop(), large = overfull.at(-1); small !== undefined && large !== undefined; ) {
+  for (let small = underfull.pop(), large = overfull.at(-1); small !== undefined && large !== undefined;) {
     const part = share[small] ?? 0;
     threshold[small] = Math.floor(part * 2 ** 32);
     alias[small] = large;
@@ -77,7 +77,7 @@ export function buildMaglevTable(backends: readonly Backend[]): Uint16Array<Arra
     const hash = hashText(backendName(backend));
     return { at: hash % MH_ENTRIES, step: (Math.floor(hash / MH_ENTRIES) % (MH_ENTRIES - 1)) + 1, credit: 0 };
   });
-  for (let filled = 0; filled < MH_ENTRIES; ) {
+  for (let filled = 0; filled < MH_ENTRIES;) {
     for (const [index, cursor] of cursors.entries()) {
       cursor.credit += backends[index]?.weight ?? 0;
       if (cursor.credit < maxWeight || filled === MH_ENTRIES) continue;

@@ -52,7 +52,7 @@ export class ProgramWriter extends BpfAssembler {
 
   /** Copies `bytes` (a multiple of four) from `from + source` to `to + target`. Clobbers r1. */
   copy(to: Register, target: number, from: Register, source: number, bytes: number): this {
-    for (let done = 0; done < bytes; ) {
+    for (let done = 0; done < bytes;) {
       const isWide = bytes - done >= 8 && (target + done) % 8 === 0 && (source + done) % 8 === 0;
       const width = isWide ? 8 : 4;
       this.load(width, "r1", from, source + done).store(width, to, target + done, "r1");

@@ -62,7 +62,7 @@ export function writeChanges(
 ): WriteResult {
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
   const orphaning: number[] = [];
-  for (let start = 0; start < changes.length; ) {
+  for (let start = 0; start < changes.length;) {
     const end = findBatchEnd(changes, start);
     const steps: Step[] = [];
     for (const [offset, change] of changes.slice(start, end).entries()) {

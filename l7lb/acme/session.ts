@@ -195,7 +195,7 @@ export class AcmeSession {
 
   async #retry(operation: Operation, attempt: () => Promise<AcmeResponse>): Promise<AcmeResponse> {
     const delays = [...RETRY_DELAYS_MS];
-    for (let nonceRetries = NONCE_RETRIES; ; ) {
+    for (let nonceRetries = NONCE_RETRIES; ;) {
       try {
         return await attempt();
       } catch (error) {

@@ -35,7 +35,7 @@ export class MarathonUrls {
   /** Tries each URL once, starting with the URL that responded last. Rejects with the last error. */
   async tryEach<T>(send: Send<T>, stop?: AbortSignal): Promise<T> {
     const tried = new Set<string>();
-    for (let url = this.#current; ; ) {
+    for (let url = this.#current; ;) {
       tried.add(url);
       try {
         const result = await this.#watch(url, send, stop);

@@ -215,7 +215,7 @@ function buildChain(
   findBySubject: (subject: string) => readonly Certificate[],
 ): Certificate[] {
   const chain: Certificate[] = [];
-  for (let last = certificate; chain.length < MAX_CHAIN; ) {
+  for (let last = certificate; chain.length < MAX_CHAIN;) {
     const next = findBySubject(last.issuer).find(
       (other) => other.fingerprint !== last.fingerprint && last.isIssuedBy(other),
     );

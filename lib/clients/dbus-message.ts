@@ -242,7 +242,7 @@ class Reader {
 /** Splits a signature into complete types. */
 function splitSignature(signature: string): string[] {
   const types: string[] = [];
-  for (let start = 0; start < signature.length; ) {
+  for (let start = 0; start < signature.length;) {
     let end = start;
     while (signature[end] === "a") end += 1;
     let depth = 0;

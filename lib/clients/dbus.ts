@@ -64,7 +64,7 @@ export async function openDBus(timeoutMs: number = REPLY_TIMEOUT_MS): Promise<DB
       authenticated = true;
       received = received.slice(end + 1);
     }
-    for (let length = messageLength(received); length !== undefined && received.length >= length; ) {
+    for (let length = messageLength(received); length !== undefined && received.length >= length;) {
       const reply = decodeReply(received.subarray(0, length));
       received = received.slice(length);
       if (reply !== undefined) {

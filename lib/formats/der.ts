@@ -68,7 +68,7 @@ const MAX_ELEMENTS = 1000;
 /** Decodes consecutive elements, without their children. Stops at the first malformed or truncated element. */
 export function readElements(bytes: Uint8Array = new Uint8Array()): DerElement[] {
   const elements: DerElement[] = [];
-  for (let offset = 0; offset + 2 <= bytes.length && elements.length < MAX_ELEMENTS; ) {
+  for (let offset = 0; offset + 2 <= bytes.length && elements.length < MAX_ELEMENTS;) {
     const [tag = 0, first = 0] = bytes.subarray(offset, offset + 2);
     const start = offset + 2 + (first < 0x80 ? 0 : first & 0x7f);
     const length = first < 0x80 ? first : bytes.subarray(offset + 2, start).reduce((sum, byte) => sum * 256 + byte, 0);

@@ -63,7 +63,7 @@ export async function mapSliced<T, R>(items: Iterable<T>, work: (item: T) => R):
 
 /** Runs an iterator to completion, yielding to the event loop after each time slice. Short jobs never yield. */
 export async function runSliced<T>(steps: Iterator<unknown, T>, clock: Clock): Promise<T> {
-  for (let since = clock.monotonic(); ; ) {
+  for (let since = clock.monotonic(); ;) {
     const step = steps.next();
     if (step.done === true) return step.value;
     if (clock.monotonic() - since < TIME_SLICE_MS) continue;

@@ -33,7 +33,7 @@ export async function replaceDurably(
 }
 
 async function flushAncestors(files: Files, directory: string): Promise<void> {
-  for (let child = directory; child !== "/" && child !== "."; ) {
+  for (let child = directory; child !== "/" && child !== ".";) {
     child = parentDirectory(child);
     await files.flush(child);
   }

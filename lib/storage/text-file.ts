@@ -65,7 +65,7 @@ function readAll(descriptor: number, path: string, limit: number): Uint8Array {
   const parts: Uint8Array[] = [];
   let length = 0;
   readBuffer ??= new Uint8Array(CHUNK);
-  for (let waited = 0; ; ) {
+  for (let waited = 0; ;) {
     const count = tryRead(descriptor, readBuffer);
     if (count === 0) return Buffer.concat(parts, length);
     if (count === undefined) {

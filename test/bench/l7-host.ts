@@ -67,7 +67,7 @@ async function deploy(target: DeployTarget, replaced: number, start: () => Promi
   await deploys.openSockets("live", SOCKETS);
   const loaded = apps.slice(0, 4);
   for (const app of loaded) for (const keepAlive of [true, false]) deploys.load(app, keepAlive);
-  for (let count = 0; count < replaced; ) {
+  for (let count = 0; count < replaced;) {
     for (const app of loaded) count += await deploys.replace(app, 1);
   }
   const { workers, megabytes } = processes();

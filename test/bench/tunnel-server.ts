@@ -22,7 +22,7 @@ function serveFlow(socket: RawSocket, requestBytes: number): void {
 }
 
 function serveConnections(listener: RawSocket): void {
-  for (let length = 1; length > 0; ) {
+  for (let length = 1; length > 0;) {
     const socket = listener.accept();
     length = socket.receive(BUFFER);
     if (length > 0) socket.send(RESPONSE);

@@ -122,7 +122,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
   it(`leaks nothing after ${KILLS_WITHIN} kills during calls that Docker retries`, async () => {
     let within = 0;
     const methods = lifecycleCalls(FIRST_NODE, 28).map(([method]) => method);
-    for (let kills = 0; kills < KILLS_WITHIN; ) {
+    for (let kills = 0; kills < KILLS_WITHIN;) {
       const seen = await live(28, async (index, call) => {
         // If the response is lost, the allocated address can only be reclaimed by age.
         if (methods[index] === "IpamDriver.RequestAddress" || random() < 0.5) return call();

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Responder } from "../../dns/fast/responder.ts";
 import { SharedTable } from "../../dns/fast/table.ts";
 import { buildDomainAliases, generateRecords } from "../../dns/naming.ts";
@@ -38,7 +38,7 @@ describe("DNS server with malformed queries", () => {
   const responder = new Responder(table.memory, false);
   const authority = { zones, aliases: buildDomainAliases(), recursion: false };
 
-  it("returns well-formed responses that match those of the workers", function () {
+  it("returns well-formed responses that match those of the workers", async function () {
     this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
     const output = new Uint8Array(2048);
     const property = fc.property(fc.oneof(mutated, fc.uint8Array({ maxLength: 100 })), (message) => {
@@ -52,6 +52,6 @@ describe("DNS server with malformed queries", () => {
       const length = responder.respond(message, 0, message.length, output, 0);
       if (length > 0) expect(output.slice(0, length)).to.deep.equal(Uint8Array.from(reply ?? []));
     });
-    fc.assert(property, LIMITS);
+    await fc.assert(property, LIMITS);
   });
 });

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COMMON_VERSION, decodePacket, encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { memberRecord } from "../../gossip/member.ts";
@@ -70,8 +70,8 @@ function refuses(action: () => void): void {
 describe("gossip fuzzing", function () {
   this.timeout(TEST_LIMIT_MS + SECONDS * 1000);
 
-  it("rejects a corrupted packet entirely or decodes it faithfully", () => {
-    fc.assert(
+  it("rejects a corrupted packet entirely or decodes it faithfully", async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           damaged.map(({ changed }) => changed),
@@ -90,7 +90,7 @@ describe("gossip fuzzing", function () {
     );
   });
 
-  it("handles arbitrary messages from a member without crashing", () => {
+  it("handles arbitrary messages from a member without crashing", async () => {
     let now = 0;
     const clock = { now: () => 1_800_000_000_000 + now, monotonic: () => now };
     const node = new GossipNode({
@@ -101,7 +101,7 @@ describe("gossip fuzzing", function () {
       random,
       emit: () => {},
     });
-    fc.assert(
+    await fc.assert(
       fc.property(damaged, fc.boolean(), ({ changed }, isStream) => {
         now += 20;
         refuses(() => node.receive(isStream ? "stream" : "datagram", "10.0.0.7:62501", decodePacket(changed)));
@@ -111,10 +111,10 @@ describe("gossip fuzzing", function () {
     );
   });
 
-  it("rejects corrupted or replayed encrypted datagrams", () => {
+  it("rejects corrupted or replayed encrypted datagrams", async () => {
     const sealer = new DatagramSealer(RING, randomBytes(16));
     const opener = new DatagramOpener(RING);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...PACKETS), fc.array(damage, { minLength: 1, maxLength: 3 }), (content, damages) => {
         const sealed = sealer.seal(content);
         const changed = damages.reduce((all, each) => each(all), sealed as Uint8Array);
@@ -127,8 +127,8 @@ describe("gossip fuzzing", function () {
     );
   });
 
-  it("delivers stream data regardless of chunking, and never delivers corrupted data", () => {
-    fc.assert(
+  it("delivers stream data regardless of chunking, and never delivers corrupted data", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.constantFrom(...PACKETS), { minLength: 1, maxLength: 4 }),
         fc.integer({ min: 1, max: 700 }),
@@ -164,7 +164,7 @@ describe("gossip fuzzing", function () {
     expect(() => acceptor.receive(recorded)).to.throw(NetError, "failed authentication");
   });
 
-  it("rejects corrupted snapshots", () => {
+  it("rejects corrupted snapshots", async () => {
     const state = {
       savedAt: 1,
       generation: 2,
@@ -172,7 +172,7 @@ describe("gossip fuzzing", function () {
       logs: [{ owner: "b", generation: 5, version: 9, entries: [{ key: "k", version: 7, value: Uint8Array.of(1) }] }],
     };
     const bytes = encodeSnapshot(state);
-    fc.assert(
+    await fc.assert(
       fc.property(damage, (corruption) => {
         const changed = corruption(bytes);
         if (Buffer.compare(changed, bytes) === 0) return;

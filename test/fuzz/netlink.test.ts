@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeIpvsDestination, decodeIpvsService } from "../../kernel/ipvs/message.ts";
 import { decodeLink } from "../../kernel/links/link.ts";
 import { decodeVlans } from "../../kernel/links/vlan.ts";
@@ -174,9 +174,9 @@ describe("netlink decoders", function () {
     }
   });
 
-  it("handle mutated replies", () => {
+  it("handle mutated replies", async () => {
     const changes = fc.array(mutation, { minLength: 1, maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(seed, changes, fc.boolean(), (datagram, mutations, repair) => {
         const bytes = mutations.reduce(mutated, datagram);
         decodeAll(repair ? withOuterLength(bytes.slice()) : bytes);
@@ -185,8 +185,8 @@ describe("netlink decoders", function () {
     );
   });
 
-  it("handle arbitrary bytes", () => {
-    fc.assert(
+  it("handle arbitrary bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         decodeAll(bytes);
         decodeAll(withOuterLength(bytes.slice()));

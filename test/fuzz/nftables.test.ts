@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeFlow } from "../../kernel/conntrack/linux.ts";
 import { readAttributes } from "../../kernel/netlink/attribute.ts";
 import { decodeElements } from "../../kernel/nft/dump.ts";
@@ -52,13 +52,13 @@ function encoded(type: number, payload: Uint8Array, lengthError: number): number
 }
 
 describe("nftables and conntrack fuzzing", () => {
-  it("decodes arbitrary bytes as elements or throws a NetError", () => {
+  it("decodes arbitrary bytes as elements or throws a NetError", async () => {
     const types = [
       { key: KEY, data: DATA },
       { key: KEY, data: "verdict" as const },
       { key: KEY, data: undefined },
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(attributes, fc.constantFrom(...types), (list, kind) => {
         const payload = Uint8Array.from([0, 0, 0, 0, ...encoded(3, list, 0)]);
         const message = { type: 0, flags: 0, sequence: 0, payload };
@@ -70,8 +70,8 @@ describe("nftables and conntrack fuzzing", () => {
     );
   });
 
-  it("decodes binary elements as hex or throws a NetError", () => {
-    fc.assert(
+  it("decodes binary elements as hex or throws a NetError", async () => {
+    await fc.assert(
       fc.property(attributes, (list) => {
         const payload = Uint8Array.from([0, 0, 0, 0, ...encoded(3, list, 0)]);
         for (const { key } of decoded(() => readRawElements(payload)) ?? []) expect(key).to.match(/^([0-9a-f]{2})*$/);
@@ -80,8 +80,8 @@ describe("nftables and conntrack fuzzing", () => {
     );
   });
 
-  it("decodes arbitrary bytes as a flow, skips them or throws a NetError", () => {
-    fc.assert(
+  it("decodes arbitrary bytes as a flow, skips them or throws a NetError", async () => {
+    await fc.assert(
       fc.property(attributes, (bytes) => {
         const flow = decoded(() => decodeFlow(readAttributes(bytes)));
         if (flow !== undefined) expect(flow.sourcePort).to.be.within(0, 65535);
@@ -90,8 +90,8 @@ describe("nftables and conntrack fuzzing", () => {
     );
   });
 
-  it("extracts elements from arbitrary JSON listings", () => {
-    fc.assert(
+  it("extracts elements from arbitrary JSON listings", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         for (const listing of [value, { nftables: [{ set: { elem: [value, [value, value]] } }] }]) {
           for (const { key } of readListing(listing))
@@ -102,10 +102,10 @@ describe("nftables and conntrack fuzzing", () => {
     );
   });
 
-  it("encodes an element with arbitrary values or defers to libnftables", () => {
+  it("encodes an element with arbitrary values or defers to libnftables", async () => {
     const set = { name: "s", key: ["ipv4_addr", "inet_proto", "inet_service"] } as const;
     const value = fc.oneof(fc.constantFrom("10.0.0.1", "10.0.0.0/8", "fd00::1", "tcp", "80", "65536"), fc.string());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value, { maxLength: 4 }), (key) => {
         const command = changeElement("create", { family: "ip", name: "t" }, set, { key });
         expect(command.isDirect).to.equal(parseValue(key, KEY) !== undefined);
@@ -115,7 +115,7 @@ describe("nftables and conntrack fuzzing", () => {
     );
   });
 
-  it("round-trips values", () => {
+  it("round-trips values", async () => {
     const field = {
       ipv4_addr: fc.ipV4(),
       inet_proto: fc.constantFrom("tcp", "udp", "sctp"),
@@ -124,7 +124,7 @@ describe("nftables and conntrack fuzzing", () => {
     };
     const name = fc.constantFrom(...(Object.keys(field) as (keyof typeof field)[]));
     const typed = name.chain((type) => field[type].map((text) => ({ type, text })));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(typed, { minLength: 1, maxLength: 4 }), (fields) => {
         const types = fields.map(({ type }) => FIELD_TYPES[type]);
         const texts = fields.map(({ text }) => text);

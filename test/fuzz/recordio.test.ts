@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RecordDecoder } from "../../inventory/adapters/mesos/recordio.ts";
 import { NetError } from "../../lib/error.ts";
 import { encodeRecord } from "../fake-mesos/record.ts";
@@ -27,8 +27,8 @@ function read(decoder: RecordDecoder, input: readonly Uint8Array[]): { records: 
 }
 
 describe("RecordIO fuzzing", () => {
-  it("round-trips records regardless of chunking", () => {
-    fc.assert(
+  it("round-trips records regardless of chunking", async () => {
+    await fc.assert(
       fc.property(records, cuts, (contents, offsets) => {
         const bytes = Buffer.concat(contents.map(encodeRecord));
         const decoder = new RecordDecoder(LIMIT);
@@ -41,9 +41,9 @@ describe("RecordIO fuzzing", () => {
     );
   });
 
-  it("throws only NetError, and fails identically regardless of chunking", () => {
+  it("throws only NetError, and fails identically regardless of chunking", async () => {
     const garbage = fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.stringMatching(/^[0-9\n ax-]{0,60}$/).map(toBytes));
-    fc.assert(
+    await fc.assert(
       fc.property(records, garbage, cuts, (contents, tail, offsets) => {
         const bytes = Buffer.concat([...contents.map(encodeRecord), tail]);
         const whole = read(new RecordDecoder(LIMIT), [bytes]);

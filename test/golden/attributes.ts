@@ -11,7 +11,7 @@ export function attributeLines(
 ): string[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const lines: string[] = [];
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const length = view.getUint16(offset, true);
     expect(length, "an attribute's length").to.be.within(4, bytes.length - offset);
     // The two highest bits are flags (NLA_F_NESTED, NLA_F_NET_BYTEORDER).

@@ -142,7 +142,7 @@ describe("IPVS under continuous traffic and updates", () => {
 
   /** Waits for in-flight connections to finish, as the agent does before it removes a drained backend. */
   async function drained(): Promise<void> {
-    for (const since = requestCount; requestCount < since + 2; ) await Bun.sleep(1);
+    for (const since = requestCount; requestCount < since + 2;) await Bun.sleep(1);
   }
 
   async function connect({ connections }: LoadOutcome, isRunning: () => boolean): Promise<void> {

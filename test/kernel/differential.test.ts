@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
@@ -193,11 +193,11 @@ describe("fake kernel compared with the real kernel", function () {
   this.timeout(TEST_LIMIT_MS + RUNS * 2000);
   before(needsRoot);
 
-  it("produces the same state and errors for random operations", () => {
+  it("produces the same state and errors for random operations", async () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-differential-"));
     const linux = openLinux();
     try {
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(operation, { maxLength: OPERATIONS_MAX, size: "max" }), (operations) => {
           const real = openFixture(linux, directory, () => undefined);
           try {

@@ -54,7 +54,7 @@ describe("the flow cache's data path", () => {
       const data = Buffer.from(Uint32Array.from({ length: 10_000 }, (_, index) => index).buffer);
       const copy = Buffer.alloc(data.length);
       for (let round = 0; round < 20; round++) {
-        for (let sent = 0, received = 0; received < data.length; ) {
+        for (let sent = 0, received = 0; received < data.length;) {
           if (sent < data.length) sent += from.send(data.subarray(sent));
           received += to.receive(copy.subarray(received));
         }

@@ -37,8 +37,8 @@ describe("virtual IP reconciler with failing calls to the real kernel", () => {
   }
   const planeOf = (kernel: Kernel) => openNftablesDataplane(kernel, systemClock);
 
-  it("converges on nftables", () => {
-    const stats = expectConvergence(open, planeOf, 40);
+  it("converges on nftables", async () => {
+    const stats = await expectConvergence(open, planeOf, 40);
     expect(stats.failures).to.be.greaterThan(40);
     expect(stats.refusals).to.be.greaterThan(5);
     expect(stats.failedPasses).to.be.greaterThan(5);

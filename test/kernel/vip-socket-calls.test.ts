@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CgroupLink } from "../../kernel/bpf/link.ts";
 import { BpfMap } from "../../kernel/bpf/map.ts";
 import { type CgroupHook, closeProgram, loadProgram } from "../../kernel/bpf/program.ts";
@@ -547,7 +547,7 @@ describe("socket-level load balancing", () => {
     const first = version();
     // Only the last slots move.
     const change = fc.tuple(fc.integer({ min: 240, max: 270 }), fc.constantFrom(0, 1, undefined));
-    for (const changes of fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: SEED })) {
+    for (const changes of await fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: SEED })) {
       for (let call = 0; call < 5; call++) expect(await greetingOf("11.0.0.1")).to.equal("any");
       const before = await totals();
       for (const [index, weight] of changes) {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FactView } from "../../facts/view.ts";
 import { extractL7Labels } from "../../inventory/l7-labels.ts";
 import { buildConfig, renderConfigFile } from "../../l7lb/config.ts";
@@ -125,8 +125,8 @@ describePeer("layer 7: user input", { programs: ["haproxy"] }, () => {
   });
   after(() => rmSync(directory, { recursive: true, force: true }));
 
-  it("is never interpreted as HAProxy configuration", () => {
-    fc.assert(
+  it("is never interpreted as HAProxy configuration", async () => {
+    await fc.assert(
       fc.property(fc.array(application, { minLength: 40, maxLength: 60 }), (applications) => {
         const text = write(applications, environment);
         const { status, stderr } = spawnSync("haproxy", ["-c", "-f", environment.config]);

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Config } from "../../agent/config/config.ts";
 import { extractL7Labels } from "../../inventory/l7-labels.ts";
 import { buildL7TraceBody } from "../../l7lb/api/l7.ts";
@@ -259,7 +259,7 @@ for (const program of eachHaproxy()) {
       const piece = fc.constantFrom(
         ..."/ / . % ; \\ + @me %2e %2F %3f %70 rivate private public Public caf%C3%A9 .css".split(" "),
       );
-      const random = fc.sample(fc.array(piece, { maxLength: 6 }), { seed: SEED, numRuns: byLevel(30, 1000) });
+      const random = await fc.sample(fc.array(piece, { maxLength: 6 }), { seed: SEED, numRuns: byLevel(30, 1000) });
       const bases = [
         ...["path", "path-any-case", "any.wildcard", "sibling", "below"].map((name) => to(name, "http")),
         to("pool", "rules"),

@@ -1,4 +1,4 @@
-import { linkSync, mkdirSync, readFileSync } from "node:fs";
+import { linkSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { findUnlistedPackages, type Package } from "./package-closure.ts";
 
@@ -8,6 +8,8 @@ import { findUnlistedPackages, type Package } from "./package-closure.ts";
 // named list (see scripts/packages) stay visible, with their dependencies.
 
 const LISTS = join(import.meta.dir, "../../scripts/packages");
+const LOCAL_PROGRAMS = "/usr/local/bin";
+const NODE_PROGRAMS = ["node", "npm"];
 const FIELDS = ["Package", "Essential", "Priority", "Provides", "Pre-Depends", "Depends"] as const;
 
 function installed(): Package[] {
@@ -46,9 +48,12 @@ function listed(name: string): string[] {
 
 const [layer = "", purpose = ""] = process.argv.slice(2);
 const packages = installed();
-const unlisted = findUnlistedPackages(packages, ["bare", purpose].flatMap(listed));
+const unlisted = findUnlistedPackages(packages, ["nodejs", ...["bare", purpose].flatMap(listed)]);
 const kept = new Set(["/usr", ...pathsOf(packages.map(({ name }) => name).filter((name) => !unlisted.includes(name)))]);
-const hiddenPaths = new Set(["/usr/local/bin", "/usr/local/sbin"]);
+const hiddenPaths = new Set(["/usr/local/sbin"]);
+for (const name of readdirSync(LOCAL_PROGRAMS)) {
+  if (!NODE_PROGRAMS.includes(name)) hiddenPaths.add(join(LOCAL_PROGRAMS, name));
+}
 // Hiding a directory also hides its contents.
 for (const path of pathsOf(unlisted)) if (!kept.has(path) && kept.has(dirname(path))) hiddenPaths.add(path);
 

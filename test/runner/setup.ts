@@ -1,5 +1,5 @@
 import { config as chaiConfig } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SEED } from "../support/seed.ts";
 
 // Configures the test libraries alike for the runner, `make coverage` and mocha's own command (.mocharc.cjs).

@@ -203,6 +203,11 @@ const CASES: readonly Case[] = [
     good: { "test/a.test.ts": "this.timeout(2 * TEST_LIMIT_MS);\n", "test/bench/a.ts": 'run("ping -W 1");\n' },
   },
   {
+    rule: "property checks are awaited",
+    bad: { "test/a.test.ts": "fc.assert(property);\n" },
+    good: { "test/a.test.ts": "await fc.assert(property);\n" },
+  },
+  {
     rule: "tests take random numbers from seededRandom(SEED)",
     bad: { "test/a.test.ts": "const random = Math.random;\n" },
     good: { "test/a.test.ts": "const random = seededRandom(SEED);\n" },

@@ -135,6 +135,8 @@ const LEFTOVERS = /\b(TO[D]O|FIX[M]E|X[X]X|HAC[K])\b/;
 const MACHINE_PATHS = /(?<![\w.-])\/(?:work|farm)\/|shared\/(?:DESIGN|reference)|\/tmp\/brie[f]|\bissue [2]\b/;
 const REGISTRIES = /registry\.npm[j]s\.org|deb\.debia[n]\.org/;
 const ONLY = /\b(?:describe|it|context)\.onl[y]\(/;
+/** fast-check reports a failure through a promise, so a test that drops the promise can pass. */
+const UNAWAITED_PROPERTY = /^\s*fc\.assert\(/;
 
 const isTypeScript = ({ path }: SourceFile): boolean => /\.tsx?$/.test(path);
 const isMarkdown = ({ path }: SourceFile): boolean => path.endsWith(".md");
@@ -189,6 +191,7 @@ export const RULES: readonly Rule[] = [
     check: (files) => inLines(LEFTOVERS)(files.filter(({ path }) => path !== POLICY_CASES)),
   },
   { name: "no exclusive tests", check: inLines(ONLY) },
+  { name: "property checks are awaited", check: inLines(UNAWAITED_PROPERTY) },
   ...Object.entries(UNREPEATABLE).map(
     ([name, pattern]): Rule => ({
       name,

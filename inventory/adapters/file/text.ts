@@ -22,8 +22,7 @@ export interface TaskProblem extends FileProblem {
 }
 
 export type FileContent =
-  | { readonly tasks: readonly Task[]; readonly refused: readonly TaskProblem[] }
-  | { readonly problem: FileProblem };
+  { readonly tasks: readonly Task[]; readonly refused: readonly TaskProblem[] } | { readonly problem: FileProblem };
 
 /** Returns the file's valid tasks and per-task errors, or one error if the whole file is invalid. */
 export function readDefinitions(bytes: Uint8Array, stem: string, agent: LocalAgent): FileContent {

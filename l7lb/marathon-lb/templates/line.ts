@@ -27,7 +27,7 @@ export function splitLines(text: string): string[] {
 export function parseLine(text: string): Line {
   if (/\p{Cc}/u.test(text)) throw new BadValue("is too long or is not plain text", "use a shorter, plain text value");
   const words: string[] = [];
-  for (let at = 0; at < text.length && text[at] !== "#"; ) {
+  for (let at = 0; at < text.length && text[at] !== "#";) {
     if (text[at] === " ") {
       at += 1;
       continue;

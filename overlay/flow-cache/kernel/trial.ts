@@ -123,7 +123,7 @@ async function exchange(client: ClientSocket, bytes: number): Promise<string | u
   const message = Uint8Array.from({ length: bytes }, (_, index) => index % 251);
   const refusal = client.send(message);
   if (refusal !== undefined) return `failed: ${refusal}`;
-  for (let received = 0; received < bytes; ) {
+  for (let received = 0; received < bytes;) {
     const reply = await client.receive(REPLY_TIMEOUT_MS);
     if (typeof reply === "string") return `failed: ${reply}`;
     const expected = message.subarray(received, received + reply.length);

@@ -28,7 +28,7 @@ const enough = performance.now() + Number(duration);
 for (; performance.now() < enough || counts.sent < MINIMUM; await Bun.sleep(GAP_MS)) {
   if (sockets[counts.sent % SOCKETS]?.send(queryBytes(name, "A", counts.sent % 65_536)) === true) counts.sent++;
 }
-for (const end = performance.now() + REPLY_MS; counts.answered < counts.sent && performance.now() < end; ) {
+for (const end = performance.now() + REPLY_MS; counts.answered < counts.sent && performance.now() < end;) {
   await Bun.sleep(10);
 }
 console.log(JSON.stringify(counts));

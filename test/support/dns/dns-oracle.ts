@@ -203,7 +203,7 @@ function nameAt(bytes: Uint8Array, start: number): { labels: string[]; end: numb
   const labels: string[] = [];
   let size = 1;
   let end: number | undefined;
-  for (let at = start, jumps = 0; ; ) {
+  for (let at = start, jumps = 0; ;) {
     const length = bytes[at];
     if (length === undefined) return undefined;
     if (length === 0) return { labels, end: end ?? at + 1, pointed: end !== undefined };

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RawInfo, RawLabel, RawMapping, RawState, RawTask } from "./vip-reference.ts";
 import type { RawEvent } from "./vip-reference-events.ts";
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { VipReconciler } from "../../../l4lb/apply.ts";
 import type { Dataplane } from "../../../l4lb/dataplane.ts";
@@ -42,13 +42,13 @@ export interface FailureStats {
  * Asserts that the reconciler counts and survives any sequence of rejected calls and lost responses. Within two passes
  * of the last failure, a new data plane instance must read the desired state. `open` returns an empty kernel.
  */
-export function expectConvergence(
+export async function expectConvergence(
   open: () => { readonly kernel: Kernel; close(): void },
   planeOf: (kernel: Kernel) => Dataplane,
   numRuns: number,
-): FailureStats {
+): Promise<FailureStats> {
   const stats: FailureStats = { failures: 0, refusals: 0, failedPasses: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(round, { minLength: 1, maxLength: 5 }), (rounds) => {
       const { kernel, close } = open();
       try {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Backend, compareBackends, MAX_WEIGHT, type Service, serviceName } from "../../../l4lb/service.ts";
 import { type Family, formatIp, parseIp } from "../../../lib/address.ts";
 import { BACKEND_PORT } from "./vip-network.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Change, Dataplane } from "../../../l4lb/dataplane.ts";
 import { planServices } from "../../../l4lb/plan.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -14,9 +14,9 @@ const THREE = [service("tcp 11.0.0.1:80", ADDRESS[4].far), service("tcp [fd11::1
 
 /** Declares the kernel state tests. */
 export function stateCases(current: () => VipFixture): void {
-  it("reads back the applied state from any instance and plans no further changes", () => {
+  it("reads back the applied state from any instance and plans no further changes", async () => {
     const { plane, want, harness, network, cgroup } = current();
-    fc.assert(
+    await fc.assert(
       fc.property(services, services, (first, second) => {
         want(...first);
         want(...second);

@@ -88,7 +88,7 @@ function encodeHttp2({ method = "GET", target, host, headers = [] }: RawRequest)
 
 function decodeHttp2(received: Buffer): RawResponse & { readonly isDone: boolean } {
   const result = { status: 0, body: "", isDone: false };
-  for (let at = 0; at + 9 <= received.length; ) {
+  for (let at = 0; at + 9 <= received.length;) {
     const [end, type] = [at + 9 + received.readUIntBE(at, 3), received.readUInt8(at + 3)];
     if (end > received.length) break;
     const payload = received.subarray(at + 9, end);

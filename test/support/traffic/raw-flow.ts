@@ -80,7 +80,7 @@ export class RawFlow {
   /** Sends bytes over TCP. With `verifies`, compares them on arrival. */
   transfer(bytes: number, from: End = "client", verifies = true): void {
     const [sender, receiver] = this.#order(from);
-    for (let sent = 0, received = 0; received < bytes; ) {
+    for (let sent = 0, received = 0; received < bytes;) {
       const start = sent % BLOCK_BYTES;
       if (sent < bytes) sent += sender.send(PATTERN.subarray(start, start + Math.min(BLOCK_BYTES, bytes - sent)));
       if (sent === received) continue;

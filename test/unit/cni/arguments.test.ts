@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseArguments } from "../../../cni/arguments.ts";
 import { cniErrorOf } from "../../support/cni/host.ts";
 
@@ -40,9 +40,9 @@ describe("parseArguments", () => {
     });
   }
 
-  it("returns every pair with a known key", () => {
+  it("returns every pair with a known key", async () => {
     const value = fc.string().filter((text) => !/[=;]/.test(text));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(fc.constantFrom(...KNOWN), value), (pairs) => {
         const text = Object.entries(pairs).map(([key, content]) => `${key}=${content}`);
         expect(Object.fromEntries(parseArguments(text.join(";"), KNOWN))).to.deep.equal({ ...pairs });

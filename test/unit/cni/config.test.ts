@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseConfig, parseObject } from "../../../cni/config.ts";
 import { cniErrorOf } from "../../support/cni/host.ts";
 
@@ -45,8 +45,8 @@ describe("parseConfig", () => {
     expect(parseConfig(bytes(`{"a":${"[".repeat(31)}${"]".repeat(31)}}`)).config.fields).to.have.property("a");
   });
 
-  it("throws only code 6 for arbitrary input", () => {
-    fc.assert(
+  it("throws only code 6 for arbitrary input", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (random) => {
         expect(cniErrorOf(() => parseConfig(new Uint8Array([0x7b, ...random, 0x22]))).code).to.equal(6);
       }),

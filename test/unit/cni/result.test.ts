@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkConvertible, EMPTY_RESULT, formatResult, type Result } from "../../../cni/result.ts";
 import { asDns } from "../../../cni/result-dns.ts";
 import { readPrevResult, readResult } from "../../../cni/result-reader.ts";
@@ -277,8 +277,8 @@ describe("a result round trip through another version", () => {
     );
   const through = (created: Result, version: CniVersion) => read(JSON.parse(formatResult(created, version)), version);
 
-  it("keeps everything in 1.1.0", () => {
-    fc.assert(
+  it("keeps everything in 1.1.0", async () => {
+    await fc.assert(
       fc.property(result, (created) => {
         const { dns, ...rest } = through(created, "1.1.0");
         const { dns: before, ...expected } = created;
@@ -288,7 +288,7 @@ describe("a result round trip through another version", () => {
     );
   });
 
-  it("loses only mtu, socketPath and pciID of interfaces from 0.3.0 to 1.0.0", () => {
+  it("loses only mtu, socketPath and pciID of interfaces from 0.3.0 to 1.0.0", async () => {
     const plain = result.map((created) => ({
       ...created,
       interfaces: created.interfaces.map((one) => ({
@@ -298,7 +298,7 @@ describe("a result round trip through another version", () => {
         pciID: undefined,
       })),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(plain, fc.constantFrom<CniVersion>("0.3.0", "0.3.1", "0.4.0", "1.0.0"), (created, version) => {
         const { interfaces, ips, routes } = through(created, version);
         expect({ interfaces, ips, routes }).to.deep.equal({
@@ -310,8 +310,8 @@ describe("a result round trip through another version", () => {
     );
   });
 
-  it("keeps the first address of each family and the routes of those families down to 0.1.0", () => {
-    fc.assert(
+  it("keeps the first address of each family and the routes of those families down to 0.1.0", async () => {
+    await fc.assert(
       fc.property(
         result.filter(({ ips }) => ips.length > 0),
         fc.constantFrom(...OLD),

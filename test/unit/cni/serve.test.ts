@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { STDIN_LIMIT } from "../../../cni/answer.ts";
 import { CniError } from "../../../cni/error.ts";
 import type { Call, Plugin } from "../../../cni/protocol.ts";
@@ -458,9 +458,9 @@ describe("serve", () => {
         .map((fields) => new TextEncoder().encode(JSON.stringify(fields))),
     );
 
-    it("ends with success, or with exit code 1 and exactly one error document", () => {
+    it("ends with success, or with exit code 1 and exactly one error document", async () => {
       const { plugin } = recordingPlugin();
-      fc.assert(
+      await fc.assert(
         fc.property(variables, configs, (env, stdin) => {
           const outcome = callPlugin(plugin, { env, stdin });
           if (outcome.exitCode === 0) return;

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { EndpointRecord } from "../../../cnm-driver/record.ts";
 import { DockerStore } from "../../../cnm-driver/store.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
@@ -50,10 +50,10 @@ describe("the records of Docker networks and endpoints", () => {
     expect(readdirSync(directory).sort()).to.deep.equal([`endpoint-${RECORD.id}.json`, "notes.tmp"]);
   });
 
-  it("are quarantined if corrupted", () => {
+  it("are quarantined if corrupted", async () => {
     open().putEndpoint(RECORD);
     const bytes = readFileSync(file());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 2), fc.integer({ min: 1, max: 255 }), (at, change) => {
         const damaged = Uint8Array.from(bytes, (byte, index) => (index === at ? byte ^ change : byte));
         writeFileSync(file(), damaged);

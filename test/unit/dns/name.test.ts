@@ -1,11 +1,11 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeName, isUnder, parentName, parseName, readName } from "../../../dns/name.ts";
 
 describe("a name", () => {
-  it("round-trips with arbitrary label bytes", () => {
+  it("round-trips with arbitrary label bytes", async () => {
     const label = fc.uint8Array({ minLength: 1, maxLength: 63 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(label, { maxLength: 3 }), (labels) => {
         const wire = Uint8Array.from([...labels.flatMap((each) => [each.length, ...each]), 0]);
         const read = readName(wire, 0);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TYPE } from "../../../dns/codes.ts";
 import { Names } from "../../../dns/names.ts";
 import { formatRecordData } from "../../../dns/record.ts";
@@ -168,7 +168,7 @@ describe("reverse lookups", () => {
     expect(reported.nameOf("172.16.5.2")).to.deep.equal([]);
   });
 
-  it("depend only on the final state, not on earlier updates", () => {
+  it("depend only on the final state, not on earlier updates", async () => {
     const address = fc.constantFrom("10.1.2.3", "10.1.2.4", "10.9.0.1", "fd00::1", "fd00::1:1", "192.168.0.1");
     const number = fc.integer({ min: 0, max: 2 });
     const range = fc.constantFrom("10.0.0.0/8", "10.1.0.0/16", "10.1.2.0/23", "10.1.2.3/32", "fd00::/64", "fd00::/126");
@@ -187,7 +187,7 @@ describe("reverse lookups", () => {
         .tuple(number, fc.option(address, { nil: undefined }))
         .map(([n, one]) => reported(`vip ${n}`, (names) => names.vip(n, one))),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const [long, fresh] = [new Reported(), new Reported()];
         for (const { apply } of steps) apply(long);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { answer } from "../../../dns/answer.ts";
 import { RCODE, TYPE } from "../../../dns/codes.ts";
 import { isUnder, parentName } from "../../../dns/name.ts";
@@ -87,8 +87,8 @@ function checkExists(zones: Zones, name: string, type: number, overUdp: boolean)
 }
 
 describe("generated names and their ancestors", () => {
-  it("return either records or NODATA with an SOA for every type", () => {
-    fc.assert(
+  it("return either records or NODATA with an SOA for every type", async () => {
+    await fc.assert(
       fc.property(fc.array(subject, { minLength: 1, maxLength: 8 }), fc.boolean(), (subjects, overUdp) => {
         const zones = new Zones([...LOCAL_ZONES, "9.in-addr.arpa", "ip6.arpa"].map(createDcosZone));
         for (const [index, each] of subjects.entries()) zones.put(String(index), generateRecords(each));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DEFAULT_POLICY } from "../../../dns/forward/policy.ts";
 import {
   isOwnResolvConf,
@@ -82,8 +82,8 @@ lookup file bind
     });
   });
 
-  it("round-trips for any original file", () => {
-    fc.assert(
+  it("round-trips for any original file", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) => {
         const before = parseResolvConf(words.join(""));
         const own = parseResolvConf(renderResolvConf({ servers: OWN, search: [], before }));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Names } from "../../../dns/names.ts";
 import { generateRecords } from "../../../dns/naming.ts";
 import { formatRecordData } from "../../../dns/record.ts";
@@ -70,7 +70,7 @@ describe("the name of a task", () => {
     expect(resolve(reverseName("9.0.1.2"))).to.deep.equal([`new.${ZONE}.`]);
   });
 
-  it("depends only on the current tasks", () => {
+  it("depends only on the current tasks", async () => {
     const node = fc.integer({ min: 1, max: 4 });
     const fields = fc.record({ name: fc.constantFrom("a", "b"), state: fc.constantFrom("running", "killing") });
     const change = fc.oneof(
@@ -80,7 +80,7 @@ describe("the name of a task", () => {
     );
     const list = ({ zones }: Names) =>
       [...zones.records()].map(({ name, data }) => `${name} ${formatRecordData(data)}`).sort();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(change, { maxLength: 5 }), { maxLength: 12, size: "max" }), (batches) => {
         const view = new FactView();
         const names = follow(view);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { addressData, type DnsRecord, formatRecordData, isSendable } from "../../../dns/record.ts";
 import { createDcosZone } from "../../../dns/zone.ts";
 import { Zones } from "../../../dns/zones.ts";
@@ -21,8 +21,8 @@ describe("the zones", () => {
   const records = fc.array(fc.tuple(name, fc.integer({ min: 0, max: 12 })), { maxLength: 12 });
   const step = fc.tuple(fc.constantFrom("one", "two", "three"), records);
 
-  it("contain exactly the latest records of each origin", () => {
-    fc.assert(
+  it("contain exactly the latest records of each origin", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const zones = new Zones(ZONE);
         const last = new Map<string, readonly DnsRecord[]>();
@@ -41,7 +41,7 @@ describe("the zones", () => {
     );
   });
 
-  it("round-trip every record type and free all memory on removal", () => {
+  it("round-trip every record type and free all memory on removal", async () => {
     const [u16, u32] = [fc.nat(0xffff), fc.integer({ min: 0, max: 2 ** 32 - 1 })];
     const target = fc.oneof(fc.constantFrom("", "a.zk", "\\046.example"), fc.domain());
     const data = fc.oneof(
@@ -63,7 +63,7 @@ describe("the zones", () => {
     const origin = fc.constantFrom("", "one", "größer".repeat(500));
     const textsOf = (all: DnsRecord[]) =>
       all.map(({ name, ttl, data }) => `${name} ${ttl} ${data.type} ${formatRecordData(data)}`).sort();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(origin, fc.array(any, { maxLength: 60, size: "max" }))), (steps) => {
         const zones = new Zones(ZONE);
         const [empty, apex] = [zones.bytes, [...zones.records()]];

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { LIMIT } from "../../../facts/limit.ts";
@@ -172,12 +172,12 @@ describe("encodeFact and decodeFact", () => {
     expect(refusal(bytesOf(null))).to.match(/kind: expected one of/);
   });
 
-  it("accept or cleanly reject any value in any field", () => {
+  it("accept or cleanly reject any value in any field", async () => {
     const samples = SAMPLES.map((fact) => ({ fact, places: listPaths(fact).filter((path) => path.length > 0) }));
     const change = fc
       .constantFrom(...samples)
       .chain(({ fact, places }) => fc.record({ fact: fc.constant(fact), path: fc.constantFrom(...places) }));
-    fc.assert(
+    await fc.assert(
       fc.property(change, fc.jsonValue(), ({ fact, path }, value) => {
         const changed = jsonOf(fact);
         let current = changed;
@@ -191,9 +191,9 @@ describe("encodeFact and decodeFact", () => {
     );
   });
 
-  it("accept or cleanly reject corrupted bytes", () => {
+  it("accept or cleanly reject corrupted bytes", async () => {
     const position = fc.record({ sample: fc.constantFrom(...SAMPLES), at: fc.nat(), bit: fc.nat(7) });
-    fc.assert(
+    await fc.assert(
       fc.property(position, ({ sample, at, bit }) => {
         const bytes = encodeFact(sample);
         const index = at % bytes.length;

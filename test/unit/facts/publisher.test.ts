@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeFact } from "../../../facts/codec.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { createPublishingSink } from "../../../facts/publish-source.ts";
@@ -133,7 +133,7 @@ describe("Publisher", () => {
     expect([...view.snapshot().tasks.values()].map(({ body }) => body.id)).to.deep.equal(["good"]);
   });
 
-  it("merges arbitrary reports from two sources", () => {
+  it("merges arbitrary reports from two sources", async () => {
     const tasksOf = (framework: string) =>
       fc.array(
         fc
@@ -146,7 +146,7 @@ describe("Publisher", () => {
       whole: fc.boolean(),
       tasks: fc.tuple(tasksOf("docker"), tasksOf("file")),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 15 }), (steps) => {
         const { view, publisher, onProblem } = loop();
         const sinks = [createPublishingSink(publisher, onProblem), createPublishingSink(publisher, onProblem)] as const;

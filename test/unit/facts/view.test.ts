@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Fact, factName, KINDS } from "../../../facts/fact.ts";
 import { type FactChange, FactView, type Snapshot, type ViewDelta } from "../../../facts/view.ts";
 import { keyOfTask, type Task } from "../../../inventory/task.ts";
@@ -370,7 +370,7 @@ function foldDelta(snapshot: Snapshot, delta: ViewDelta): Snapshot {
 }
 
 describe("FactView with random updates", () => {
-  it("is independent of order, batching and duplication", () => {
+  it("is independent of order, batching and duplication", async () => {
     const runs = fc
       .record({
         former: fc.array(fc.oneof(factChange, verdict), { maxLength: 40 }),
@@ -388,7 +388,7 @@ describe("FactView with random updates", () => {
           size: fc.integer({ min: 1, max: 10 }),
         });
       });
-    fc.assert(
+    await fc.assert(
       fc.property(runs, ({ former, all, shuffled, again, size }) => {
         const view = viewOf(...former);
         const whole = new FactView();
@@ -401,10 +401,10 @@ describe("FactView with random updates", () => {
     );
   });
 
-  it("equals the sum of its deltas", () => {
+  it("equals the sum of its deltas", async () => {
     const forgotten = owner.map((name) => judge(name, "forgotten"));
     const anyChange = fc.oneof({ weight: 6, arbitrary: factChange }, verdict, forgotten);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(anyChange, { maxLength: 5 }), { maxLength: 20 }), (batches) => {
         const view = new FactView();
         let folded = view.snapshot();
@@ -419,8 +419,8 @@ describe("FactView with random updates", () => {
     );
   });
 
-  it("is empty again when every owner is forgotten", () => {
-    fc.assert(
+  it("is empty again when every owner is forgotten", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(factChange, verdict), { maxLength: 40 }), (changes) => {
         const view = viewOf(...changes, ...OWNERS.map((name) => judge(name, "forgotten")));
         expect(contentOf(view.snapshot())).to.deep.equal(Array(KINDS.length).fill([]));

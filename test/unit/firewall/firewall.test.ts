@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { FirewallEntry } from "../../../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../../../firewall/firewall.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../../../firewall/masquerade.ts";
@@ -139,12 +139,12 @@ describe("firewall entries", () => {
     expect(refused(() => checkFirewall(kernel, container(1, 1, "other")))?.code).to.equal("not-found");
   });
 
-  it("match the running containers after any sequence of ADD, DEL and GC", () => {
+  it("match the running containers after any sequence of ADD, DEL and GC", async () => {
     const number = fc.integer({ min: 1, max: 5 });
     const host = fc.constantFrom(undefined, 1n, 2n);
     const add = fc.record({ verb: fc.constant("ADD" as const), number, port: number, host });
     const remove = fc.record({ verb: fc.constantFrom("DEL" as const, "GC" as const), number });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(add, remove), { maxLength: 20 }), (steps) => {
         const machine = new Model();
         for (const step of steps) machine.take(step);

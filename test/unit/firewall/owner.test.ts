@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describeHolder, networkComment, ownerComment, shorten } from "../../../firewall/owner.ts";
 
 const NAME = fc.stringMatching(/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/);
@@ -16,8 +16,8 @@ describe("an owner comment", () => {
     );
   });
 
-  it("fits into the 128 bytes that nftables keeps, needs no quoting, and begins with its network", () => {
-    fc.assert(
+  it("fits into the 128 bytes that nftables keeps, needs no quoting, and begins with its network", async () => {
+    await fc.assert(
       fc.property(OWNER, (owner) => {
         const comment = ownerComment(owner);
         expect(comment).to.match(/^[\w.@-]+ [\w.@-]+ [\w.@-]+$/);
@@ -39,8 +39,8 @@ describe("an owner comment", () => {
     expect(new Set(names.map(networkComment)).size).to.equal(names.length);
   });
 
-  it("never matches another network's prefix", () => {
-    fc.assert(
+  it("never matches another network's prefix", async () => {
+    await fc.assert(
       fc.property(OWNER, NAME, (owner, other) => {
         expect(ownerComment(owner).startsWith(networkComment(other))).to.equal(owner.network === other);
       }),

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { prefixName, removeCoveredPrefixes } from "../../../firewall/prefix.ts";
 import {
   contains,
@@ -31,8 +31,8 @@ describe("nft prefixes", () => {
     ]);
   });
 
-  it("cover the same addresses as before, without any overlap", () => {
-    fc.assert(
+  it("cover the same addresses as before, without any overlap", async () => {
+    await fc.assert(
       fc.property(fc.array(PREFIX, { minLength: 1, maxLength: 8 }), fc.array(IP), (prefixes, ips) => {
         const kept = removeCoveredPrefixes(prefixes);
         for (const ip of [...ips, ...prefixes.map((prefix) => prefix.ip)]) {

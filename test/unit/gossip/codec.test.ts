@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   COMMON_VERSION,
   checkAddress,
@@ -77,16 +77,16 @@ const packet: fc.Arbitrary<Packet> = fc.record({
 const version = fc.constantFrom(COMMON_VERSION, NEWEST_VERSION);
 
 describe("the gossip codec", () => {
-  it("round-trips every packet", () => {
-    fc.assert(
+  it("round-trips every packet", async () => {
+    await fc.assert(
       fc.property(packet, version, (original, protocolVersion) => {
         expect(decodePacket(encodePacket(original, protocolVersion))).to.deep.equal(original);
       }),
     );
   });
 
-  it("computes an upper bound of the packet size without encoding", () => {
-    fc.assert(
+  it("computes an upper bound of the packet size without encoding", async () => {
+    await fc.assert(
       fc.property(packet, version, ({ sender: from, messages }, protocolVersion) => {
         const size = messages.reduce((sum, each) => sum + sizeOfMessage(each), sizeOfEmpty(from));
         const { length } = encodePacket({ sender: from, messages, reads: NEWEST_VERSION }, protocolVersion);
@@ -95,8 +95,8 @@ describe("the gossip codec", () => {
     );
   });
 
-  it("rejects unknown versions and packets truncated anywhere but at a message boundary", () => {
-    fc.assert(
+  it("rejects unknown versions and packets truncated anywhere but at a message boundary", async () => {
+    await fc.assert(
       fc.property(packet, fc.nat(), (original, at) => {
         const bytes = encodePacket(original);
         const cut = bytes.subarray(0, at % bytes.length);

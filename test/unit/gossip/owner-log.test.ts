@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { LogEntry } from "../../../gossip/log-entry.ts";
 import { OwnerLog } from "../../../gossip/owner-log.ts";
 
@@ -14,7 +14,7 @@ const step = fc.oneof(
 /** Fetches all entries after a version, in size-limited deltas. */
 function fetched(log: OwnerLog, version: number, limit: number): readonly LogEntry[] {
   const entries: LogEntry[] = [];
-  for (let at = version; at < log.version; ) {
+  for (let at = version; at < log.version;) {
     const delta = log.delta(at, log.floor, limit);
     if (delta === undefined || delta.to <= at) throw new Error(`nothing follows ${at}`);
     entries.push(...delta.entries);
@@ -47,8 +47,8 @@ class Written {
 }
 
 describe("OwnerLog", () => {
-  it("keeps each key's last write in version order through repeated overwrites", () => {
-    fc.assert(
+  it("keeps each key's last write in version order through repeated overwrites", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: "max" }), fc.nat(), fc.nat(600), (steps, from, limit) => {
         const written = new Written();
         for (const each of steps) {

@@ -1,13 +1,13 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ProbeOrder } from "../../../gossip/probe-order.ts";
 
 describe("ProbeOrder", () => {
-  it("visits every slot once in each round", () => {
-    fc.assert(
+  it("visits every slot once in each round", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 200 }),
-        fc.infiniteStream(fc.double({ min: 0, max: 0.999, noNaN: true })),
+        fc.iterator(fc.double({ min: 0, max: 0.999, noNaN: true }), { minLength: Infinity }),
         (length, chance) => {
           const order = new ProbeOrder(() => chance.next().value ?? 0);
           for (let round = 0; round < 3; round++) {

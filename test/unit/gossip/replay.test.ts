@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ReplayWindow } from "../../../gossip/replay.ts";
 
 describe("the replay window", () => {
-  it("accepts each counter once, in any order, within a window of 1024", () => {
-    fc.assert(
+  it("accepts each counter once, in any order, within a window of 1024", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(3000), { maxLength: 200 }), (counters) => {
         const window = new ReplayWindow();
         const seen = new Set<number>();

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Names } from "../../../gossip/names.ts";
 import { Replica, type ValueChange } from "../../../gossip/replica.ts";
 import { DEFAULT_SETTINGS, type GossipSettings } from "../../../gossip/settings.ts";
@@ -91,8 +91,8 @@ function carryOut(each: Step, owner: Peer, reader: Peer, nextGeneration: () => n
 }
 
 describe("a replica", () => {
-  it("converges through random writes, losses, truncations, restarts and discarded tombstones", () => {
-    fc.assert(
+  it("converges through random writes, losses, truncations, restarts and discarded tombstones", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const owner = peer("owner");
         const reader = peer("reader");

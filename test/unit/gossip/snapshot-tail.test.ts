@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Names } from "../../../gossip/names.ts";
 import { Replica } from "../../../gossip/replica.ts";
 import { DEFAULT_SETTINGS } from "../../../gossip/settings.ts";
@@ -35,7 +35,7 @@ function setUp() {
 }
 
 describe("the tail of a snapshot", () => {
-  it("restores every write after a crash at any point of a save", () => {
+  it("restores every write after a crash at any point of a save", async () => {
     const change = fc.tuple(fc.constantFrom("a", "b", "c"), fc.option(fc.uint8Array(), { nil: undefined }));
     const property = fc.property(fc.array(fc.oneof(change, fc.constant("save")), { size: "medium" }), (steps) => {
       const { files, tail, state, write, first } = setUp();
@@ -49,7 +49,7 @@ describe("the tail of a snapshot", () => {
       tail.restart(state());
       expect(files.stat(tailPath(PATH))).to.equal(undefined);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it("ends before a truncated or damaged record", () => {

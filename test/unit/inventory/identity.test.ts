@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { LIMIT } from "../../../facts/limit.ts";
@@ -71,7 +71,7 @@ describe("the identity of a task", () => {
     expect(extractIdentity(numbered(20, "x".repeat(125)))?.omitted).to.equal(4);
   });
 
-  it("survives encoding for any labels, and equal identities share one object", () => {
+  it("survives encoding for any labels, and equal identities share one object", async () => {
     const word = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("a", "7", "__proto__", "constructor"));
     const property = fc.property(
       fc.array(fc.tuple(word, word), { maxLength: 80 }),
@@ -82,7 +82,7 @@ describe("the identity of a task", () => {
         expect(fact.kind === "task" && fact.body.identity).to.equal(identity);
       },
     );
-    fc.assert(property, { seed: SEED });
+    await fc.assert(property, { seed: SEED });
   });
 
   it("is replaced by a count if the task would otherwise be too large to publish", () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeHeader, decodeLeases, encodeHeader, encodeLeases } from "../../../ipam/index-file.ts";
 import type { Family } from "../../../lib/address.ts";
 
@@ -18,8 +18,8 @@ const header = fc.record({
 });
 
 describe("ipam/index-file", () => {
-  it("round-trips its content", () => {
-    fc.assert(
+  it("round-trips its content", async () => {
+    await fc.assert(
       fc.property(leases, header, (rows, head) => {
         expect(decodeLeases(utf8.encode(encodeLeases(rows)))).to.deep.equal(rows);
         expect(decodeHeader(utf8.encode(encodeHeader(head)))).to.deep.equal(head);
@@ -27,8 +27,8 @@ describe("ipam/index-file", () => {
     );
   });
 
-  it("rejects truncated, modified and unrelated files", () => {
-    fc.assert(
+  it("rejects truncated, modified and unrelated files", async () => {
+    await fc.assert(
       fc.property(leases, fc.nat(), fc.integer({ min: 1, max: 255 }), (rows, at, change) => {
         const bytes = utf8.encode(encodeLeases(rows));
         expect(decodeLeases(bytes.subarray(0, at % bytes.length))).to.equal(undefined);
@@ -37,7 +37,7 @@ describe("ipam/index-file", () => {
         expect(decodeLeases(changed)).to.equal(undefined);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(decodeLeases(bytes)).to.equal(undefined);
         expect(decodeHeader(bytes)).to.equal(undefined);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { completeRangeSets, formatSet, type RangeSet, rangeFor, sizeOfSet, spansAfter } from "../../../ipam/range.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { netErrorOf, rangeSets } from "../../support/cni/ipam-scratch.ts";
@@ -105,9 +105,9 @@ describe("ipam/range", () => {
       });
     }
 
-    it("visits every address once and ends with the last allocated address", () => {
+    it("visits every address once and ends with the last allocated address", async () => {
       const lengths = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 4 });
-      fc.assert(
+      await fc.assert(
         fc.property(lengths, fc.integer({ min: 0, max: 40 }), (sizes, lastByte) => {
           const [ranges] = completeRangeSets([
             sizes.map((size, index) => ({

@@ -85,7 +85,7 @@ describe("ipam crash recovery", () => {
     for (const halfWritten of [false, true]) {
       it(`loses and duplicates no address after a crash ${halfWritten ? "during" : "after"} any file operation in ${what}`, () => {
         let last = 0;
-        for (let crashed = true; crashed; ) {
+        for (let crashed = true; crashed;) {
           scratch.remove();
           scratch = makeScratch();
           before(scratch.store());

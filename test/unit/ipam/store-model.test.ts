@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allocate, heldAddresses, release } from "../../../ipam/allocate.ts";
 import { collectGarbage } from "../../../ipam/gc.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
@@ -183,8 +183,8 @@ class StorePair {
 }
 
 describe("ipam against a model", () => {
-  it("matches the model despite external changes to the directory and index", () => {
-    fc.assert(
+  it("matches the model despite external changes to the directory and index", async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
         const scratch = makeScratch();
         try {
@@ -201,9 +201,9 @@ describe("ipam against a model", () => {
     );
   });
 
-  it("neither duplicates nor leaks addresses if files vanish without an mtime change", () => {
+  it("neither duplicates nor leaks addresses if files vanish without an mtime change", async () => {
     const requestsAndLosses = fc.array(fc.oneof(request, hiddenDelete), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(requestsAndLosses, (operations) => {
         const scratch = makeScratch();
         try {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
 import { computePreferredAddress } from "../../../l4lb/address.ts";
 import { VipAddressTable } from "../../../l4lb/address-table.ts";
@@ -118,9 +118,9 @@ describe("VipAddressTable", () => {
     expect(addressOf(table, "a")).to.equal(formatIp(computePreferredAddress("a", POOL)));
   });
 
-  it("is independent of update order and reports every changed name", () => {
-    fc.assert(
-      fc.property(fc.array(step, { maxLength: 50 }), fc.integer(), (steps, seed) => {
+  it("is independent of update order and reports every changed name", async () => {
+    await fc.assert(
+      fc.property(fc.array(step, { maxLength: 50 }), fc.integer(), async (steps, seed) => {
         const table = new VipAddressTable(POOL);
         const reported = new Map<string, string | undefined>();
         const last = new Map<string, Step>();
@@ -131,7 +131,7 @@ describe("VipAddressTable", () => {
         }
         const rebuilt = new VipAddressTable(POOL);
         const shuffled = fc.shuffledSubarray([...last.values()], { minLength: last.size });
-        for (const each of fc.sample(shuffled, { numRuns: 1, seed })[0] ?? []) take(rebuilt, each);
+        for (const each of (await fc.sample(shuffled, { numRuns: 1, seed }))[0] ?? []) take(rebuilt, each);
         rebuilt.settle();
         for (const name of NAMES) {
           expect(text(table, name)).to.equal(text(rebuilt, name));

@@ -4,13 +4,13 @@ import { openFake } from "../../fake-kernel/kernel.ts";
 import { expectConvergence } from "../../support/l4lb/vip-refusals.ts";
 
 describe("VipReconciler with kernel failures", () => {
-  it("converges on fake IPVS and counts every rejection and failed pass", () => {
+  it("converges on fake IPVS and counts every rejection and failed pass", async () => {
     const open = () => {
       const kernel = openFake();
       kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
       return { kernel, close: () => kernel.close() };
     };
-    const stats = expectConvergence(
+    const stats = await expectConvergence(
       open,
       (kernel) => openIpvsDataplane(kernel, { release: "6.1.0-30-amd64", random: () => 0 }),
       200,

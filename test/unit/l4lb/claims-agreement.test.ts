@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
 import { type PublishedClaim, VipAddressTable } from "../../../l4lb/address-table.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
@@ -202,8 +202,8 @@ function play(world: World, events: readonly Event[], before: Map<number, Map<st
 }
 
 describe("virtual IP addresses across a cluster", () => {
-  it("are consistent within a partition, unique and stable", () => {
-    fc.assert(
+  it("are consistent within a partition, unique and stable", async () => {
+    await fc.assert(
       fc.property(history, (stages) => {
         const world = new World();
         let agreed = world.agreed();

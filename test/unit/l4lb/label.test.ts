@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatVip, readVipLabel } from "../../../l4lb/label.ts";
 
 function read(value: string, framework = "marathon"): string {
@@ -59,8 +59,8 @@ describe("readVipLabel", () => {
     expect(read("app:80", "日本")).to.equal("tcp app:80");
   });
 
-  it("returns a virtual IP or an error for any input", () => {
-    fc.assert(
+  it("returns a virtual IP or an error for any input", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 300 }), fc.string(), (value, framework) => {
         const found = readVipLabel(value, framework);
         if ("problem" in found) return;

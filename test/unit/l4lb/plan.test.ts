@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { planServices } from "../../../l4lb/plan.ts";
 import { compareBackends, type Scheduler, type Service, serviceName } from "../../../l4lb/service.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -37,24 +37,24 @@ const sorted = (list: readonly Service[]): Service[] =>
   list.toSorted((a, b) => serviceName(a).localeCompare(serviceName(b)));
 
 describe("planServices", () => {
-  it("reaches any target state from any initial state", () => {
-    fc.assert(
+  it("reaches any target state from any initial state", async () => {
+    await fc.assert(
       fc.property(services, services, (have, want) => {
         expect(sorted(after(have, want))).to.deep.equal(sorted(want));
       }),
     );
   });
 
-  it("returns no changes for equal services in any order", () => {
-    fc.assert(
+  it("returns no changes for equal services in any order", async () => {
+    await fc.assert(
       fc.property(services, (list) => {
         expect(planServices(list.toReversed(), list)).to.deep.equal([]);
       }),
     );
   });
 
-  it("deletes before adding and includes the previous state", () => {
-    fc.assert(
+  it("deletes before adding and includes the previous state", async () => {
+    await fc.assert(
       fc.property(services, services, (have, want) => {
         const plan = planServices(have, want);
         const firstPut = plan.findIndex((change) => change.do === "put");

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
 import { computePreferredAddress, nextAddress, poolSize } from "../../../l4lb/address.ts";
 import { ProbingAllocator } from "../../../l4lb/probing.ts";
@@ -9,8 +9,7 @@ const POOL: VipPool = { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.7") };
 const FIRST = POOL.min.value;
 
 type Step =
-  | { readonly do: "add" | "remove"; readonly name: string }
-  | { readonly do: "take" | "free"; readonly at: bigint };
+  { readonly do: "add" | "remove"; readonly name: string } | { readonly do: "take" | "free"; readonly at: bigint };
 
 const name = fc.constantFrom("a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k");
 const at = fc.bigInt({ min: FIRST - 1n, max: FIRST + 8n });
@@ -67,8 +66,8 @@ class AllocatorModel {
 }
 
 describe("ordered linear probing", () => {
-  it("assigns sorted names the first free address from their hash, regardless of history", () => {
-    fc.assert(
+  it("assigns sorted names the first free address from their hash, regardless of history", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const model = new AllocatorModel();
         for (const each of steps) model.run(each);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FactView } from "../../../facts/view.ts";
 import { MesosMasterSource } from "../../../inventory/adapters/mesos/master.ts";
 import { backendName, serviceName } from "../../../l4lb/service.ts";
@@ -97,7 +97,7 @@ describe("VipTable with generated Mesos tasks", () => {
   it("matches the DC/OS rules on every node for all networks, runtimes, states and labels", async () => {
     const seen = new Set<string>();
     await fc.assert(
-      fc.asyncProperty(rawState, async ({ state, event }) => {
+      fc.property(rawState, async ({ state, event }) => {
         for (const node of nodesOf(state)) {
           const expected = referenceTable(state, node);
           for (const [service, backends] of Object.entries(expected)) {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { VipPools } from "../../../cluster/networks/vip-pools.ts";
 import { type Fact, factName } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
@@ -345,8 +345,8 @@ describe("VipTable consistency", () => {
     expect(bench.services()).to.deep.equal(["tcp 11.0.0.1:80 → 9.0.0.1:80*1"]);
   });
 
-  it("matches a freshly built table and reports every change", () => {
-    fc.assert(
+  it("matches a freshly built table and reports every change", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.array(anyChange, { maxLength: 4 }), { maxLength: 25 }), (batches) => {
         const bench = new Bench();
         const reported = new Map<string, Service>();

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parsePublish } from "../../../lab/ports.ts";
 import { formatPort } from "../../../lab/status.ts";
 import { NetError } from "../../../lib/error.ts";
@@ -22,7 +22,7 @@ describe("published ports", () => {
     });
   }
 
-  it("survive a format and parse round trip", () => {
+  it("survive a format and parse round trip", async () => {
     const port = fc.integer({ min: 1, max: 65_535 });
     const mapping = fc.record(
       {
@@ -33,7 +33,7 @@ describe("published ports", () => {
       },
       { requiredKeys: ["hostPort", "containerPort", "protocol"] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(mapping, (each) => {
         expect(parsePublish(formatPort(each))).to.deep.equal({ ...each });
       }),

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   addressBits,
   broadcastAddress,
@@ -56,16 +56,16 @@ function span(prefix: Prefix): { family: Family; first: bigint; last: bigint } {
 }
 
 describe("IP addresses", () => {
-  it("round-trip through text", () => {
-    fc.assert(
+  it("round-trip through text", async () => {
+    await fc.assert(
       fc.property(ips, (ip) => {
         expect(parseIp(formatIp(ip))).to.deep.equal(ip);
       }),
     );
   });
 
-  it("round-trip through bytes", () => {
-    fc.assert(
+  it("round-trip through bytes", async () => {
+    await fc.assert(
       fc.property(ips, (ip) => {
         expect(ipFromBytes(ipBytes(ip))).to.deep.equal(ip);
       }),
@@ -131,9 +131,9 @@ describe("IP addresses", () => {
     });
   }
 
-  it("reject arbitrary invalid text without throwing", () => {
+  it("reject arbitrary invalid text without throwing", async () => {
     const characters = fc.constantFrom(..."0123456789abcdefABCDEF:./% gx-");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: characters, maxLength: 45 }), (text) => {
         const ip = tryParseIp(text);
         if (ip !== undefined) expect(tryParseIp(formatIp(ip))).to.deep.equal(ip);
@@ -153,8 +153,8 @@ describe("IP addresses", () => {
     expect(offsetIp(parseIp("::"), -1)).to.equal(undefined);
   });
 
-  it("sort IPv4 first, then by number", () => {
-    fc.assert(
+  it("sort IPv4 first, then by number", async () => {
+    await fc.assert(
       fc.property(fc.array(ips), (list) => {
         const sorted = [...list].sort(compareIp);
         for (const [index, ip] of sorted.entries()) {
@@ -167,8 +167,8 @@ describe("IP addresses", () => {
 });
 
 describe("prefixes", () => {
-  it("round-trip through text, including host bits", () => {
-    fc.assert(
+  it("round-trip through text, including host bits", async () => {
+    await fc.assert(
       fc.property(prefixes, (prefix) => {
         expect(parsePrefix(formatPrefix(prefix))).to.deep.equal(prefix);
       }),
@@ -193,8 +193,8 @@ describe("prefixes", () => {
     });
   }
 
-  it("contain exactly the addresses from first to last", () => {
-    fc.assert(
+  it("contain exactly the addresses from first to last", async () => {
+    await fc.assert(
       fc.property(pairs, ({ prefix, ip }) => {
         const { family, first, last } = span(prefix);
         expect(contains(prefix, ip)).to.equal(family === ip.family && first <= ip.value && ip.value <= last);
@@ -207,11 +207,11 @@ describe("prefixes", () => {
     );
   });
 
-  it("overlap if and only if their numeric ranges overlap", () => {
+  it("overlap if and only if their numeric ranges overlap", async () => {
     const near = pairs.chain(({ prefix, ip }) =>
       fc.integer({ min: 0, max: addressBits(ip.family) }).map((length) => [prefix, { ip, length }] as const),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(near, ([a, b]) => {
         const [left, right] = [span(a), span(b)];
         const expected = left.family === right.family && left.first <= right.last && right.first <= left.last;
@@ -238,14 +238,14 @@ describe("prefixes", () => {
     ]);
   });
 
-  it("cover any address range exactly, without overlap", () => {
+  it("cover any address range exactly, without overlap", async () => {
     const texts = (first: string, last: string) => prefixesBetween(parseIp(first), parseIp(last)).map(formatPrefix);
     expect(texts("11.0.0.0", "11.255.255.255")).to.deep.equal(["11.0.0.0/8"]);
     expect(texts("fd01:c::", "fd01:c::ffff:ffff:ffff:ffff")).to.deep.equal(["fd01:c::/64"]);
     expect(texts("0.0.0.0", "255.255.255.255")).to.deep.equal(["0.0.0.0/0"]);
     expect(texts("10.0.0.1", "10.0.0.4")).to.deep.equal(["10.0.0.1/32", "10.0.0.2/31", "10.0.0.4/32"]);
     expect(texts("10.0.0.2", "10.0.0.1")).to.deep.equal([]);
-    fc.assert(
+    await fc.assert(
       fc.property(prefixes, fc.bigInt({ min: 0n, max: 5000n }), ({ ip }, steps) => {
         const last = offsetIp(ip, steps) ?? ip;
         let next: Ip | undefined = ip;
@@ -258,8 +258,8 @@ describe("prefixes", () => {
     );
   });
 
-  it("split into two halves that cover the same range", () => {
-    fc.assert(
+  it("split into two halves that cover the same range", async () => {
+    await fc.assert(
       fc.property(prefixes, (prefix) => {
         fc.pre(prefix.length < addressBits(prefix.ip.family));
         const [lower, upper] = halves(prefix);

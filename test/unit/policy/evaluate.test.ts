@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parsePolicy } from "../../../policy/document.ts";
 import { evaluate } from "../../../policy/evaluate.ts";
 import type { Connection, ConnectionEnd, Policy, Subject } from "../../../policy/model.ts";
@@ -118,7 +118,7 @@ describe("the policy evaluator", () => {
     expect([allowed, ingress]).to.deep.equal([true, { outcome: "audited", policies: ["db"] }]);
   });
 
-  it("never lets an audit policy open or close anything", () => {
+  it("never lets an audit policy open or close anything", async () => {
     const steps = cases.flatMap((each) => each.steps);
     const subset = fc.subarray(
       steps.flatMap(({ policies }) => policies),
@@ -130,6 +130,6 @@ describe("the policy evaluator", () => {
       const audited = others.map((policy): Policy => ({ ...policy, mode: "audit" }));
       expect(evaluate([...audited, ...enforced], connection).allowed).to.equal(evaluate(enforced, connection).allowed);
     });
-    fc.assert(property, { seed: SEED, numRuns: 500 });
+    await fc.assert(property, { seed: SEED, numRuns: 500 });
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type EndpointFact, type Fact, factName } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
 import type { Task } from "../../../inventory/task.ts";
@@ -181,7 +181,7 @@ describe("subject index", () => {
     expect([deltas.length, index.isComplete]).to.deep.equal([1, true]);
   });
 
-  it("equals a freshly built index after any changes, and so does the sum of its deltas", () => {
+  it("equals a freshly built index after any changes, and so does the sum of its deltas", async () => {
     const owner = fc.constantFrom("a", "b", "c");
     const addresses = fc.subarray(["9.0.0.1", "9.0.0.2", "10.255.0.1", "172.17.0.2"], { minLength: 1 });
     const fact = fc
@@ -213,6 +213,6 @@ describe("subject index", () => {
       expect(byAddress(index)).to.deep.equal(fresh);
       expect(replayed).to.deep.equal(fresh);
     });
-    fc.assert(property, { seed: SEED, numRuns: 200 });
+    await fc.assert(property, { seed: SEED, numRuns: 200 });
   });
 });

@@ -48,7 +48,7 @@ let symbols: Symbols | undefined;
 
 /** Returns the option that adds peers and the shortcut to the programs. */
 export function findTestSymbols(): Symbols {
-  for (const steps = findSymbols(linuxFiles); symbols === undefined; ) symbols = steps.next().value ?? undefined;
+  for (const steps = findSymbols(linuxFiles); symbols === undefined;) symbols = steps.next().value ?? undefined;
   return symbols;
 }
 
@@ -148,7 +148,7 @@ export class FlowRig implements Disposable {
   forward(at: Entrance, frame: Uint8Array): Buffer {
     const exit = this.tap(at === "container" ? "uplink" : "container");
     this.tap(at).send(frame);
-    for (const buffer = Buffer.alloc(2048); ; ) {
+    for (const buffer = Buffer.alloc(2048); ;) {
       const received = buffer.subarray(0, exit.receive(buffer));
       const inner = received.subarray(at === "container" ? AT.inner : 0);
       const protocol = inner[AT.ip + (inner[AT.ip] === 0x45 ? 9 : 6)];

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fields, type Line, renderPlain, table, verdict } from "../../../../agent/cli/lines.ts";
 import { nameNodes } from "../../../../agent/cli/node-names.ts";
 import { renderTerminal } from "../../../../agent/cli/terminal.ts";
@@ -101,11 +101,11 @@ describe("terminal output", () => {
     expect(render(table(["NAME"], [["a\u001b[2J\r\u202eb\nc"]]), 80)[1]).to.equal("a?[2J??b c");
   });
 
-  it("fits any table whose words fit a record, also with wide characters", () => {
+  it("fits any table whose words fit a record, also with wide characters", async () => {
     const word = fc.string({ unit: fc.constantFrom(..."ab-.日é"), minLength: 1, maxLength: 15 });
     const cell = fc.array(word, { maxLength: 5 }).map((words) => words.join(" "));
     const rows = fc.array(fc.array(cell, { minLength: 5, maxLength: 5 }), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(rows, fc.integer({ min: 40, max: 120 }), (body, columns) => {
         const lines = render(table([..."ABCDE"], body, { optional: ["C"], right: ["E"] }), columns, true);
         expect(lines.filter((line) => Bun.stringWidth(line) > columns)).to.deep.equal([]);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Config, environmentVariable } from "../../../../agent/config/config.ts";
 import { KEYS, SCHEMA } from "../../../../bin/features.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -129,10 +129,10 @@ describe("the configuration", () => {
     expect(read(undefined, { DCOS_NET_FIXTURES: "/x", RUN_DIR: "/y" }).config.run_dir).to.equal("/run/dcos-net");
   });
 
-  it("returns a complete, typed configuration or a NetError for any input", () => {
+  it("returns a complete, typed configuration or a NetError for any input", async () => {
     const value = fc.oneof(fc.jsonValue(), fc.constantFrom("/a/path", 1000, "1000", "warn", ""));
     const object = fc.dictionary(fc.oneof(fc.constantFrom(...KEYS), fc.string()), value);
-    fc.assert(
+    await fc.assert(
       fc.property(object, (content) => {
         let config: Config;
         try {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TokenBucket } from "../../../../agent/http/bucket.ts";
 
 describe("the token bucket", () => {
@@ -11,9 +11,9 @@ describe("the token bucket", () => {
     expect(bucket.take(100)).to.equal(100);
   });
 
-  it("never exceeds the burst size plus the sustained rate", () => {
+  it("never exceeds the burst size plus the sustained rate", async () => {
     const gaps = fc.array(fc.integer({ min: 0, max: 500 }), { maxLength: 200 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 20 }), fc.integer({ min: 1, max: 50 }), gaps, (burst, perSecond, times) => {
         const bucket = new TokenBucket(burst, perSecond, 0);
         let now = 0;

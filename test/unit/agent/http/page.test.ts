@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { memoByObject, paginate, readPage } from "../../../../agent/http/page.ts";
 
 describe("pagination", () => {
@@ -8,15 +8,15 @@ describe("pagination", () => {
     expect(() => readPage("1001", undefined)).to.throw("from 1 to 1000");
   });
 
-  it("returns each match once, in order, with the total on every page", () => {
+  it("returns each match once, in order, with the total on every page", async () => {
     const keys = fc.uniqueArray(fc.string({ minLength: 1, maxLength: 4 }), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(keys, fc.integer({ min: 1, max: 9 }), fc.nat(3), (unsorted, limit, modulus) => {
         const sorted = [...unsorted].sort();
         const find = (key: string) => (key.length > modulus ? { key } : undefined);
         const expected = sorted.flatMap((key) => find(key) ?? []);
         const seen: { key: string }[] = [];
-        for (let after: string | undefined = ""; after !== undefined; ) {
+        for (let after: string | undefined = ""; after !== undefined;) {
           const page: ReturnType<typeof paginate<{ key: string }>> = paginate(sorted, find, { limit, after });
           expect(page.total).to.equal(expected.length);
           expect(page.entries.length).to.be.at.most(limit);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createFileStore } from "../../../../cluster/allocation/file-store.ts";
 import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, type Change, createDraft } from "../../../../cluster/allocation/registry.ts";
@@ -110,7 +110,7 @@ describe("fileStore", () => {
     await first.resign();
     const good = linuxFiles.read(path) ?? new Uint8Array();
     await fc.assert(
-      fc.asyncProperty(fc.nat(good.length - 2), fc.nat(7), async (position, bit) => {
+      fc.property(fc.nat(good.length - 2), fc.nat(7), async (position, bit) => {
         const bad = good.slice();
         bad[position] = (bad[position] ?? 0) ^ (1 << bit);
         linuxFiles.write(path, bad);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   countTaken,
   isTaken,
@@ -29,9 +29,9 @@ function expectApart(taken: TakenNumbers): void {
 }
 
 describe("allocated number ranges", () => {
-  it("behave like a set for any sequence of allocations and releases", () => {
+  it("behave like a set for any sequence of allocations and releases", async () => {
     const step = fc.record({ lowest: fc.boolean(), number: fc.bigInt(MINIMUM, LIMIT) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         let taken: TakenNumbers = [];
         const model = new Set<bigint>();

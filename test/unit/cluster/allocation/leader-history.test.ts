@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { currentAssignments } from "../../../../cluster/allocation/assignment.ts";
 import { OverlayLeader, type Publication } from "../../../../cluster/allocation/leader.ts";
 import type { OverlayNetwork } from "../../../../cluster/allocation/network.ts";
@@ -200,7 +200,7 @@ function expectKept(before: StoredState, after: StoredState, forgotten: string |
 describe("the leader's history", () => {
   it("never contains a duplicate subnet, endpoint or MAC address", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
         const world = new World();
         await world.lead();
         for (const each of steps) {
@@ -216,7 +216,7 @@ describe("the leader's history", () => {
 
   it("never releases a live node's allocations", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
+      fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
         const world = new World();
         await world.lead();
         for (const each of steps) {

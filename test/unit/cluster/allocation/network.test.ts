@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   DEFAULT_NETWORK,
   parseOverlayNetwork,
@@ -101,11 +101,11 @@ describe("the overlay configuration", () => {
     );
   });
 
-  it("throws only NetError for arbitrary input", () => {
+  it("throws only NetError for arbitrary input", async () => {
     const key = fc.constantFrom("vtep_subnet", "vtep_subnet6", "vtep_mac_oui", "vtep_mtu", "overlays", "x");
     const leaf = fc.oneof(fc.jsonValue(), fc.constantFrom("9.0.0.0/8", "fd01::/64", "70:B3:D5:00:00:00", 24));
     const overlay = fc.dictionary(fc.constantFrom("name", "subnet", "prefix", "subnet6", "prefix6", "enabled"), leaf);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(key, fc.oneof(leaf, fc.array(overlay))), (value) => {
         try {
           parseOverlayNetwork({ ...DEFAULT_NETWORK, ...value });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildAssignment } from "../../../../cluster/allocation/assignment.ts";
 import { toAssignmentBody } from "../../../../cluster/allocation/fact-body.ts";
 import { register } from "../../../../cluster/allocation/register.ts";
@@ -12,9 +12,9 @@ import { assignmentFact, nodeFact } from "../../../support/cluster/facts.ts";
 import { network, node } from "./fixture.ts";
 
 describe("allocations recovered from the view", () => {
-  it("match the leader's store", () => {
+  it("match the leader's store", async () => {
     const role = fc.constantFrom("agent" as const, "master" as const);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(role, { minLength: 1, maxLength: 12 }), (roles) => {
         const draft = createDraft(buildRegistry(network(), []));
         const view = new FactView();

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft } from "../../../../cluster/allocation/registry.ts";
 import {
@@ -34,7 +34,7 @@ describe("the stored form", () => {
     }
   });
 
-  it("is refused with a NetError when any part of it is missing or of another type", () => {
+  it("is refused with a NetError when any part of it is missing or of another type", async () => {
     const [record] = anyRecord().values();
     if (record === undefined) throw new Error("there is a record");
     const good = JSON.parse(JSON.stringify(serializeRecord(record)));
@@ -42,7 +42,7 @@ describe("the stored form", () => {
       const { [key]: _, ...rest } = good;
       expect(refusalOf(() => readRecord(rest)).code, key).to.equal("invalid");
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...Object.keys(good)), fc.jsonValue(), (key, value) => {
         try {
           readRecord({ ...good, [key]: value });

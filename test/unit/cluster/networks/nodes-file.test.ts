@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatIp, formatPrefix } from "../../../../lib/address.ts";
@@ -89,8 +89,8 @@ describe("the nodes file", () => {
     });
   });
 
-  it("gives each node a unique endpoint and subnets at any cluster size", () => {
-    fc.assert(
+  it("gives each node a unique endpoint and subnets at any cluster size", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 16, max: 20 }), (count, length) => {
         const nodes = Array.from({ length: count }, (_, index) => ({
           name: `n${index}`,
@@ -335,7 +335,7 @@ describe("the nodes file", () => {
     }
   });
 
-  it("is accepted or cleanly rejected for arbitrary JSON", () => {
+  it("is accepted or cleanly rejected for arbitrary JSON", async () => {
     const leaf = fc.oneof(
       fc.jsonValue({ maxDepth: 2 }),
       fc.constantFrom("9.0.0.0/8", "10.0.0.1", "fd01::/64", "n1", 24, 80),
@@ -357,7 +357,7 @@ describe("the nodes file", () => {
       { overlays: list, nodes: list, vtep_subnet: leaf, vtep_mac_oui: leaf },
       { requiredKeys: [] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(file, (value) => {
         try {
           parse(value);

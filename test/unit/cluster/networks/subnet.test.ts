@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   blockCount,
   bridgeName,
@@ -32,12 +32,12 @@ describe("node subnets", () => {
     });
   }
 
-  it("lie inside the overlay and don't overlap", () => {
+  it("lie inside the overlay and don't overlap", async () => {
     const cases = fc.record({
       subnet: fc.constantFrom("9.0.0.0/8", "fd01:b::/61"),
       step: fc.integer({ min: 1, max: 16 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(cases, fc.nat(1 << 17), fc.nat(1 << 17), ({ subnet, step }, a, b) => {
         const space = parsePrefix(subnet);
         const length = space.length + step;
@@ -90,9 +90,9 @@ describe("overlay names", () => {
     expect(bridgeName("m", "production-eu-west")).to.equal("m-produ-04zsggl");
   });
 
-  it("always give a device name that fits, and different ones for different names", () => {
+  it("always give a device name that fits, and different ones for different names", async () => {
     const names = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(names, names, (a, b) => {
         expect(bridgeName("m", a).length).to.be.at.most(15);
         if (a !== b) expect(bridgeName("m", a)).not.to.equal(bridgeName("m", b));
@@ -125,11 +125,11 @@ describe("address ranges", () => {
 });
 
 describe("overlapping address spaces", () => {
-  it("are reported exactly when two ranges overlap", () => {
+  it("are reported exactly when two ranges overlap", async () => {
     const space = fc
       .tuple(fc.nat(15), fc.integer({ min: 24, max: 32 }))
       .map(([block, length]) => `10.0.${block}.0/${length}`);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(space, { maxLength: 8 }), (texts) => {
         const spaces = texts.map((text, index) => ({ key: `k${index}`, prefix: parsePrefix(text) }));
         const expected = spaces.some((a) => spaces.some((b) => a !== b && overlaps(a.prefix, b.prefix)));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type TaskAuthority, TaskSources } from "../../../../cluster/tasks/sources.ts";
 import type { NodeFacts } from "../../../../cluster/view/node-facts.ts";
 import { changesFromGossip, type GossipedValue } from "../../../../facts/gossiped.ts";
@@ -289,7 +289,7 @@ async function expectConvergence(nodes: readonly Kinds[], steps: readonly Step[]
 describe("task updates from multiple sources", () => {
   it("converge on the latest state in any delivery order, without losing a running task", async () => {
     const kinds = fc.array(kindsOf, { minLength: 1, maxLength: 4 });
-    await fc.assert(fc.asyncProperty(kinds, fc.array(step, { maxLength: 60, size: "max" }), expectConvergence), {
+    await fc.assert(fc.property(kinds, fc.array(step, { maxLength: 60, size: "max" }), expectConvergence), {
       numRuns: 150,
     });
   });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Baseline } from "../../../../diagnosis/traffic/counters-baseline.ts";
 import { READING_INTERVAL_MS } from "../../../../diagnosis/traffic/edge.ts";
 import { COUNTER_TIMEOUT_MS, RESUMED_TIMEOUT_MS } from "../../../../diagnosis/traffic/table.ts";
@@ -42,14 +42,14 @@ describe("the baseline of traffic counters", () => {
     }
   });
 
-  it("reports every packet once", () => {
+  it("reports every packet once", async () => {
     const seconds = fc.oneof(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 110, max: 130 }));
     // Odd pauses keep the packets away from the instant of expiry, which the clocks cannot resolve.
     const burst = fc.tuple(
       seconds.map((each) => 1000 * each + 137),
       fc.integer({ min: 1, max: 9 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(burst, { maxLength: 6 }), (bursts) => {
         expect(report(bursts)).to.equal(bursts.reduce((sum, [, packets]) => sum + packets, 0));
       }),

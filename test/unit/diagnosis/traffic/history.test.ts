@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TrafficHistory } from "../../../../diagnosis/traffic/history.ts";
 import { MINUTE_MS } from "../../../../diagnosis/traffic/report.ts";
 import { finish, samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
@@ -70,7 +70,7 @@ describe("the traffic history", () => {
     expect([list({ vip: "web.app" }), list({ vip: "web.app:8" })]).to.deep.equal([["shop.app"], []]);
   });
 
-  it("never exceeds its size or loses a count", () => {
+  it("never exceeds its size or loses a count", async () => {
     const steps = fc.array(fc.tuple(fc.nat(1), fc.nat(9), fc.integer({ min: 1, max: 1000 })), { maxLength: 60 });
     const property = fc.property(steps, (entries) => {
       const history = new TrafficHistory(3);
@@ -84,6 +84,6 @@ describe("the traffic history", () => {
       const sums = [[...pairs, other], minutes].map((all) => all.reduce((sum, { successes }) => sum + successes, 0));
       expect([history.size <= 3, sums]).to.deep.equal([true, [total, total]]);
     });
-    fc.assert(property, { seed: SEED, numRuns: 30 });
+    await fc.assert(property, { seed: SEED, numRuns: 30 });
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
 import { type Answer, relay } from "../../../../dns/forward/answer.ts";
@@ -46,7 +46,7 @@ const answers = fc.oneof(
 );
 
 describe("a cached response in the shared table", () => {
-  it("is byte-identical to the main thread's response or is deferred", () => {
+  it("is byte-identical to the main thread's response or is deferred", async () => {
     let given = 0;
     const property = fc.property(
       name,
@@ -79,7 +79,7 @@ describe("a cached response in the shared table", () => {
         expect(table.takeUses(question)).to.equal(0);
       },
     );
-    fc.assert(property, { numRuns: 400 });
+    await fc.assert(property, { numRuns: 400 });
     expect(given).to.be.greaterThan(50);
   });
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Denials } from "../../../../dns/fast/denials.ts";
 import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
@@ -51,7 +51,7 @@ function setUp() {
 }
 
 describe("denials on the fast path", () => {
-  it("have the same bytes as those of the main thread while names come and go", () => {
+  it("have the same bytes as those of the main thread while names come and go", async () => {
     const label = fc.constantFrom("a", "b", "ns", "root", "*", "x".repeat(63));
     const name = fc
       .tuple(fc.array(label, { maxLength: 3 }), fc.constantFrom("test", "a.test", "spartan", "org"))
@@ -89,7 +89,7 @@ describe("denials on the fast path", () => {
         }
       }
     });
-    fc.assert(property);
+    await fc.assert(property);
     expect(denied).to.be.greaterThan(200);
   });
 

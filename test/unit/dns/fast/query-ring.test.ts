@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type DeferredQuery, QueryRing } from "../../../../dns/fast/query-ring.ts";
 
 /** The maximum query size that a worker accepts. */
@@ -20,7 +20,7 @@ function put(queries: QueryRing, { fd, message, source }: DeferredQuery): boolea
 }
 
 describe("the query ring", () => {
-  it("delivers queries intact and in order across wraparound", () => {
+  it("delivers queries intact and in order across wraparound", async () => {
     const writer = new QueryRing();
     const reader = new QueryRing(writer.memory);
     const waiting: DeferredQuery[] = [];
@@ -41,7 +41,7 @@ describe("the query ring", () => {
         }
       }
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
     expect(Bun.deepEquals([...reader.take()], waiting)).to.equal(true);
   });
 

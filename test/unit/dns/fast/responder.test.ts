@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Responder } from "../../../../dns/fast/responder.ts";
 import { SharedTable } from "../../../../dns/fast/table.ts";
 import { addressData, type DnsRecord } from "../../../../dns/record.ts";
@@ -60,7 +60,7 @@ describe("the fast path responder", () => {
     }
   });
 
-  it("produces the same bytes as the main thread", () => {
+  it("produces the same bytes as the main thread", async () => {
     const number = fc.integer({ min: 0, max: 254 });
     const v4 = fc.array(number, { maxLength: 90 }).map((all) => all.map((each) => `9.0.0.${each}`));
     const v6 = fc.array(number, { maxLength: 60 }).map((all) => all.map((each) => `fd01::${each.toString(16)}`));
@@ -71,7 +71,7 @@ describe("the fast path responder", () => {
       upper: fc.boolean(),
     });
     let answered = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(v4, v6, query, (four, six, { id, type, edns, upper }) => {
         const both = new Both();
         both.put("one", [...records("app", four), ...records("app", six)]);

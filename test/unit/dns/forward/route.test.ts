@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Routes, rejectSelfForwarding } from "../../../../dns/forward/route.ts";
 import { isUnder } from "../../../../dns/name.ts";
 import { endpoint } from "../../../support/dns/upstream.ts";
@@ -7,7 +7,7 @@ import { endpoint } from "../../../support/dns/upstream.ts";
 const name = fc.array(fc.constantFrom("a", "b", "corp"), { maxLength: 4 }).map((labels) => labels.join("."));
 
 describe("forward zone routing", () => {
-  it("selects the longest matching zone regardless of order", () => {
+  it("selects the longest matching zone regardless of order", async () => {
     const property = fc.property(fc.uniqueArray(name, { maxLength: 40 }), name, (zones, queriedName) => {
       const routes = new Routes(zones.map((zone) => ({ zone, upstreams: [endpoint("192.0.2.1")] })));
       const over = zones.filter((zone) => isUnder(queriedName, zone));
@@ -17,7 +17,7 @@ describe("forward zone routing", () => {
       );
       expect(routes.routeOf(queriedName)?.zone).to.equal(longest);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it("does not forward names in a zone without upstreams", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import * as packet from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { writeQuestion } from "../../../../dns/forward/question.ts";
 import { validateResponse } from "../../../../dns/forward/validate.ts";
 import { a, answerTo, soa } from "../../../support/dns/upstream.ts";
@@ -82,14 +82,14 @@ describe("a message from an upstream", () => {
     expect(lifetime({ rcode: "SERVFAIL", answers: [a("a.b", "192.0.2.1")] })).to.equal(0);
   });
 
-  it("never makes validation throw, however it is corrupted", () => {
+  it("never makes validation throw, however it is corrupted", async () => {
     const changes = fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255)), { maxLength: 5 });
     const property = fc.property(changes, fc.nat(good.length), (changed, length) => {
       const bytes = Uint8Array.from(good);
       for (const [at, value] of changed) bytes[at] = value;
       expect(["answer", "truncated", "case", "unrelated", "garbage"]).to.include(verdict(bytes.subarray(0, length)));
     });
-    fc.assert(property, { numRuns: 2000 });
+    await fc.assert(property, { numRuns: 2000 });
   });
 });
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { configuredLabelMode, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { generateMesosRecords } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
@@ -55,7 +55,7 @@ const state: fc.Arbitrary<ModelState> = fc.record({
 describe("Mesos-DNS records for generated states", () => {
   it("match the reference model, and all served records are encodable", async () => {
     await fc.assert(
-      fc.asyncProperty(state, async (value) => {
+      fc.property(state, async (value) => {
         const read = await readState(stateJson(value), (what) => expect.fail(what));
         const { records } = await generateMesosRecords(read, {
           domain: "mesos",

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MesosDnsApi } from "../../../../dns/mesos/api.ts";
 import { configuredLabelMode, parseHostPort, readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { generateMesosRecords, type RecordOptions, type SourceRule } from "../../../../dns/mesos/records.ts";
@@ -125,7 +125,7 @@ describe("Mesos-DNS records", () => {
 
   it("can be generated for any state, and all served records are encodable", async () => {
     await fc.assert(
-      fc.asyncProperty(state, async (value) => {
+      fc.property(state, async (value) => {
         const { config, generated } = await recordsFor(value);
         const served = generated.records.flatMap((record) => toServedRecord(record, config) ?? []);
         const zones = new Zones([buildMesosZone(config, 1)]);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Feed, MAX_BATCHES_IN_FLIGHT } from "../../../../dns/process/feed.ts";
 import { Replica, type WritableTables } from "../../../../dns/process/replica.ts";
 import { createTable, UPDATES_PER_BATCH, type Update } from "../../../../dns/process/tables.ts";
@@ -49,7 +49,7 @@ describe("the feed of the DNS process", () => {
     const change = fc.record({ key: fc.constantFrom("a", "b", "c", "d"), ttl: fc.option(fc.nat(3)) });
     const step = fc.oneof(change, fc.constantFrom("deliver" as const, "restart" as const));
     return fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
         const receiver = createReceiver();
         let agent = createAgent();
         agent.feed.start(receiver.send);

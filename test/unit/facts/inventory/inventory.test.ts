@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Fact, factName } from "../../../../facts/fact.ts";
 import type { FactChange } from "../../../../facts/view.ts";
 import { matchWorkloads } from "../../../../inventory/find.ts";
@@ -233,7 +233,7 @@ describe("the inventory", () => {
     expect([first.get(reported.key)?.node, reads]).to.deep.equal(["S3", 0]);
   });
 
-  it("equals a new inventory after any changes, and reports every workload that differs", () => {
+  it("equals a new inventory after any changes, and reports every workload that differs", async () => {
     const moved = nodeFact("n2");
     const facts = [
       ...cases.flatMap(([, each]) => each),
@@ -244,7 +244,7 @@ describe("the inventory", () => {
     ];
     const index = (inventory: Inventory) => new Map(inventory.values().map((each) => [each.id, each]));
     const batches = fc.array(fc.array(fc.tuple(fc.constantFrom(...facts), fc.boolean()), { maxLength: 4 }));
-    fc.assert(
+    await fc.assert(
       fc.property(batches, (steps) => {
         const view = viewWith();
         const current = new Map<string, Fact>();

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diffTasks, isEmptyDelta } from "../../../../inventory/adapters/source.ts";
 import { keyOfTask, type Task, taskKey } from "../../../../inventory/task.ts";
 import { sampleTask, taskMap } from "../../../support/cluster/facts.ts";
@@ -11,8 +11,8 @@ const task: fc.Arbitrary<Task> = fc
   );
 
 describe("diffTasks", () => {
-  it("returns a minimal delta between two sets", () => {
-    fc.assert(
+  it("returns a minimal delta between two sets", async () => {
+    await fc.assert(
       fc.property(fc.array(task), fc.array(task), (before, after) => {
         const [old, now] = [taskMap(before), taskMap(after)];
         const { put, removed } = diffTasks(old, now);

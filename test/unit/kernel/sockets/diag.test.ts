@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildDestinationFilter, type Destination } from "../../../../kernel/sockets/diag.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { toHex } from "../../../../lib/formats/bytes.ts";
@@ -38,8 +38,8 @@ describe("socket destination filter", () => {
     );
   });
 
-  it("accepts exactly the destinations given", () => {
-    fc.assert(
+  it("accepts exactly the destinations given", async () => {
+    await fc.assert(
       fc.property(fc.array(destination, { minLength: 1, maxLength: 6 }), destination, (among, peer) => {
         const same = ({ ip, port }: Destination) => ip.value === peer.ip.value && port === peer.port;
         expect(accepts(buildDestinationFilter(among), peer)).to.equal(among.some(same));

@@ -38,7 +38,7 @@ async function echoed(hostname: string, prepare: (fd: number) => void = () => {}
         socket.send(content(number, index, length), readLocalPort(fd), hostname);
     }
     const batch = new DatagramBatch(64, 2048);
-    for (let left = LENGTHS.length * clients.length; left > 0; ) {
+    for (let left = LENGTHS.length * clients.length; left > 0;) {
       const received = batch.receive(fd, true);
       if (received === 0) throw new Error(`${left} did not come`);
       for (let index = 0; index < received; index++) {

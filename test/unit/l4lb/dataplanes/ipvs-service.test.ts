@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { planOperations, readService, toIpvsKey, toServiceKey } from "../../../../l4lb/dataplanes/ipvs-service.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
@@ -8,8 +8,8 @@ import { services } from "../../../support/l4lb/vip-services.ts";
 describe("IPVS service operations", () => {
   const anyService = services.filter((list) => list.length > 0).map((list) => list[0] ?? expect.fail());
 
-  it("reach any target state with one operation per changed backend", () => {
-    fc.assert(
+  it("reach any target state with one operation per changed backend", async () => {
+    await fc.assert(
       fc.property(anyService, anyService, fc.double({ min: 0, max: 0.999 }), (first, second, chance) => {
         const kernel = openFake();
         kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
@@ -33,8 +33,8 @@ describe("IPVS service operations", () => {
     );
   });
 
-  it("use keys that round-trip through the kernel format", () => {
-    fc.assert(
+  it("use keys that round-trip through the kernel format", async () => {
+    await fc.assert(
       fc.property(anyService, (service) => {
         const back = toServiceKey(toIpvsKey(service));
         expect(back && serviceName(back)).to.equal(serviceName(service));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   buildElements,
   buildSlotMap,
@@ -27,8 +27,8 @@ describe("nftables service elements", () => {
     expect(first?.element.key).to.equal("fd110000000000000000000000000001" + "11000000" + "00350000");
   });
 
-  it("round-trip, start with the service key and are unique", () => {
-    fc.assert(
+  it("round-trip, start with the service key and are unique", async () => {
+    await fc.assert(
       fc.property(services, (all) => {
         for (const each of all) {
           const elements = placed(each);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
 import { buildElements, encodeTarget, type ServiceEntry } from "../../../../l4lb/dataplanes/nftables-elements.ts";
 import { assignSlots, recoverSlots } from "../../../../l4lb/dataplanes/nftables-large.ts";
@@ -33,8 +33,8 @@ function countsOf({ lead }: ServiceEntry): Map<string, number> {
 }
 
 describe("nftables slot map of a large service", () => {
-  it("follows the weights, fills over half the map without gaps and moves few slots", () => {
-    fc.assert(
+  it("follows the weights, fills over half the map without gaps and moves few slots", async () => {
+    await fc.assert(
       fc.property(many, changes, (first, later) => {
         let weights = first;
         let held = assignSlots(weighted(weights), undefined);

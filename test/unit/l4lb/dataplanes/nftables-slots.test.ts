@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildSlots, slotCounts } from "../../../../l4lb/dataplanes/nftables-slots.ts";
 import { compareBackends, MAX_WEIGHT, type Service } from "../../../../l4lb/service.ts";
 import { parseIp } from "../../../../lib/address.ts";
@@ -23,8 +23,8 @@ describe("nftables slots", () => {
     );
   });
 
-  it("keep each share within 2.5%, except for the one-slot minimum", () => {
-    fc.assert(
+  it("keep each share within 2.5%, except for the one-slot minimum", async () => {
+    await fc.assert(
       fc.property(weights, (list) => {
         const counts = slotCounts(list);
         const size = counts.reduce((sum, count) => sum + count, 0);
@@ -39,8 +39,8 @@ describe("nftables slots", () => {
     );
   });
 
-  it("hash clients to active backends in proportion to their weights", () => {
-    fc.assert(
+  it("hash clients to active backends in proportion to their weights", async () => {
+    await fc.assert(
       fc.property(weights, (list) => {
         const slots = buildSlots(hashed(list));
         const counts = list.map((_, index) => slots?.backends.filter((each) => each === index).length ?? 0);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Dataplane } from "../../../../l4lb/dataplane.ts";
 import { openNftablesDataplane } from "../../../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../../../l4lb/plan.ts";
@@ -62,13 +62,13 @@ describe("nftables data plane with a shared address", () => {
 });
 
 describe("nftables data plane with kernel failures", () => {
-  it("applies accepted changes, reports the rest and converges on the next pass", () => {
+  it("applies accepted changes, reports the rest and converges on the next pass", async () => {
     const failure = fc.record({
       errno: fc.constantFrom("EBUSY", "ENOBUFS", "EEXIST", "ENOENT", "EPERM"),
       point: fc.constantFrom<FailurePoint>("nftables", "nftables", "conntrack", "route.append", "route.delete"),
       passing: fc.integer({ min: 0, max: 4 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(services, services, fc.array(failure, { maxLength: 6 }), (first, second, failures) => {
         const kernel = openFake();
         const plane = open(kernel);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildAliasTable, buildMaglevTable } from "../../../../l4lb/dataplanes/socket-choice.ts";
 import { MH_ENTRIES } from "../../../../l4lb/dataplanes/socket-layout.ts";
 import { type Backend, MAX_WEIGHT } from "../../../../l4lb/service.ts";
@@ -31,8 +31,8 @@ function shares(list: readonly Backend[]): number[] {
 }
 
 describe("socket backend selection", () => {
-  it("matches the weights to one part in 100 million", () => {
-    fc.assert(
+  it("matches the weights to one part in 100 million", async () => {
+    await fc.assert(
       fc.property(weights, (each) => {
         const total = each.reduce((sum, weight) => sum + weight, 0);
         for (const [index, share] of shares(backends(each)).entries()) {
@@ -42,8 +42,8 @@ describe("socket backend selection", () => {
     );
   });
 
-  it("gives every backend a slot, active backends first", () => {
-    fc.assert(
+  it("gives every backend a slot, active backends first", async () => {
+    await fc.assert(
       fc.property(weights, (each) => {
         const list = backends(each);
         const slots = buildAliasTable(list);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeEndpoint,
   decodeService,
@@ -39,9 +39,9 @@ function viewOf(bytes: Uint8Array): DataView {
 }
 
 describe("socket map layout", () => {
-  it("round-trips values", () => {
+  it("round-trips values", async () => {
     const space = new DataView(new ArrayBuffer(64));
-    fc.assert(
+    await fc.assert(
       fc.property(key, backend, value, u32, u32, (service, target, kept, threshold, alias) => {
         expect(decodeEndpoint(viewOf(serviceKey(service)), 0)).to.deep.equal(service);
         const pair = pairKey(service, target);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type FileContent, findIdentities } from "../../../../l7lb/tls/identities.ts";
 import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
 import { splitPem } from "../../../../l7lb/tls/pem.ts";
@@ -22,8 +22,8 @@ const anyFile = fc.oneof(
 );
 
 describe("certificate discovery", () => {
-  it("finds valid certificates among invalid files", () => {
-    fc.assert(
+  it("finds valid certificates among invalid files", async () => {
+    await fc.assert(
       fc.property(fc.array(anyFile, { maxLength: 5 }), (others) => {
         const files = new Map(others.map((content, index) => [`file${index}.pem`, content]));
         const { identities } = findIdentities(new Map([...files, ["good.pem", { text: GOOD }]]));
@@ -59,8 +59,8 @@ describe("certificate discovery", () => {
     }
   });
 
-  it("reports at most notices for files without a certificate extension", () => {
-    fc.assert(
+  it("reports at most notices for files without a certificate extension", async () => {
+    await fc.assert(
       fc.property(fc.array(anyFile, { maxLength: 5 }), (others) => {
         const files = new Map(others.map((content, index) => [`f${index}`, content]));
         const { identities, problems } = findIdentities(new Map([...files, ["good.pem", { text: GOOD }]]));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseEnsembleUrl, redactPasswords } from "../../../../lib/clients/ensemble-url.ts";
 import { NetError } from "../../../../lib/error.ts";
 
@@ -45,9 +45,9 @@ describe("ensemble URL parser", () => {
     expect(() => parseEnsembleUrl("zk://ops:top/secret@h/x", RULES)).to.throw("must not contain a slash");
   });
 
-  it("never includes the password in an error", () => {
+  it("never includes the password in an error", async () => {
     const piece = fc.constantFrom("zk://", "@", ":", "/", ",", "h", "2181", "..", "?", " ");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
         const text = `zk://u:geheim@${pieces.join("")}`;
         try {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TrieMap } from "../../../../lib/collections/trie.ts";
 
 /** A hash collision, found by brute force. */
@@ -27,8 +27,8 @@ function modelOf(steps: readonly { key: string; value: number | undefined }[]): 
 const byKey = ([a]: readonly [string, number], [b]: readonly [string, number]): number => (a < b ? -1 : 1);
 
 describe("TrieMap", () => {
-  it("lists differences from another map", () => {
-    fc.assert(
+  it("lists differences from another map", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.array(step, { maxLength: 20 }), (first, then) => {
         const [before, after] = [build(first), build([...first, ...then])];
         const model = modelOf(first);
@@ -43,8 +43,8 @@ describe("TrieMap", () => {
     );
   });
 
-  it("counts and lists the matching values of every version", () => {
-    fc.assert(
+  it("counts and lists the matching values of every version", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const countOdd = TrieMap.createCounter((value: number) => value % 2 === 1);
         const listOdd = TrieMap.createFilter((value: number) => value % 2 === 1);
@@ -74,8 +74,8 @@ describe("TrieMap", () => {
     expect([map.select(isSeven), map.select(isSeven), visits]).to.deep.equal([[7], [7], 100]);
   });
 
-  it("behaves like a Map", () => {
-    fc.assert(
+  it("behaves like a Map", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const map = build(steps);
         const model = modelOf(steps);
@@ -86,8 +86,8 @@ describe("TrieMap", () => {
     );
   });
 
-  it("leaves earlier versions unchanged", () => {
-    fc.assert(
+  it("leaves earlier versions unchanged", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const maps = steps.map((_, index) => build(steps.slice(0, index)));
         const before = maps.map((map) => [...map]);
@@ -101,8 +101,8 @@ describe("TrieMap", () => {
     );
   });
 
-  it("iterates in an order independent of history", () => {
-    fc.assert(
+  it("iterates in an order independent of history", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const fresh = build([...modelOf(steps)].sort(byKey).map(([key, value]) => ({ key, value })));
         expect([...build(steps)]).to.deep.equal([...fresh]);

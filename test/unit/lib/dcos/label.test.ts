@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { dcosFragment, dcosLabel } from "../../../../lib/dcos/label.ts";
 
 const LONG = "fd%gsf---gs7-f$gs--d7fddg123456789012345678901234567890123456789-123";
@@ -20,8 +20,8 @@ describe("dcosLabel", () => {
     });
   }
 
-  it("always returns a valid label or an empty string", () => {
-    fc.assert(
+  it("always returns a valid label or an empty string", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
         expect(dcosLabel(text)).to.match(/^$|^[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?$/);
       }),

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { findDuplicateKeys, readDocument, syntaxForPath } from "../../../../lib/formats/document.ts";
 import { DocumentError } from "../../../../lib/formats/encoding.ts";
 
@@ -134,11 +134,11 @@ describe("document parser", () => {
     }
   });
 
-  it("matches JSON.parse or reports a position within the text for any input", () => {
+  it("matches JSON.parse or reports a position within the text for any input", async () => {
     const json = fc
       .json()
       .chain((text) => fc.nat(text.length).map((cut) => [text, text.slice(0, cut) + text.slice(cut + 1)]));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(json, fc.tuple(fc.string(), fc.string())), (texts) => {
         for (const text of texts) {
           let wanted: unknown;

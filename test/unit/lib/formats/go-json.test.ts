@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatIp, formatPrefix } from "../../../../lib/address.ts";
 import {
   arrayOf,
@@ -55,9 +55,9 @@ describe("field", () => {
     expect(field(section(JSON.parse('{"__proto__":5}')), "__proto__")).to.equal(5);
   });
 
-  it("finds keys in any letter case", () => {
+  it("finds keys in any letter case", async () => {
     const key = fc.stringMatching(/^[a-zA-Z]{1,12}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(key, fc.array(fc.boolean()), (name, upper) => {
         const changed = [...name]
           .map((letter, at) => (upper[at] ? letter.toUpperCase() : letter.toLowerCase()))

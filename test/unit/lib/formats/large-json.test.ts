@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseLargeJson } from "../../../../lib/formats/large-json.ts";
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -18,7 +18,7 @@ describe("parseLargeJson", () => {
     const spaced = fc.tuple(fc.json(), fc.constantFrom(undefined, 1, "\t"));
     const pieces = fc.integer({ min: 1, max: 40 });
     await fc.assert(
-      fc.asyncProperty(spaced, pieces, async ([text, indent], size) => {
+      fc.property(spaced, pieces, async ([text, indent], size) => {
         const written = JSON.stringify(JSON.parse(text), undefined, indent);
         expect(await parseLargeJson(encode(written), size)).to.deep.equal(JSON.parse(written));
       }),
@@ -28,7 +28,7 @@ describe("parseLargeJson", () => {
   it("rejects the same input as JSON.parse", async () => {
     const broken = fc.tuple(fc.json(), fc.nat(), fc.constantFrom("", ",", "]", "}", '"', ":", "x", "\\", " "));
     await fc.assert(
-      fc.asyncProperty(broken, async ([text, position, other]) => {
+      fc.property(broken, async ([text, position, other]) => {
         const at = position % (text.length + 1);
         const written = text.slice(0, at) + other + text.slice(at + 1);
         const expected = await outcomeOf(() => JSON.parse(written));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ReconcilerOptions, startController } from "../../../../lib/scheduling/controller.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
@@ -189,7 +189,7 @@ describe("a reconciler", () => {
       fails: fc.boolean(),
     });
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(event, { maxLength: 40 }),
         fc.double({ min: 0, max: 0.999, noNaN: true }),
         async (events, seed) => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { EncryptedRouting } from "../../../../cluster/networks/applied.ts";
 import { PeerPaths } from "../../../../overlay/encryption/paths.ts";
 
@@ -76,7 +76,7 @@ describe("the choice of the tunnel for a peer", () => {
     [["preferred", "required"], "standby", "vxlan"],
     [["preferred", "required"], "off", "vxlan"],
   ] as const) {
-    it(`never sends into a closed tunnel from ${history.at(-1) ?? "off"} to ${mode}, in any order`, () => {
+    it(`never sends into a closed tunnel from ${history.at(-1) ?? "off"} to ${mode}, in any order`, async () => {
       const steps = fc.array(fc.record({ isFirst: fc.boolean(), learns: fc.nat(15) }), { maxLength: 80, size: "max" });
       const property = fc.property(steps, (sequence) => {
         const { a, b, run } = createPair(...history);
@@ -91,7 +91,7 @@ describe("the choice of the tunnel for a peer", () => {
         expect([a.route, b.route]).to.deep.equal([route, route]);
         expect([a, b].map((node) => node.accepts("wireguard"))).to.deep.equal([mode !== "off", mode !== "off"]);
       });
-      fc.assert(property);
+      await fc.assert(property);
     });
   }
 

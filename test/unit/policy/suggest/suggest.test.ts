@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse } from "yaml";
 import { parsePrefix } from "../../../../lib/address.ts";
 import { type Denial, decideDenial, type Party } from "../../../../policy/denials/denial.ts";
@@ -179,7 +179,7 @@ describe("policy suggestions", () => {
     expect(denials.filter((each) => decideDenial(applied, each).outcome !== "allowed")).to.deep.equal([]);
   });
 
-  it("allows exactly the observed traffic once it is enforced", () => {
+  it("allows exactly the observed traffic once it is enforced", async () => {
     const services = ["web", "db", "cache"].map((name) => party(name));
     const outside = [party("web", { framework: "blog" }), NODE, { kind: "external", address: "192.0.2.7" } as const];
     const addressOf = (end: Party): string =>
@@ -205,6 +205,6 @@ describe("policy suggestions", () => {
       const outcomes = universe.map((traffic) => decideDenial(applied, traffic).outcome);
       expect(outcomes).to.deep.equal(universe.map((traffic) => (observed.includes(traffic) ? "allowed" : "refused")));
     });
-    fc.assert(property, { seed: SEED, numRuns: 30 });
+    await fc.assert(property, { seed: SEED, numRuns: 30 });
   });
 });

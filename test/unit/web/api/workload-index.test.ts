@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type FactChange, FactView } from "../../../../facts/view.ts";
 import { getWorkloadIndex, releaseUnusedWorkloadIndex } from "../../../../web/api/workload-index.ts";
 import { endpointFact } from "../../../support/cluster/endpoints.ts";
@@ -33,8 +33,8 @@ function changeOf(each: Step, version: number): FactChange {
 }
 
 describe("the workload index", () => {
-  it("matches a full rebuild after any sequence of changes", () => {
-    fc.assert(
+  it("matches a full rebuild after any sequence of changes", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const view = new FactView();
         for (const owner of ["n1", "n2"]) view.apply([{ type: "put", fact: nodeFact(owner, { agents: [owner] }) }]);

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type PairTraffic, VISITORS } from "../../../../diagnosis/traffic/report.ts";
 import { fitInto } from "../../../../web/traffic/camera.ts";
 import type { Box } from "../../../../web/traffic/geometry.ts";
@@ -38,12 +38,12 @@ function layOutAndCheck(pairs: readonly PairTraffic[], isGrouped: boolean): Layo
 }
 
 describe("the layout of the service map", () => {
-  it("places any graph, including cycles and services that call themselves", () => {
+  it("places any graph, including cycles and services that call themselves", async () => {
     const name = fc.constantFrom("a.x", "b.x", "c.x", "d.y", "e.y", "__proto__", "f.__proto__");
     const property = fc.property(name, fc.array(fc.tuple(name, name)), fc.boolean(), (visited, ends, isGrouped) => {
       layOutAndCheck([visit(visited), ...ends.map(([client, server]) => samplePair(client, server))], isGrouped);
     });
-    fc.assert(property, { seed: SEED, numRuns: 15 });
+    await fc.assert(property, { seed: SEED, numRuns: 15 });
   });
 
   it("fits 150 services in ten groups on a desktop", () => {

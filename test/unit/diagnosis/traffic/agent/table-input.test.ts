@@ -1,14 +1,14 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TaskCounts } from "../../../../../diagnosis/traffic/agent/table-input.ts";
 import { factName } from "../../../../../facts/fact.ts";
 import { FactView } from "../../../../../facts/view.ts";
 import { sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 
 describe("the task counts of the traffic counters", () => {
-  it("follow any changes of the tasks", () => {
+  it("follow any changes of the tasks", async () => {
     const step = fc.tuple(fc.constantFrom("a", "b", "c"), fc.boolean(), fc.boolean(), fc.boolean());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const [view, counts] = [new FactView(), new TaskCounts([])];
         view.subscribe(({ tasks }) => counts.change(tasks));

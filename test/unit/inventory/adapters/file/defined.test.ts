@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DefinedTasks } from "../../../../../inventory/adapters/file/defined.ts";
 import { keyOfTask, type Task, taskKey } from "../../../../../inventory/task.ts";
 import { sampleTask } from "../../../../support/cluster/facts.ts";
@@ -16,7 +16,7 @@ function expected(files: ReadonlyMap<string, readonly Task[]>): Map<string, Task
 }
 
 describe("DefinedTasks", () => {
-  it("merges files in name order and reports only differences", () => {
+  it("merges files in name order and reports only differences", async () => {
     const change = fc.record({
       file: fc.constantFrom("a.json", "b.json", "c.yaml"),
       tasks: fc.uniqueArray(fc.tuple(fc.integer({ min: 0, max: 4 }), fc.constantFrom("one", "two")), {
@@ -25,7 +25,7 @@ describe("DefinedTasks", () => {
       }),
       settles: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 12 }), (changes) => {
         const defined = new DefinedTasks();
         const files = new Map<string, readonly Task[]>();

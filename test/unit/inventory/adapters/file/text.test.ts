@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeFact, encodeFact } from "../../../../../facts/codec.ts";
 import { readDefinitions } from "../../../../../inventory/adapters/file/text.ts";
 import type { Task } from "../../../../../inventory/task.ts";
@@ -164,7 +164,7 @@ tasks:
     expect(problemOf(`l0: &l0 [x]\n${levels.join("\n")}\n`).said).to.match(/alias/i);
   });
 
-  it("never returns a task that other nodes would reject", () => {
+  it("never returns a task that other nodes would reject", async () => {
     const port = fc.record(
       {
         name: fc.string(),
@@ -186,7 +186,7 @@ tasks:
       { requiredKeys: ["name"] },
     );
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(task, { maxLength: 3 }), (tasks) => {
         const content = read(JSON.stringify({ tasks }));
         if ("problem" in content) return;
@@ -201,8 +201,8 @@ tasks:
     expect(taken).to.be.greaterThan(0);
   });
 
-  it("never throws on arbitrary bytes", () => {
-    fc.assert(
+  it("never throws on arbitrary bytes", async () => {
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.uint8Array({ maxLength: 200 }),

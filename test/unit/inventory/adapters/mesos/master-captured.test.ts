@@ -75,7 +75,7 @@ function sorted<T>(items: readonly T[]): T[] {
 /** Returns representative offsets: record boundaries, headers and content. The decoder's test covers every offset. */
 function cutsOf(bytes: Uint8Array): number[] {
   const cuts = new Set<number>([0]);
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const content = bytes.indexOf(10, start) + 1;
     const end = content + Number(new TextDecoder().decode(bytes.subarray(start, content)));
     for (const cut of [start + 1, content - 1, content, content + 1, (content + end) >> 1, end - 1, end]) cuts.add(cut);
