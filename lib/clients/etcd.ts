@@ -71,7 +71,7 @@ export class EtcdClient {
         if (!(error instanceof NetError) || error.code !== "unavailable") throw error;
         this.#current = (index + 1) % servers.length;
         reasons.push(`${servers[index]}: ${error.said}`);
-        if (!request.isRepeatable && readString(error.cause, "code") !== "ConnectionRefused") break;
+        if (!request.isRepeatable && readString(error.cause, "code") !== "ECONNREFUSED") break;
       }
     }
     throw etcdError("unavailable", request.tried, reasons.join("; ") || "the request was canceled");

@@ -123,7 +123,6 @@ const CA_REMEDY = "set mesos_ca_file to the certificate of the CA that signed th
 /** Suggested fixes by fetch error code. */
 const REMEDIES: Readonly<Record<string, string>> = {
   ECONNREFUSED: "check that Mesos is running at that address",
-  ConnectionRefused: "check that Mesos is running at that address",
   ERR_TLS_CERT_ALTNAME_INVALID: "set mesos_master to URLs with the hostnames in the masters' certificates",
   DEPTH_ZERO_SELF_SIGNED_CERT: CA_REMEDY,
   SELF_SIGNED_CERT_IN_CHAIN: CA_REMEDY,
