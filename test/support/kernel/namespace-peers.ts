@@ -14,6 +14,7 @@ export function createNamespacePeers(cgroup: () => string | undefined) {
     peerIn,
     connectInCgroup: async (from: TestNamespace, address: string, port: number): Promise<string> => {
       const greeting = await (await peerIn(from)).greeting({ address, port });
+      if (greeting === "unreachable") return "prohibited";
       return greeting.startsWith("0 ") ? "passes" : greeting;
     },
     stopPeers: () => Promise.all([...peers.values()].map(async (peer) => (await peer).stop())),

@@ -65,8 +65,9 @@ function conversationOver(socket: Socket): Conversation {
 }
 
 function outcomeOf({ code = "" }: NodeJS.ErrnoException): string {
-  if (code === "ECONNREFUSED" || code === "EPERM" || code === "EACCES") return "refused";
-  if (code === "EHOSTUNREACH" || code === "ENETUNREACH") return "unreachable";
+  if (code === "ECONNREFUSED" || code === "EPERM") return "refused";
+  // An ICMPv6 prohibition gives EACCES.
+  if (code === "EHOSTUNREACH" || code === "ENETUNREACH" || code === "EACCES") return "unreachable";
   return code === "ECONNRESET" || code === "EPIPE" || code === "ECONNABORTED" ? "closed" : code;
 }
 

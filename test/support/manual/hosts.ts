@@ -80,9 +80,10 @@ export async function startDocker(machine: Machine): Promise<void> {
   await retry(() => machine.must(["docker", "version"]));
 }
 
-/** Writes an archive with the machine's Redis to standard output. */
+/** Writes an archive with the machine's Redis to standard output. The cache finds libraries outside /usr/lib. */
 export const REDIS_FILES = `programs="$(command -v redis-server) $(command -v redis-cli)"
-  tar --create --dereference --hard-dereference $programs $(ldd $programs | grep -o '/[^ ]*[.]so[^ ]*' | sort -u)`;
+  tar --create --dereference --hard-dereference /etc/ld.so.cache $programs \\
+    $(ldd $programs | grep -o '/[^ ]*[.]so[^ ]*' | sort -u)`;
 /** As in the official image, protected mode is off. */
 export const REDIS_COMMAND = 'CMD ["redis-server", "--protected-mode", "no"]';
 

@@ -162,18 +162,16 @@ export function isolationVipSuite(harness: IsolationHarness): void {
     try {
       getHosts(network).reconcile(1);
       serve(build(1, [backend]), build(2, [on(2, "open", 2)]), build(3, [getNode(network, 1)]));
-      // The client in the cgroup reports an ICMP error as a refusal.
-      const blocked = isSocket ? "refused" : "prohibited";
-      const outward = harness.kind === "nftables" ? "passes" : blocked;
+      const outward = harness.kind === "nftables" ? "passes" : "prohibited";
       await check({
         "to an open overlay": [on(1, "red"), VIP, outward, 2],
         "to a host service": [on(1, "red"), VIP, outward, 3],
-        "directly, which 0.1.0 refused too": [on(1, "open"), backend, blocked],
+        "directly, which 0.1.0 refused too": [on(1, "open"), backend, "prohibited"],
       });
       expect(recorded()).to.deep.equal([]);
       await expectOutcomes({ "from a local network": [local, backend, "prohibited"] });
       expect(recorded()).to.deep.equal(backend.addresses.map(parseIp));
-      await check({ "through the virtual IP": [on(1, "open"), VIP, blocked, 1] });
+      await check({ "through the virtual IP": [on(1, "open"), VIP, "prohibited", 1] });
       expect(isEmpty(getHosts(network).reconcile(1).plan), "records are not drift").to.equal(true);
     } finally {
       options = {};
