@@ -4,13 +4,14 @@ import { EtcdClient } from "../../../../lib/clients/etcd.ts";
 import { parseEtcdUrl } from "../../../../lib/clients/etcd-url.ts";
 import { messageOf } from "../../../../lib/error.ts";
 import { freePort } from "../../../support/free-port.ts";
+import { REPLY_MS } from "../../../support/wait.ts";
 
 const WRITE = {
   tried: "write",
   path: "kv/txn",
   body: {},
   response: v.object({ succeeded: v.boolean() }),
-  timeoutMs: 60_000,
+  timeoutMs: REPLY_MS,
   isRepeatable: false,
 };
 
