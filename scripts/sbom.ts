@@ -5,14 +5,7 @@ import { listBundledPackages, readBunStatement } from "./notices.ts";
 export const SBOM = "dist/sbom.cdx.json";
 
 /** The libraries in Bun's statement that `process.versions` reports under another name. */
-const VERSION_KEYS: Readonly<Record<string, string>> = {
-  "c-ares": "ares",
-  libicu: "icu",
-  "lol-html": "lolhtml",
-  "ls-hpack": "lshpack",
-  picohttp: "picohttpparser",
-  "zlib-ng": "zlib",
-};
+const VERSION_KEYS: Readonly<Record<string, string>> = { libicu: "icu", "lol-html": "lolhtml" };
 
 /**
  * Generates the software bill of materials of the executable, in CycloneDX 1.6. It lists the same software as the
@@ -40,10 +33,13 @@ export function generateSbom(bundledFiles: readonly string[]): string {
   return `${JSON.stringify(sbom, undefined, 2)}\n`;
 }
 
-/** Bun's statement has a table row for each library that Bun links or embeds, except WebKit. */
+/**
+ * Bun's statement has a table row for each library except WebKit. It marks those that Bun has rewritten as not linked,
+ * although `process.versions` still reports their versions.
+ */
 function describeBun() {
   const rows = [...readBunStatement().matchAll(/^\|[^|[]*\[`([^`]+)`\]\(([^)]+)\)([^|]*)\|/gm)];
-  const libraries = rows.filter(([, , , remark]) => !remark?.includes("(on Windows)"));
+  const libraries = rows.filter(([, , , remark]) => !remark?.includes("not linked"));
   const purl = `pkg:npm/bun@${Bun.version}`;
   return {
     type: "platform",

@@ -42,8 +42,9 @@ describePeer("the SBOM", needsConda("cyclonedx"), () => {
     const describeEach = (list: Component[] = []): string[] => list.map(({ name, version }) => `${name} ${version}`);
     const titles = [...read(NOTICES).matchAll(/^={80}\n(.*)\n={80}$/gm)].map(([, title = ""]) => title);
     expect(describeEach(components)).to.have.members(titles.map((title) => title.replace(/^Bun /, "bun ")));
-    const { webkit, boringssl, ares } = process.versions;
-    const libraries = [`WebKit ${webkit}`, `boringssl ${boringssl}`, `c-ares ${ares}`];
+    const { webkit, boringssl, lolhtml } = process.versions;
+    const libraries = [`WebKit ${webkit}`, `boringssl ${boringssl}`, `lol-html ${lolhtml}`];
     expect(describeEach(components[0]?.components)).to.include.members(libraries);
+    expect(components[0]?.components?.map(({ name }) => name)).not.to.include("c-ares");
   });
 });
