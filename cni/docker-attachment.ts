@@ -16,7 +16,8 @@ export function findDockerInterface(host: Kernel, container: Kernel, bridge: str
 
 /**
  * After this error, Clusterd reports Docker's addresses. Returning those addresses as a result would not work, because
- * Clusterd reads only the IPv4 address of a result, and aborts if there is none.
+ * Clusterd reads only the IPv4 address of a result, and aborts if there is none. Later versions stop the task after any
+ * error, and also if they find a conflist, so docs/mesos/tasks.md hides the files from their Docker executor.
  */
 export function alreadyAttachedError(network: string, ifname: string): CniError {
   return new CniError(
