@@ -10,6 +10,7 @@ import type { TaskDelta, TaskEnd } from "../source.ts";
 import { deriveTask, statusTimestamp } from "./task.ts";
 import { readId } from "./task-json.ts";
 import { indexExecutors, type MesosTask, readTask } from "./task-read.ts";
+import { toV1Task } from "./task-v0.ts";
 
 /** A Mesos agent's identity and address. */
 export interface MesosAgentEntry {
@@ -249,7 +250,7 @@ export function* readTasks(getState: unknown): Generator<MesosTask, void> {
   // A master's event stream does not describe executors, and a task must not change with the next snapshot.
   const executorOf = tasks["tasks"] === undefined ? indexExecutors(getState) : undefined;
   for (const item of asList(tasks["tasks"] ?? tasks["launched_tasks"])) {
-    const task = readTask(item, executorOf);
+    const task = readTask(toV1Task(item), executorOf);
     if (task !== undefined) yield task;
   }
 }
@@ -257,7 +258,8 @@ export function* readTasks(getState: unknown): Generator<MesosTask, void> {
 /** Yields the keys of the tasks that a `get_state` lists as ended or unreachable. */
 export function* readEndedKeys(getState: unknown): Generator<string, void> {
   for (const list of ["unreachable_tasks", "terminated_tasks", "completed_tasks"]) {
-    for (const task of asList(readMember(getState, "get_tasks", list))) {
+    for (const item of asList(readMember(getState, "get_tasks", list))) {
+      const task = toV1Task(item);
       const frameworkId = readId(readMember(task, "framework_id")) ?? "";
       yield taskKey({ frameworkId, taskId: readId(readMember(task, "task_id")) ?? "" });
     }
