@@ -21,7 +21,7 @@ export function makeDeb({ arch, executable, revision, compress, work, to }: Pack
   const tree = join(work, "deb");
   const version = `${manifest.version}-${revision}`;
   const file = join(to, `dcos-net_${version}_${DEBIAN_ARCHITECTURES[arch]}.deb`);
-  stage(tree, executable, arch, DEBIAN, {
+  stage(tree, executable, DEBIAN, {
     [`${DOC}/copyright`]: { from: "packaging/copyright" },
     [`${DOC}/THIRD-PARTY-NOTICES`]: { from: NOTICES },
     [`${DOC}/changelog.gz`]: gzip(readFileSync(join(import.meta.dir, "../CHANGELOG.md"), "utf8")),

@@ -12,7 +12,7 @@ const ARCHITECTURES = { x64: "x86_64", arm64: "aarch64" } as const;
 /** Builds the .rpm and returns its path. */
 export function makeRpm({ arch, executable, revision, compress, work, to }: PackageOptions): string {
   const tree = join(work, "rpm");
-  const files = stage(tree, executable, arch, RED_HAT, {
+  const files = stage(tree, executable, RED_HAT, {
     "usr/share/licenses/dcos-net/LICENSE": { from: "LICENSE" },
     "usr/share/licenses/dcos-net/THIRD-PARTY-NOTICES": { from: NOTICES },
   });

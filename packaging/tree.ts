@@ -1,6 +1,7 @@
 import {
   chmodSync,
   copyFileSync,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -14,7 +15,7 @@ import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
 import { COMPLETION_SCRIPTS } from "../bin/completion/scripts.ts";
 import { OWN_PLUGINS } from "../containers/cni-install.ts";
-import { compileRelay } from "../scripts/relay.ts";
+import { relayPathOf } from "../scripts/relay.ts";
 import { run } from "../scripts/run.ts";
 import { generateManPages } from "./man-pages.ts";
 
@@ -120,7 +121,6 @@ export function datedManPages(): ReturnType<typeof generateManPages> {
 export function stage(
   directory: string,
   executable: string,
-  arch: string,
   layout: Layout,
   extraFiles: Readonly<Record<string, Content>>,
 ): string[] {
@@ -135,7 +135,7 @@ export function stage(
   mkdirSync(join(directory, "usr/bin"), { recursive: true });
   // A hard link would change the ctime of the build output, which fails a concurrent `tar` of it.
   copyFileSync(executable, join(directory, "usr/bin/dcos-net"));
-  const relay = compileRelay(arch);
+  const relay = existsSync(relayPathOf(executable)) ? readFileSync(relayPathOf(executable)) : undefined;
   if (relay !== undefined) {
     put(`usr/${RELAY}`, { text: relay });
     chmodSync(join(directory, "usr", RELAY), 0o755);

@@ -1,8 +1,8 @@
 import { execFileSync } from "node:child_process";
-import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { OPTIONS } from "./build-options.ts";
-import { compileRelay } from "./relay.ts";
+import { compileRelay, relayPathOf } from "./relay.ts";
 
 const ROOT = join(import.meta.dir, "..");
 const ENTRIES = ["bin/dcos-net.ts", "dns/fast/worker.ts", "kernel/conntrack/worker.ts"];
@@ -33,6 +33,8 @@ export function compile(path: string, arch: string = process.arch, options: read
     recordPluginProfile(temporary, profile);
     build(temporary, [...defines, ...options, `--bytecode-order=${profile}`, `--metafile=${metafile}`]);
     chmodSync(temporary, 0o755);
+    if (relay === undefined) rmSync(relayPathOf(path), { force: true });
+    else writeFileSync(relayPathOf(path), relay);
     renameSync(temporary, path);
     const { inputs }: Bun.BuildMetafile = JSON.parse(readFileSync(metafile, "utf8"));
     return Object.keys(inputs).map((input) => join(ROOT, input));

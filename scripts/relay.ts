@@ -25,3 +25,8 @@ export function compileRelay(arch: string): Buffer | undefined {
     rmSync(work, { recursive: true });
   }
 }
+
+/** The build keeps a copy of the embedded relay for the packages, because another compiler would give another file. */
+export function relayPathOf(executable: string): string {
+  return `${executable}.relay`;
+}
