@@ -74,7 +74,7 @@ export interface Services {
   readonly closures?: readonly Closure[];
 }
 
-/** A port that a problem has disabled, with the hostnames that the port would serve. */
+/** A port that a problem has disabled or left without routes, with the hostnames that the port would serve. */
 interface Closure {
   readonly hosts: readonly string[];
   readonly problem: LabelProblem;
@@ -85,6 +85,23 @@ interface Closure {
  * other ports.
  */
 export function buildServices(appState: ApplicationState, options: ServiceOptions): Services {
+  const built = buildWithHostnameLabel(appState, options);
+  const unrouted = listUnroutedPorts(appState.labels, built);
+  return unrouted.length === 0 ? built : { ...built, closures: [...(built.closures ?? []), ...unrouted] };
+}
+
+/** Finds the ports whose hostnames have no route because of the port, its mode or a missing group. */
+function listUnroutedPorts(labels: Labels, { services, problems }: Services): Closure[] {
+  if (problems.length === 0) return [];
+  return listHostnameIndexes(labels).flatMap((index) => {
+    if (services.some((service) => service.index === index && service.routes.length > 0)) return [];
+    const causes = ["HAPROXY_GROUP", `HAPROXY_${index}_VHOST`, `HAPROXY_${index}_PORT`];
+    const [problem] = causes.flatMap((cause) => problems.filter(({ label }) => label === cause));
+    return problem === undefined ? [] : { hosts: readPort(labels, index, ignoreProblem).hosts, problem };
+  });
+}
+
+function buildWithHostnameLabel(appState: ApplicationState, options: ServiceOptions): Services {
   const { instances } = appState;
   const isOptional = options.isGroupOptional === true && options.standalone === undefined;
   const tasks = instances.map(({ fact }) => fact.body);

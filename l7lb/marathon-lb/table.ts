@@ -140,7 +140,7 @@ export class LabelTable {
     yield* this.assembled().problems;
   }
 
-  /** Returns the problem that has disabled a port for which the labels request the hostname. */
+  /** Returns the problem that prevents a route for a hostname that the labels request. */
   findClosure(host: string): ApplicationProblem | undefined {
     for (const [name, { built }] of this.#units) {
       const closure = built.closures?.find(({ hosts }) => hosts.some((each) => coversHost(each, host)));

@@ -26,10 +26,12 @@ function build(labels: Labels, changes: Partial<Task> = {}, options: Partial<Ser
     isCurrent: true,
   });
   const defaults = { groups: ["external"], strict: false, isGroupOptional: true, certificate: () => undefined };
-  const { services, problems } = buildServices(state ?? expect.fail("no state"), { ...defaults, ...options });
+  const built = buildServices(state ?? expect.fail("no state"), { ...defaults, ...options });
+  const { services, problems, closures = [] } = built;
   return {
     routes: services.flatMap(({ routes, backend }) => routes.map(({ host }) => `${host} ${backend.servers[0]?.port}`)),
     problems: problems.map(({ label, isNote }) => `${isNote ? "note" : "error"} ${label}`),
+    unrouted: closures.map(({ hosts, problem }) => `${hosts} ${problem.label} ${problem.problem}`),
     text: problems.map(({ problem, remedy }) => `${problem}; ${remedy}`).join("\n"),
   };
 }
@@ -83,5 +85,39 @@ describe("a hostname label without a group label", () => {
     expect(build(SHOP, onBridge).problems).to.deep.equal([`error ${LABEL}`]);
     const published = build(SHOP, { ...onBridge, ports: [{ protocol: "tcp", host: 8080, container: 80, vips: [] }] });
     expect(published).to.deep.include({ routes: ["shop.example 8080"], problems: [] });
+  });
+});
+
+describe("the cause that trace reports for a hostname without a route", () => {
+  const GROUPED = { ...SHOP, HAPROXY_GROUP: "external" };
+  const UDP: Task["ports"] = [{ protocol: "udp", container: 53, vips: [] }];
+  const REQUIRED = { isGroupOptional: false };
+  const cases: [string, Parameters<typeof build>, string][] = [
+    ["no port", [SHOP, { ports: [] }], `${LABEL} has no effect, because the task declares no TCP port`],
+    [
+      "no port, with a group",
+      [GROUPED, { ports: [] }, REQUIRED],
+      `${LABEL} has no effect, because the application has 0 ports`,
+    ],
+    [
+      "a UDP port",
+      [GROUPED, { ports: UDP }, REQUIRED],
+      "HAPROXY_0_PORT has no effect, because no task has a TCP port at index 0",
+    ],
+    ["no group", [SHOP, {}, REQUIRED], "HAPROXY_GROUP is missing or empty, so the application is not served"],
+    [
+      "TCP mode",
+      [{ ...GROUPED, HAPROXY_0_MODE: "tcp", HAPROXY_0_PORT: "10001" }],
+      `${LABEL} has no effect in TCP mode`,
+    ],
+  ];
+  for (const [name, parameters, cause] of cases) {
+    it(`names the label of a task with ${name}`, () => {
+      expect(build(...parameters).unrouted).to.deep.equal([`shop.example ${cause}`]);
+    });
+  }
+
+  it("is absent if the hostname has a route, despite a note", () => {
+    expect(build(SHOP, { ports: tcp(22, 3000) }).unrouted).to.deep.equal([]);
   });
 });
