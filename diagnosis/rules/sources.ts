@@ -3,11 +3,14 @@ import type { Observations } from "../observations.ts";
 
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
-  file: "correct the task file; until you do, its last valid version stays in effect",
+  file: "check the directory in the task_dir setting; until it is readable, the loaded tasks stay in effect",
   nomad: "check the Nomad client and the nomad_ settings; a corrected token or certificate file needs no restart",
   "mesos-agent":
     "check the Mesos agent and the mesos_agent setting; if you have retired that agent, remove the setting",
 };
+
+const FILE_REMEDY = "correct the task file; until you do, its last valid version stays in effect";
+const TASK_REMEDY = "correct the task's definition; other tasks are not affected";
 
 const EFFECT = "DNS records and virtual IPs from this source are not updated until it recovers";
 const MESOS_AGENT_EFFECT = "tasks are not updated unless either this Mesos agent or a Mesos master reports them";
@@ -22,8 +25,10 @@ export const SOURCE_RULES: readonly DiagnosisRule<Observations>[] = [
         sources.flatMap(({ name, taskProblems = [] }) => taskProblems.map((each) => [each, name])),
       );
       for (const [cause, name] of sourceOf) {
-        const remedy = "correct the task's definition; other tasks are not affected";
-        yield { object: `source ${name}`, cause, remedy, area: "application" };
+        const object = `source ${name}`;
+        // Task files are part of the node's configuration, so they count toward its health.
+        if (name === "file") yield { object, cause, remedy: FILE_REMEDY, scope: name };
+        else yield { object, cause, remedy: TASK_REMEDY, area: "application" };
       }
       for (const { name, problem } of sources) {
         if (problem === undefined || sourceOf.has(problem)) continue;

@@ -77,7 +77,7 @@ export interface Source {
   authority?(): SourceAuthority;
   /** Returns Docker's running containers and its stopped Compose containers. The array changes only with them. */
   containers?(): readonly ContainerInspection[];
-  /** Returns the reported problems that affect only one task, such as an invalid label. */
+  /** Returns the reported problems that affect only one task or task file, such as an invalid label. */
   listTaskProblems?(): readonly NetError[];
   /** Returns true while the source receives immediate updates for all tasks of this agent. */
   hasAgent?(agent: string): boolean;

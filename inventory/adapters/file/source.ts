@@ -85,6 +85,10 @@ export class FileSource implements Source {
     return this.#problems.list(() => true);
   }
 
+  listTaskProblems(): readonly NetError[] {
+    return this.#problems.list((subject) => subject !== "directory");
+  }
+
   async stop(): Promise<void> {
     this.#sink = undefined;
     this.#unwatch();

@@ -64,6 +64,15 @@ describe("the file source", () => {
     await names("current", "manual");
   });
 
+  it("lists every invalid file, until it is corrected", async () => {
+    const listFiles = () => source?.listTaskProblems?.().map(({ message }) => /\w\.yaml/.exec(message)?.[0]);
+    for (const name of ["a.yaml", "b.yaml"]) write(name, "tasks: [");
+    start();
+    await retry(() => expect(listFiles()).to.have.members(["a.yaml", "b.yaml"]));
+    define("a.yaml", "one");
+    await retry(() => expect(listFiles()).to.deep.equal(["b.yaml"]));
+  });
+
   it("reports an empty directory", async () => {
     start();
     await retry(() => expect(sink.calls).to.deep.equal(["replace"]));
