@@ -60,12 +60,10 @@ export function chooseRanges(
           "pass fewer subnets to --avoid, or define the ranges in a file and set overlay_network_file to its path (see docs/reference/networks.md#overlay-and-nodes-files)",
       });
     }
-    if (isPrivate) reasons.push(`${PURPOSE[purpose]} will use ${formatPrefix(chosen)}`);
-    else if (conflict !== undefined) {
-      reasons.push(
-        `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}, because ${formatPrefix(builtIn)} is used by ${conflict.by}`,
-      );
-    }
+    const choice = `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}`;
+    if (isPrivate) reasons.push(purpose === "overlay" ? `${choice} on the default network` : choice);
+    else if (conflict !== undefined)
+      reasons.push(`${choice}, because ${formatPrefix(builtIn)} is used by ${conflict.by}`);
     unavailable.push({ prefix: chosen, by: PURPOSE[purpose] });
     return chosen;
   };

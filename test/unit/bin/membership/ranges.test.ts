@@ -47,6 +47,14 @@ describe("the ranges of init --private-ranges", () => {
     expect(choosePrivate()).to.equal("10.240.0.0/12 10.239.0.0-10.239.255.255 10.238.240.0/20");
   });
 
+  it("are announced without claiming the networks that are created later", () => {
+    expect(chooseRanges([], true).reasons).to.deep.equal([
+      "containers will use 10.240.0.0/12 on the default network",
+      "virtual IPs will use 10.239.0.0/16",
+      "tunnel endpoints will use 10.238.240.0/20",
+    ]);
+  });
+
   it("avoid the host's routes and Podman's networks", () => {
     expect(choosePrivate("10.128.0.0/9", "10.96.0.0/11")).to.equal(
       "10.64.0.0/12 10.87.0.0-10.87.255.255 10.86.240.0/20",
