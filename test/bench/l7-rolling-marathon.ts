@@ -136,6 +136,8 @@ function renderLabels({ name, balance }: App): Record<string, string> {
 
 function renderMesosTask(app: App, port: number): Json {
   return {
+    // The fake Mesos would otherwise put the task on an overlay, but Marathon's application has host networking.
+    container: { type: "MESOS" },
     labels: { labels: Object.entries(renderLabels(app)).map(([key, value]) => ({ key, value })) },
     resources: [{ name: "ports", type: "RANGES", ranges: { range: [{ begin: port, end: port }] } }],
     discovery: { visibility: "FRAMEWORK", name: app.name, ports: { ports: [{ number: port, protocol: "tcp" }] } },
