@@ -60,9 +60,9 @@ export function addCommands(program: Command, app: App): void {
     .addHelpText(
       "after",
       `
-Established connections continue for up to l4lb_drain_ms. UDP traffic moves to other backends
-immediately. A drain survives agent restarts. To cancel it, repeat the command with --off on the
-node where you requested the drain.`,
+Established connections continue: to virtual IPs for up to l4lb_drain_ms, and through HAProxy
+until they close. UDP traffic moves to other backends immediately. A drain survives agent
+restarts. To cancel it, repeat the command with --off on the node where you requested the drain.`,
     );
   const command = (name: string, argument: string) =>
     withForce(withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain"));

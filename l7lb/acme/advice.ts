@@ -15,7 +15,8 @@ const REMEDIES: Readonly<Record<FailureCause, (name: string) => string>> = {
     "wait for the CA's rate limit to reset; if you have many hostnames in one domain, install a wildcard certificate",
   dns: (name) => `make sure that public DNS resolves ${name} to the load balancers`,
   caa: (name) => `allow this CA in the CAA records of ${name} and its parent domains`,
-  challenge: (name) => `make sure that http://${name} reaches the load balancers on port 80 from the internet`,
+  challenge: (name) =>
+    `make sure that http://${name} reaches the load balancers on port 80 from the internet, and that their own firewalls allow the port`,
   name: (name) => `the CA does not issue certificates for ${name}; install your own, or correct l7_acme_names`,
   other: () => "check the CA's error message, and that l7_acme is the CA's directory URL",
 };
