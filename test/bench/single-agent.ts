@@ -48,9 +48,9 @@ export function startAgent(command: readonly string[], settings: object, directo
   });
   process.on("exit", () => {
     agent.kill("SIGKILL");
-    // The DNS process outlives its agent.
+    // The DNS process outlives its agent, and its broker would restart it.
     const dns = findDnsProcess(linuxFiles, "/run/dcos-net");
-    for (const each of [dns?.supervised?.supervisor, dns])
+    for (const each of [dns?.supervised?.supervisor, dns?.broker, dns])
       if (each) tryOr(() => process.kill(each.pid, "SIGKILL"), false);
   });
   return agent;
