@@ -29,7 +29,7 @@ export interface Rule {
   readonly text: string;
 }
 
-/** A packet of a connection that NAT does not translate. Omitted fields are unknown. */
+/** A unicast packet of a connection that NAT does not translate. Omitted fields are unknown. */
 export interface Flow {
   readonly hook: "input" | "forward" | "output";
   readonly incoming?: string;

@@ -212,12 +212,20 @@ function canReject(type: unknown, flow: Flow): boolean {
   return type !== (getIpHeader(flow) === "ip" ? "icmpv6" : "icmp");
 }
 
-/** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */
-function evaluateExtension(name: string, text: string, { state }: Flow): MatchResult {
+/** The JSON output omits the options of iptables extensions, so parse them from the rule text. */
+function evaluateExtension(name: string, text: string, { hook, state }: Flow): MatchResult {
   if (name === "comment") return true;
+  if (name === "addrtype") return hook === "input" ? matchesLocalDestination(text) : undefined;
   const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=?) )?([\w,]+)/.exec(text) : undefined;
   if (states === undefined || states === null) return undefined;
   if (states[2]?.split(",").includes(state ?? "new") !== (states[1] === undefined)) return false;
   // The match may have further options, such as --ctorigdstport.
   return text.match(/\bct /g)?.length === 1 ? true : undefined;
+}
+
+/** A unicast packet in the input hook has a local destination. ufw tests this before it applies the user's rules. */
+function matchesLocalDestination(text: string): MatchResult {
+  const [, negation, type] = /\bfib daddr type (!= )?(local|broadcast|multicast)\b/.exec(text) ?? [];
+  if (type === undefined || text.match(/\b(?:fib|addrtype)\b/g)?.length !== 1) return undefined;
+  return (type === "local") === (negation === undefined);
 }

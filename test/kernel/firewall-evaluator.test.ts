@@ -167,6 +167,27 @@ describe("the firewall evaluator against the kernel", function () {
     }
   });
 
+  it("predicts the address type of an incoming packet, unless the rule also tests something else", async () => {
+    const check = async (match: string, isKnown: boolean) => {
+      load([]);
+      execute(kernel, `iptables-nft -A INPUT -m addrtype ${match} -j DROP`);
+      for (const flow of FLOWS.filter(({ to }) => to === "127.0.0.1")) {
+        const { dropper, mayDrop } = evaluate(flow);
+        const expected = isKnown ? [await isDroppedByKernel(flow), false] : [false, true];
+        expect([dropper !== undefined, mayDrop], `${match}: ${JSON.stringify(flow)}`).to.deep.equal(expected);
+      }
+    };
+    for (const type of ["LOCAL", "BROADCAST", "MULTICAST"]) {
+      await check(`--dst-type ${type}`, true);
+      await check(`! --dst-type ${type}`, true);
+    }
+    await check("--src-type LOCAL", false);
+    await check("--dst-type BROADCAST,LOCAL", false);
+    await check("--dst-type LOCAL --limit-iface-in", false);
+    await check("--dst-type LOCAL --src-type BROADCAST", false);
+    await check("--dst-type LOCAL -m addrtype --src-type BROADCAST", false);
+  });
+
   it("reports a drop only if the kernel drops, and a pass only if the kernel passes, for random rulesets", async () => {
     const random = seededRandom(SEED);
     const counts = { dropped: 0, passed: 0, undecided: 0 };
