@@ -97,6 +97,13 @@ export class ForeignRules {
       });
   }
 
+  /** Finds the rule that drops every client's connections from a link to a TCP port of this host. */
+  portDropper(incoming: string, port: number): (DropRule & Pick<BlockingRule, "program">) | undefined {
+    this.#refresh();
+    const { dropper } = evaluateRuleset(this.#ruleset, { hook: "input", incoming, protocol: "tcp", port });
+    return dropper && { ...dropper, program: identifyFirewall(dropper, this.#hasUfw) };
+  }
+
   #refresh(): void {
     const generation = this.#kernel.nftables.generation();
     if (generation === this.#generation) return;

@@ -3,8 +3,9 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
+import type { Publication } from "../../bin/publish/format.ts";
 import type { LabStatus } from "../../lab/status.ts";
-import { Remedies } from "../support/diagnosis/remedies.ts";
+import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab/lab.ts";
 import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { Machine } from "../support/machine/machine.ts";
@@ -54,7 +55,7 @@ function whyMissing(): string | undefined {
 /** The agent has evaluated the firewall and written the result after this time. */
 const FIRST_DIAGNOSIS_MS = 3500;
 
-const NEEDS = { programs: ["dbus-daemon", "iptables", "dig", "python3"], unavailable: whyMissing() };
+const NEEDS = { programs: ["dbus-daemon", "iptables", "dig", "python3", "haproxy"], unavailable: whyMissing() };
 
 describePeer("a host firewall", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS);
@@ -184,6 +185,46 @@ describePeer("a host firewall", NEEDS, function () {
 
   restAtFullLevel();
 
+  /** Expects `publish` to name the closed ports of the load balancer, and opens them with the printed commands. */
+  async function openPublishedPorts(expected: readonly string[]): Promise<void> {
+    const listRemedies = async () => {
+      const publish = [...CONFIGURED, "publish", "--no-acme", "--dry-run", "--json"];
+      // The suite's web server has the default port of the statistics.
+      const output = await machine.must(onHost(1, "env", "DCOS_NET_L7_STATISTICS=127.0.0.1:9099", ...publish));
+      return (JSON.parse(output) as Publication).problems.flatMap(({ remedy }) => listCommands(remedy));
+    };
+    const get = async () =>
+      (await machine.run(onHost(2, "curl", "--silent", "--max-time", String(PROBE_SECONDS), "10.77.0.1"))).code;
+    expect(await retry(listRemedies)).to.deep.equal(expected);
+    const serve = ["dcos-net", "lab", "serve", "--port", "80"];
+    const server = await machine.start(["nsenter", `--net=${HOST}/netns`, ...serve]);
+    try {
+      await retry(() => machine.must(onHost(1, "curl", "--silent", "127.0.0.1")));
+      expect(await get()).not.to.equal(0);
+      for (const command of expected) await machine.must(onHost(1, "sh", "-c", command));
+      await eventually(HANG_MS, get, (code) => code === 0);
+    } finally {
+      await server.stop();
+    }
+    expect(await retry(listRemedies)).to.deep.equal([]);
+  }
+
+  it("is named by publish if ufw closes the load balancer's ports", async () => {
+    await ufw("--force", "enable");
+    await openPublishedPorts(["ufw allow 80/tcp", "ufw allow 443/tcp"]);
+  });
+
+  it("is named by status if ufw drops the tunnel, and opened with the printed command", async () => {
+    const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
+    await stopAgent();
+    await startAgent("DCOS_NET_HOST_FIREWALL=off");
+    await remedies.run("dropped", "ufw allow 64000/udp");
+    await retry(async () => {
+      expect((await remedies.findings()).map(({ cause }) => cause).join()).not.to.include("tunnel traffic");
+    });
+    await ufw("--force", "disable");
+  });
+
   it("is opened in firewalld and stays open across a reload and restart without the agent", async () => {
     await stopAgent();
     await startFirewalld();
@@ -211,6 +252,13 @@ describePeer("a host firewall", NEEDS, function () {
     } finally {
       await dns.stop();
     }
+  });
+
+  it("is named by publish if firewalld closes the load balancer's ports", async () => {
+    const open = (port: number) => `firewall-cmd --add-port=${port}/tcp && firewall-cmd --runtime-to-permanent`;
+    await startAgent();
+    await openPublishedPorts([open(80), open(443)]);
+    await stopAgent();
   });
 
   it("is closed again when host_firewall is disabled, and reopened when it is enabled", async () => {

@@ -1,0 +1,36 @@
+import type { Config } from "../../agent/config/config.ts";
+import { EXTERNAL_IPV4 } from "../../diagnosis/agent/containers.ts";
+import { ForeignRules } from "../../diagnosis/agent/foreign-rules.ts";
+import { describeRule } from "../../diagnosis/evidence/rules.ts";
+import { suggestException } from "../../diagnosis/rules/firewall.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
+import type { PoolProblem } from "../../l7lb/report.ts";
+import { formatIp } from "../../lib/address.ts";
+
+/**
+ * Lists the load balancer's ports that a host firewall closes to all IPv4 clients. The results are notes, because the
+ * clients may arrive on another interface, or need only one of the ports.
+ */
+export function listClosedPorts(kernel: Kernel, config: Config, nodeAddress: string): PoolProblem[] {
+  const link = findPublicLink(kernel, nodeAddress);
+  if (link === undefined) return [];
+  const rules = new ForeignRules(kernel);
+  return [config.l7_http_port, config.l7_https_port].flatMap((port) => {
+    const rule = port === 0 ? undefined : rules.portDropper(link, port);
+    if (rule === undefined) return [];
+    return {
+      object: "firewall",
+      problem: `${describeRule(rule)} drops connections to port ${port} on ${link}`,
+      remedy: suggestException(rule, false, { type: "port", protocols: ["tcp"], port }),
+      isNote: true,
+    };
+  });
+}
+
+/** Returns the interface of the default route, or else that of the node's address. */
+function findPublicLink(kernel: Kernel, nodeAddress: string): string | undefined {
+  const [route] = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_IPV4 }]));
+  if (route !== undefined) return kernel.linkAt(route.link)?.name;
+  return kernel.addresses().find(({ address }) => formatIp(address.ip) === nodeAddress)?.dev;
+}
