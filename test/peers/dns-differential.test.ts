@@ -132,8 +132,6 @@ const HOSTS: readonly HostKind[] = [
     steps: [
       { script: `resolved; ${UPLINK}; resolvectl domain vpn0 '~.'; resolvectl dns vpn0 ${VPN_SERVER}`, view: SLOW },
     ],
-    // Through systemd-resolved alone, musl's lookup fails if the answer follows its retransmission after 2.5 seconds.
-    hasMuslReference: false,
   },
   {
     title: "only fallback servers",
