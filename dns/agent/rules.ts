@@ -17,7 +17,7 @@ export interface ObservedDns {
   /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasDefaultRoute: boolean;
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
-  /** Set if `.mesos` queries have failed, and no master has ever answered or the zone is abandoned. */
+  /** Set if `.mesos` queries have failed, and no master has ever answered. */
   readonly unservedMesosZone?: { readonly upstreams: readonly string[] };
 }
 
@@ -196,9 +196,6 @@ function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {
 
 /** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
 function suggestUpstreamFix(zone: string): string {
-  // Mesos-DNS may be another program on the masters, so a node cannot tell its removal from an outage.
-  if (zone === "mesos")
-    return "repair Mesos-DNS on the masters, or the zone's resolver in dns_forward_zones; if you turned Mesos-DNS off on purpose, this problem ends ten minutes after the last .mesos query";
   return zone === ""
     ? "repair the resolver, or replace it in the host's /etc/resolv.conf, which Docker containers also use; for other clients, choose a working resolver for the cluster with `dcos-net config set dns_upstreams ADDRESS`, or for this node with `dcos-net config set --local dns_upstreams ADDRESS`"
     : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, run \`dcos-net config set dns_forward_zones ZONES\``;

@@ -39,8 +39,6 @@ export interface Forwarding {
 const STALE_AFTER_MS = 700;
 /** TTL of a stale response, in seconds (RFC 8767 section 4). */
 const STALE_TTL = 30;
-/** How long the outage of an assumed zone stays a problem without queries. The zone may have been retired. */
-const ABANDONED_AFTER_MS = 600_000;
 /** Minimum interval between warnings about the same upstream. */
 const LOG_GAP_MS = 1000;
 /** Seconds between probes of healthy upstreams. */
@@ -110,8 +108,6 @@ export interface ForwardExplanation {
 export class Forwarder implements Forwarding {
   /** Response times by forward zone. The map has one entry for each zone that has been configured. */
   readonly #times = new Map<Name, ZoneTimes>();
-  /** The time of each zone's latest query, or of the latest loss of one of its upstreams. */
-  readonly #activeAt = new Map<Name, number>();
   readonly #options: ForwarderOptions;
   readonly #upstreams = new Map<string, Upstream>();
   readonly #probes: Probes;
@@ -169,7 +165,6 @@ export class Forwarder implements Forwarding {
     const { clock } = this.#options;
     const startedAt = clock.monotonic();
     const route = this.#routes.routeOf(query.name);
-    if (route?.assumed === true) this.#activeAt.set(route.zone, startedAt);
     const reply = await this.#answer(query, transport, route, identify);
     const times = this.#times.get(route?.zone ?? "");
     times?.durations.observe((clock.monotonic() - startedAt) / 1000);
@@ -412,10 +407,7 @@ export class Forwarder implements Forwarding {
       ...(zone.relay && { forwardsTo: zone.relay.servers }),
     }));
     if (zone.assumed !== true) return all;
-    const idleMs = this.#options.clock.monotonic() - (this.#activeAt.get(zone.zone) ?? Number.NEGATIVE_INFINITY);
-    const isAbandoned =
-      idleMs > ABANDONED_AFTER_MS && all.every(({ health, answered }) => health === "down" || answered === 0);
-    return all.map((status) => (isAbandoned || status.answered === 0 ? { ...status, health: "unknown" } : status));
+    return all.map((status) => (status.answered === 0 ? { ...status, health: "unknown" } : status));
   }
 
   readonly #onChange = (upstream: Upstream): void => {
@@ -427,8 +419,6 @@ export class Forwarder implements Forwarding {
       log("upstream answers again", { upstream: name });
     } else {
       log("upstream is down", { upstream: name, said: lastFailure });
-      for (const zone of this.#routes.zones())
-        if (this.#upstreamsOf(zone).includes(upstream)) this.#activeAt.set(zone.zone, this.#options.clock.monotonic());
       this.#watch(upstream);
     }
   };

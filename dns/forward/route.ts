@@ -14,8 +14,8 @@ export interface ForwardZone {
   /** Upstreams in order of preference. If empty, queries for the zone are refused. */
   readonly upstreams: readonly Endpoint[];
   /**
-   * True if the upstreams were inferred rather than configured. An inferred upstream is not reported as a problem if it
-   * has never responded, or if the whole zone is down and has not been queried for a long time.
+   * True if the upstreams were inferred rather than configured. An inferred upstream that has never responded is not
+   * reported as a problem.
    */
   readonly assumed?: boolean;
   /** Optional cap on the cache lifetime and on TTLs sent to clients, in seconds. */

@@ -342,33 +342,6 @@ describe("the forwarder", () => {
     expect(events).to.deep.equal(["upstream is down"]);
   });
 
-  it("reports the outage of an assumed zone until ten minutes after its start and its last query", async () => {
-    const healths = () => forwarder.status().zones.map(({ upstreams }) => upstreams.map(({ health }) => health).join());
-    forwarder.setZones([
-      { zone: "mesos", upstreams: [endpoint("192.0.2.9", 61053)], assumed: true },
-      { zone: "corp", upstreams: [endpoint("192.0.2.10")] },
-    ]);
-    await clock.advance(3_600_000);
-    expect(healths()).to.deep.equal(["good", "good"]);
-
-    network.onMessage = () => {};
-    network.probes = false;
-    await clock.advance(590_000);
-    expect(healths()).to.deep.equal(["down", "down"]);
-    await clock.advance(120_000);
-    expect(healths()).to.deep.equal(["unknown", "down"]);
-
-    await within(3600, resolve(query("leader.mesos")));
-    await clock.advance(590_000);
-    expect(healths()).to.deep.equal(["down", "down"]);
-    await clock.advance(20_000);
-    expect(healths()).to.deep.equal(["unknown", "down"]);
-
-    network.probes = true;
-    await clock.advance(10_000);
-    expect(healths()).to.deep.equal(["good", "good"]);
-  });
-
   it("detects a forwarding loop and stops using the upstream", async () => {
     forwarder.stop();
     network.probes = false;
