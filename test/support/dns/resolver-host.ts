@@ -142,7 +142,9 @@ export class ResolverHost {
   }
 
   async #answer(server: string, query: Uint8Array): Promise<Uint8Array> {
-    const [question] = packet.decode(Buffer.from(query)).questions ?? [];
+    const { questions: [question] = [], additionals: received = [] } = packet.decode(Buffer.from(query));
+    // Without an OPT record in the response, systemd-resolved repeats the query, and a slow name takes twice as long.
+    const additionals = received.flatMap((record) => (record.type === "OPT" ? { ...record, options: [] } : []));
     const name = question?.name.toLowerCase() ?? "";
     const isPublic = server === SERVERS.public;
     if (isPublic) this.publicNames.push(name);
@@ -150,7 +152,8 @@ export class ResolverHost {
     const isInternal = !isPublic && name.endsWith(".corp.example");
     const exists = isInternal || name.startsWith("www.");
     if (exists && question?.type === "A")
-      return answerTo(query, { answers: [a(name, isInternal ? ADDRESSES.internal : ADDRESSES.external)] });
-    return answerTo(query, { rcode: exists ? "NOERROR" : "NXDOMAIN", authorities: [soa("example", 3600, 3600)] });
+      return answerTo(query, { answers: [a(name, isInternal ? ADDRESSES.internal : ADDRESSES.external)], additionals });
+    const authorities = [soa("example", 3600, 3600)];
+    return answerTo(query, { rcode: exists ? "NOERROR" : "NXDOMAIN", authorities, additionals });
   }
 }

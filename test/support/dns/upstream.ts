@@ -61,6 +61,7 @@ export interface AnswerOptions {
   readonly rcode?: string;
   readonly answers?: readonly packet.Answer[];
   readonly authorities?: readonly packet.Answer[];
+  readonly additionals?: readonly packet.Answer[];
   readonly flags?: number;
   /** Overrides the message ID. */
   readonly id?: number;
@@ -81,6 +82,7 @@ export function answerTo(query: Uint8Array, options: AnswerOptions): Uint8Array 
     questions: question === undefined ? [] : [{ ...question, name }],
     answers: [...(options.answers ?? [])],
     authorities: [...(options.authorities ?? [])],
+    additionals: [...(options.additionals ?? [])],
   });
 }
 
