@@ -191,12 +191,15 @@ export interface MisroutedSubnet {
   readonly isInRange?: boolean;
 }
 
-export interface BlockingRule extends DropRule {
+export interface ManagedDropRule extends DropRule {
+  /** The firewall manager, which determines the command in the suggested fix. */
+  readonly program: FirewallProgram;
+}
+
+export interface BlockingRule extends ManagedDropRule {
   /** The affected traffic. `containers` means container traffic to other nodes. */
   readonly traffic: "tunnel" | "gossip" | "containers";
   readonly port?: number;
-  /** The firewall manager, which determines the command in the suggested fix. */
-  readonly program: FirewallProgram;
   /** True if the rule drops packets that originate on this host. */
   readonly isOutgoing?: boolean;
   /** The links from which the rule drops forwarded packets. */
@@ -205,7 +208,7 @@ export interface BlockingRule extends DropRule {
   readonly links: readonly string[];
 }
 
-export interface DnsBlockingRule extends DnsDrop, Pick<BlockingRule, "program"> {
+export interface DnsBlockingRule extends DnsDrop, Pick<ManagedDropRule, "program"> {
   /** True if the rule affects containers' UDP queries to the first DNS address, so that they resolve no names. */
   readonly isOutage: boolean;
   readonly port: number;

@@ -7,12 +7,23 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
 import type { PoolProblem } from "../../l7lb/report.ts";
 import { formatIp } from "../../lib/address.ts";
+import { messageOf } from "../../lib/error.ts";
 
 /**
  * Lists the load balancer's ports that a host firewall closes to all IPv4 clients. The results are notes, because the
  * clients may arrive on another interface, or need only one of the ports.
  */
-export function listClosedPorts(kernel: Kernel, config: Config, nodeAddress: string): PoolProblem[] {
+export function checkFirewall(kernel: Kernel, config: Config, nodeAddress: string): PoolProblem[] {
+  try {
+    return listClosedPorts(kernel, config, nodeAddress);
+  } catch (error) {
+    // A dry run needs no root, and so may be unable to read the rules.
+    const problem = `the rules could not be checked: ${messageOf(error)}`;
+    return [{ object: "firewall", problem, remedy: "make sure that the load balancer's ports are open", isNote: true }];
+  }
+}
+
+function listClosedPorts(kernel: Kernel, config: Config, nodeAddress: string): PoolProblem[] {
   const link = findPublicLink(kernel, nodeAddress);
   if (link === undefined) return [];
   const rules = new ForeignRules(kernel);

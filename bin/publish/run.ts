@@ -13,10 +13,10 @@ import { resolveDirectoryUrl } from "../../l7lb/agent/acme-settings.ts";
 import { balancerResources } from "../../l7lb/agent/resources.ts";
 import { isStandalone } from "../../l7lb/agent/standalone/lock.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { NetError, tryOr } from "../../lib/error.ts";
+import { NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
-import { listClosedPorts } from "./firewall.ts";
+import { checkFirewall } from "./firewall.ts";
 import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
 import { formatUrl } from "./hostnames.ts";
 import { type CertificateOptions, planSettings } from "./plan.ts";
@@ -58,15 +58,13 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
   const outcome = options.dryRun
     ? { hostnames: await planHostnames(app, config), problems: [] }
     : await waitForHostnames(app, config, self.id, options.timeout ?? DEFAULT_TIMEOUT_MS);
-  // A dry run needs no root, and so may be unable to read the firewall.
-  const closedPorts = tryOr(() => listClosedPorts(app.kernel, config, self.private_ip), []);
   const result: Publication = {
     enabled: true,
     ...describeChange(change),
     ...(acme !== undefined && { acme }),
     address: self.public_ips[0] ?? self.private_ip,
     hostnames: outcome.hostnames,
-    problems: [...closedPorts, ...outcome.problems],
+    problems: [...checkFirewall(app.kernel, config, self.private_ip), ...outcome.problems],
   };
   show(app.out, options.json === true, result, (value) => formatPublication(value, config));
   const hasFailed = result.hostnames.some(({ state }) => state === "failed" || state === "pending");

@@ -12,7 +12,7 @@ import { identifyFirewall, isUfwChain } from "../firewall/exception.ts";
 import { readForeignRules } from "../firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../firewall/ruleset.ts";
 import { evaluateRuleset } from "../firewall/verdict.ts";
-import type { BlockingRule, DnsBlockingRule } from "../observations.ts";
+import type { BlockingRule, DnsBlockingRule, ManagedDropRule } from "../observations.ts";
 import { firstContainerAddress } from "./misrouted-subnets.ts";
 
 /** firewalld drops all new connections with this table for the moment of a reload. */
@@ -98,7 +98,7 @@ export class ForeignRules {
   }
 
   /** Finds the rule that drops every client's connections from a link to a TCP port of this host. */
-  portDropper(incoming: string, port: number): (DropRule & Pick<BlockingRule, "program">) | undefined {
+  portDropper(incoming: string, port: number): ManagedDropRule | undefined {
     this.#refresh();
     const { dropper } = evaluateRuleset(this.#ruleset, { hook: "input", incoming, protocol: "tcp", port });
     return dropper && { ...dropper, program: identifyFirewall(dropper, this.#hasUfw) };

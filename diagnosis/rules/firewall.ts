@@ -3,8 +3,7 @@ import { formatSaveHint, type RequiredTraffic } from "../../firewall/host/allow.
 import { describeRule } from "../evidence/rules.ts";
 import { HOST_LINK } from "../firewall/dns.ts";
 import { buildException } from "../firewall/exception.ts";
-import type { DropRule } from "../firewall/ruleset.ts";
-import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
+import type { BlockingRule, DnsBlockingRule, ManagedDropRule, Observations } from "../observations.ts";
 import type { CanaryObservations } from "./canary.ts";
 
 const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {
@@ -119,11 +118,7 @@ function describeDnsDrop(rule: DnsBlockingRule): RuleMatch {
   };
 }
 
-export function suggestException(
-  rule: DropRule & Pick<BlockingRule, "program">,
-  isOutgoing: boolean,
-  traffic: RequiredTraffic,
-): string {
+export function suggestException(rule: ManagedDropRule, isOutgoing: boolean, traffic: RequiredTraffic): string {
   const { program } = rule;
   const commands = buildException({ ...rule, isOutgoing }, traffic);
   if (commands === undefined) return "correct the rule, unless it blocks this traffic on purpose";
