@@ -19,8 +19,15 @@ export const MULTICAST_FEATURE = "multicast";
 /** Announced by nodes whose release can lead with a store in etcd. */
 export const ETCD_FEATURE = "etcd";
 
+/** Announced while `mesos_dns` is on, so that other nodes can tell turning it off from an outage. */
+export const MESOS_DNS_FEATURE = "mesos-dns";
+
 /** Returns the optional features that this node announces in its node fact. */
-export function listNodeFeatures(config: { readonly migration_mode: string }): string[] {
+export function listNodeFeatures(config: {
+  readonly migration_mode: string;
+  readonly dns?: string;
+  readonly mesos_dns?: string;
+}): string[] {
   // The DC/OS mode does not use nftables.
   const optional =
     config.migration_mode === "dcos"
@@ -34,5 +41,6 @@ export function listNodeFeatures(config: { readonly migration_mode: string }): s
     POLICY_SERVICE_FEATURE,
     ...listEncryptionFeatures(config),
     ...optional,
+    ...(config.dns === "on" && config.mesos_dns === "on" ? [MESOS_DNS_FEATURE] : []),
   ];
 }

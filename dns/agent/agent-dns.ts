@@ -2,7 +2,7 @@ import { listMasters } from "../../facts/node-queries.ts";
 import type { FactView } from "../../facts/view.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { RawRules } from "../../kernel/packet-path/raw-rules.ts";
-import { formatIp, type Ip, type Prefix, parseIp } from "../../lib/address.ts";
+import { formatIp, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
@@ -16,11 +16,9 @@ import { type Alias, resolveLocalRecords } from "../answer.ts";
 import { DnsReconciler } from "../apply.ts";
 import { deriveClusterAddresses } from "../cluster-addresses.ts";
 import { type Endpoint, tryParseScopedUpstream } from "../endpoint.ts";
-import { DEFAULT_POLICY } from "../forward/policy.ts";
 import { type ForwardZone, Routes, rejectSelfForwarding } from "../forward/route.ts";
 import { listOwnAddresses } from "../host-upstreams.ts";
 import { InterfaceEndpoints } from "../interface-endpoints.ts";
-import { MESOS_DNS_PORT } from "../mesos/zone.ts";
 import type { Name } from "../name.ts";
 import { Names, type NamesOptions } from "../names.ts";
 import { buildDomainAliases } from "../naming.ts";
@@ -35,6 +33,7 @@ import type { DnsSettings } from "../settings.ts";
 import { traceName } from "../trace.ts";
 import type { Zone } from "../zone.ts";
 import { HostZonePlanner } from "./host-zones.ts";
+import { buildMesosForwardZone } from "./mesos-forward-zone.ts";
 import type { DnsProcessClient } from "./process/client.ts";
 
 const MAX_REPAIR_HISTORY = 10;
@@ -43,10 +42,6 @@ const MAX_REPAIR_HISTORY = 10;
 const POLL_INTERVAL_MS = 2000;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 30_000;
-/** The Mesos-DNS forward zone, and the maximum number of masters used as its upstreams. */
-const MESOS_DNS = { zone: "mesos", port: MESOS_DNS_PORT, maxMasters: 8 } as const;
-/** TTL cap for Mesos-DNS responses, in seconds. The Mesos-DNS default of 60 s is too long after a leader change. */
-const MAX_MESOS_TTL = 5;
 
 const NO_TRAFFIC: Omit<DnsReport, "listening" | "waiting" | "problems" | "workers"> = {
   fastNames: 0,
@@ -410,30 +405,22 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
    */
   #buildForwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
-    const snapshot = this.#view.snapshot();
-    const { masters: all, node } = deriveClusterAddresses(snapshot, this.#namesOptions);
-    const others = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
-    // The DNS process of a master without an agent keeps answering, with an outdated leader and outdated tasks.
-    const outdated = listMasters(snapshot.nodes).flatMap(({ fact, liveness }) =>
-      liveness === "alive" ? [] : fact.body.addresses,
-    );
-    const current = others.filter((address) => !outdated.includes(address));
-    const masters = current.length > 0 ? current : others;
     // With dns_upstreams, the file contributes only its timeouts.
     const conf =
       upstreams === undefined ? this.#readHostConf() : tryOr(() => this.#readHostConf(), parseResolvConf(""));
     this.#searchDomains = conf.search;
-    const mesos = masters
-      .slice(0, MESOS_DNS.maxMasters)
-      .map((address) => ({ ip: parseIp(address), port: MESOS_DNS.port }));
-    const { zone } = MESOS_DNS;
-    const policy = { ...DEFAULT_POLICY, rotates: true };
-    const mesosForwardZone = { zone, upstreams: mesos, policy, assumed: true, maxTtlSeconds: MAX_MESOS_TTL };
     return [
-      ...(this.#hasMesosNames ? [] : [mesosForwardZone]),
+      ...(this.#hasMesosNames ? [] : [this.#buildMesosForwardZone()]),
       ...this.planHostZones(conf).zones,
       ...forwardZones.map((each) => ({ ...each, policy: parseTimeouts(conf) })),
     ];
+  }
+
+  #buildMesosForwardZone(): ForwardZone {
+    const snapshot = this.#view.snapshot();
+    const { masters, node } = deriveClusterAddresses(snapshot, this.#namesOptions);
+    const others = this.#mesosZone === undefined ? masters : masters.filter((address) => !node.includes(address));
+    return buildMesosForwardZone(others, listMasters(snapshot.nodes));
   }
 
   /** If the agent maintains the file, another program's version counts only after a probe has made it the original. */

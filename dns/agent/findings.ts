@@ -1,9 +1,8 @@
 import type { FeatureFindings, HostObservations } from "../../agent/feature.ts";
+import { MESOS_ZONE } from "../mesos/zone.ts";
 import type { DnsReport, ForwardTimes } from "../report.ts";
 import { DNS_RULES, type DnsObservations, type ObservedDns } from "./rules.ts";
 import { DNS_STATE } from "./state.ts";
-
-const MESOS_ZONE = "mesos";
 
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   rules: DNS_RULES,

@@ -2,6 +2,7 @@ import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { isCutOff, type ReachObservations } from "../../agent/health/unreachable.ts";
 import type { BoundProcess } from "../../agent/host/port-holder.ts";
+import { MESOS_DNS_PORT, MESOS_ZONE } from "../mesos/zone.ts";
 
 export interface DnsObservations extends ReachObservations {
   readonly dns?: ObservedDns;
@@ -17,7 +18,7 @@ export interface ObservedDns {
   /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasDefaultRoute: boolean;
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
-  /** Set if `.mesos` queries have failed, and no master has ever answered. */
+  /** Set if `.mesos` queries have failed, and no master is known to serve them. */
   readonly unservedMesosZone?: { readonly upstreams: readonly string[] };
 }
 
@@ -102,7 +103,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       yield {
         object: "DNS upstreams",
         cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
-        remedy: suggestUpstreamFix(root.zone),
+        remedy: suggestUpstreamFix(root.zone, []),
         impact: `${EXTERNAL_NAMES} do not resolve`,
       };
     },
@@ -139,7 +140,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
           subjects: subjectsOf("upstream", ...upstreams.map(({ upstream }) => upstream)),
           cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
-          remedy: first + suggestUpstreamFix(zone),
+          remedy: first + suggestUpstreamFix(zone, upstreams),
           impact: `${names} do not resolve`,
           scope: zone,
           ...upstreams.map(blameHost).find(Boolean),
@@ -158,7 +159,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           object: `upstream ${upstream.upstream}`,
           subjects: subjectsOf("upstream", upstream.upstream),
           cause,
-          remedy: suggestUpstreamFix(zone),
+          remedy: suggestUpstreamFix(zone, [upstream]),
           scope: zone,
           ...blameHost(upstream),
         };
@@ -195,7 +196,9 @@ function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {
 }
 
 /** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
-function suggestUpstreamFix(zone: string): string {
+function suggestUpstreamFix(zone: string, upstreams: readonly ObservedUpstream[]): string {
+  if (zone === MESOS_ZONE && upstreams.every(({ upstream }) => upstream.endsWith(`:${MESOS_DNS_PORT}`)))
+    return `repair Mesos-DNS on the masters, and allow TCP and UDP port ${MESOS_DNS_PORT} to them`;
   return zone === ""
     ? "repair the resolver, or replace it in the host's /etc/resolv.conf, which Docker containers also use; for other clients, choose a working resolver for the cluster with `dcos-net config set dns_upstreams ADDRESS`, or for this node with `dcos-net config set --local dns_upstreams ADDRESS`"
     : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, run \`dcos-net config set dns_forward_zones ZONES\``;

@@ -87,7 +87,7 @@ export class Exchange {
   /** TCP resists spoofing, so it can confirm a response that changed the question's letter case. */
   #retryOverTcp(features: QueryFeatures, hasCaseMismatch: boolean): void {
     const { clock } = this.#context;
-    this.upstream.answered(undefined);
+    this.upstream.answered(undefined, clock.monotonic());
     this.#send(features, "tcp");
     if (!hasCaseMismatch) this.upstream.faults.truncated(clock.monotonic());
     else if (features.mixedCase)

@@ -388,9 +388,11 @@ export class Forwarder implements Forwarding {
       this.#probes.forget(upstream);
       this.#upstreams.delete(text);
     }
+    const unannounced = new Set(zones.flatMap((zone) => zone.unannounced ?? []));
     for (const [text, { endpoint, policy = DEFAULT_POLICY }] of wanted) {
       const upstream = this.#upstreams.get(text) ?? new Upstream(endpoint, this.#onChange);
       upstream.policy = policy;
+      upstream.setUnannounced(unannounced.has(text), this.#options.clock.monotonic());
       this.#upstreams.set(text, upstream);
       this.#probes.watch(upstream);
     }
@@ -402,12 +404,11 @@ export class Forwarder implements Forwarding {
   }
 
   #statusOf(zone: ForwardZone): UpstreamStatus[] {
-    const all = this.#upstreamsOf(zone).map((upstream) => ({
+    return this.#upstreamsOf(zone).map((upstream) => ({
       ...upstream.status(),
       ...(zone.relay && { forwardsTo: zone.relay.servers }),
+      ...(zone.assumed === true && upstream.mayNotExist && { health: "unknown" }),
     }));
-    if (zone.assumed !== true) return all;
-    return all.map((status) => (status.answered === 0 ? { ...status, health: "unknown" } : status));
   }
 
   readonly #onChange = (upstream: Upstream): void => {
@@ -426,8 +427,8 @@ export class Forwarder implements Forwarding {
   /** Warns neither about an assumed upstream that may not exist, nor about every change of a flapping one. */
   #selectLogger(upstream: Upstream): Log["warn"] {
     const { log, clock } = this.#options;
-    const { upstream: name, answered } = upstream.status();
-    const mayNotExist = answered === 0 && !this.#configured.has(name);
+    const { name } = upstream;
+    const mayNotExist = upstream.mayNotExist && !this.#configured.has(name);
     const now = clock.monotonic();
     const isRateLimited = now < (this.#lastWarningAt.get(name) ?? Number.NEGATIVE_INFINITY) + LOG_GAP_MS;
     if (mayNotExist || isRateLimited) return (event, fields) => log.debug(event, fields);

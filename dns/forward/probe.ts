@@ -149,12 +149,13 @@ export class Probes {
   /** A resolver that has just started is usable at once, but its first response does not show its usual latency. */
   #recordLatency(upstream: Upstream, latencyMs: number): void {
     this.forget(upstream, upstream.transport);
+    const now = this.#context.clock.monotonic();
     const samplesMs = [...((upstream.isDoubtful(latencyMs) && this.#slowSamplesMs.get(upstream)) || []), latencyMs];
     if (upstream.isDoubtful(latencyMs) && samplesMs.length < FIRST_PROBES.count) {
       this.#slowSamplesMs.set(upstream, samplesMs);
-      upstream.answered(undefined);
+      upstream.answered(undefined, now);
       this.#probeLater(upstream, FIRST_PROBES.pauseMs);
-    } else upstream.answered(Math.min(...samplesMs));
+    } else upstream.answered(Math.min(...samplesMs), now);
   }
 
   /** Sends one probe. The result is undefined if the time runs out. */

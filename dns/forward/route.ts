@@ -18,6 +18,8 @@ export interface ForwardZone {
    * reported as a problem.
    */
   readonly assumed?: boolean;
+  /** The assumed upstreams that no node announces, as text. Such a server may have just been turned off. */
+  readonly unannounced?: readonly string[];
   /** Optional cap on the cache lifetime and on TTLs sent to clients, in seconds. */
   readonly maxTtlSeconds?: number;
   readonly policy?: QueryPolicy;

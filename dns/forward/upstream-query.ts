@@ -173,7 +173,7 @@ export class UpstreamQuery {
       return;
     }
     upstream.faults.resolved("query");
-    upstream.answered(upstream.isTypical(latencyMs) ? latencyMs : undefined);
+    upstream.answered(upstream.isTypical(latencyMs) ? latencyMs : undefined, this.#options.clock.monotonic());
     if (rcode === RCODE.NXDOMAIN && this.#options.policy.mergesNames === true) {
       this.#denial ??= { answer, upstream };
       this.#exclude(candidate, "answered NXDOMAIN", true);

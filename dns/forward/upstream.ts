@@ -21,6 +21,8 @@ const FEATURE_DISABLE_MS = 900_000;
 const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 /** A response that takes this much longer than usual indicates a slow domain or a pause, not a slow upstream. */
 const OUTLIER_MS = 2000;
+/** How long a node's previous DNS process can keep answering for a server that the node no longer announces. */
+const RETIREMENT_MS = 25_000;
 
 /** Upstream statistics for status output and metrics. */
 export interface UpstreamStatus extends UpstreamFaultStatus {
@@ -67,6 +69,8 @@ export class Upstream {
   #mixedCaseDisabledUntil = Number.NEGATIVE_INFINITY;
   #supportsMixedCase = false;
   #supportsEdns = false;
+  #lastResponseAt = Number.NEGATIVE_INFINITY;
+  #unannouncedSince: number | undefined;
 
   /** `onChange` is called when the upstream goes down, starts to loop or recovers. */
   constructor(endpoint: Endpoint, onChange: (upstream: Upstream) => void = () => {}) {
@@ -87,6 +91,17 @@ export class Upstream {
     return this.#responseCount;
   }
 
+  /** True if the upstream has never responded, or if it has stopped like a server that was turned off. */
+  get mayNotExist(): boolean {
+    if (this.#responseCount === 0) return true;
+    const since = this.#unannouncedSince;
+    return this.isDown && since !== undefined && this.#lastResponseAt < since + RETIREMENT_MS;
+  }
+
+  setUnannounced(isUnannounced: boolean, now: number): void {
+    this.#unannouncedSince = isUnannounced ? (this.#unannouncedSince ?? now) : undefined;
+  }
+
   recordQuery(): void {
     this.#queryCount++;
   }
@@ -102,9 +117,10 @@ export class Upstream {
   }
 
   /** Records a response and its latency, if known. The latency is smoothed as in RFC 6298 section 2. */
-  answered(latencyMs: number | undefined): void {
+  answered(latencyMs: number | undefined, now: number): void {
     const wasDown = this.isDown;
     this.#responseCount++;
+    this.#lastResponseAt = now;
     if (latencyMs !== undefined) {
       const usualMs = this.#smoothedLatencyMs ?? latencyMs;
       this.#smoothedLatencyMs = usualMs + Math.min(latencyMs - usualMs, OUTLIER_MS) / 8;

@@ -7,6 +7,8 @@ import type { MesosRecord } from "./records.ts";
 
 /** The Mesos-DNS port on DC/OS (gen/dcos-config.yaml). */
 export const MESOS_DNS_PORT = 61_053;
+/** The zone that all nodes forward to that port on the masters. */
+export const MESOS_ZONE = "mesos";
 /** TTL cap for the leader's address records, in seconds. */
 const LEADER_TTL = 5;
 

@@ -66,11 +66,34 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
 
   it("serve the zone mesos on the master", async () => {
     writeFileSync(lab.path(1, "mesos-leader"), MASTER);
-    // The zone stays served for the other tests, because its loss would be an outage.
     startServer(1, process.execPath, STATE_SERVER, MASTER, "5050", lab.path(1, "mesos-leader"));
     await retry(async () => expect(await resolve("leader.mesos")).to.include("SERVFAIL"));
     await remedies.apply("mesos-zone", "dcos-net config set", { URLS: `http://${MASTER}:5050` });
     await retry(async () => expect(await resolve("+short", "leader.mesos")).to.equal(`${MASTER}\n`));
+  });
+
+  it("report an unreachable Mesos-DNS as an outage, but not one that was turned off", async () => {
+    const listFindings = async () =>
+      (await remedies.findings()).filter(({ object }) => object.includes("mesos")).map(({ kind }) => kind);
+    await lab.restart(1, { mesos_dns: "on", mesos_master: `http://${MASTER}:5050` });
+    await lab.restart(2, { mesos_dns: "off" });
+    await retry(async () => expect(await lab.onHost(2, "ss", "-Hlun", "sport = 61053")).to.equal(""));
+    await retry(async () => expect(await resolve("+short", "leader.mesos")).to.equal(`${MASTER}\n`));
+
+    const filter = "add table ip site; add chain ip site in { type filter hook input priority 0; }";
+    await lab.onHost(1, "nft", `${filter}; add rule ip site in th dport 61053 reject`);
+    await retry(async () => expect(await listFindings()).to.deep.equal(["upstreams-dead"]));
+    await remedies.follow("upstreams-dead", /allow TCP and UDP port 61053/, () =>
+      lab.onHost(1, "nft", "delete table ip site"),
+    );
+
+    await lab.restart(1, { mesos_dns: "off", mesos_master: "" });
+    let lookups = 0;
+    await retry(async () => {
+      expect(await resolve(`uncached${++lookups}.mesos`)).to.include("SERVFAIL");
+      expect(await listFindings()).to.deep.equal(["mesos-zone"]);
+    });
+    await Remedies.inLab(lab, 1).awaitResolved("upstreams-dead");
   });
 
   describe("on a node with a Mesos agent", () => {

@@ -29,4 +29,12 @@ describe("the suggested fix for a DNS upstream", () => {
       .to.include("dns_forward_zones")
       .and.not.include("dns_upstreams");
   });
+
+  it("names Mesos-DNS for the zone mesos, unless the zone goes to another resolver", () => {
+    const master = { ...DOWN, upstream: "192.0.2.1:61053" };
+    const remedy = "repair Mesos-DNS on the masters, and allow TCP and UDP port 61053 to them";
+    expect(findRemedy("upstreams-dead", "mesos", [master])).to.equal(remedy);
+    expect(findRemedy("upstream", "mesos", [master, GOOD])).to.equal(remedy);
+    expect(findRemedy("upstreams-dead", "mesos", [DOWN])).to.include("dns_forward_zones");
+  });
 });

@@ -342,6 +342,50 @@ describe("the forwarder", () => {
     expect(events).to.deep.equal(["upstream is down"]);
   });
 
+  describe("rates an assumed upstream that stops", () => {
+    const setAnnounced = (isAnnounced: boolean) => {
+      const unannounced = isAnnounced ? [] : ["192.0.2.9:61053"];
+      forwarder.setZones([{ zone: "mesos", upstreams: [endpoint("192.0.2.9", 61053)], assumed: true, unannounced }]);
+    };
+    const health = () => forwarder.status().zones[0]?.upstreams[0]?.health;
+
+    /** Lets the upstream answer for some time, and returns its health an hour after it has stopped. */
+    async function stopAfter(seconds: number) {
+      network.probes = true;
+      await clock.advance(seconds * 1000);
+      expect(health()).to.equal("good");
+      network.onMessage = () => {};
+      network.probes = false;
+      await clock.advance(3_600_000);
+      return health();
+    }
+
+    it("as down if its node announces it", async () => {
+      setAnnounced(true);
+      expect(await stopAfter(10)).to.equal("down");
+    });
+
+    it("as unknown if its node has just withdrawn the announcement", async () => {
+      setAnnounced(true);
+      await clock.advance(3_595_000);
+      setAnnounced(false);
+      expect(await stopAfter(10)).to.equal("unknown");
+      expect(events).not.to.include("upstream is down");
+    });
+
+    it("as unknown if it was turned off while this forwarder started", async () => {
+      setAnnounced(false);
+      expect(await stopAfter(10)).to.equal("unknown");
+    });
+
+    it("as down if it has kept answering without an announcement, like a separate program", async () => {
+      setAnnounced(false);
+      expect(await stopAfter(60)).to.equal("down");
+      setAnnounced(false);
+      expect(health()).to.equal("down");
+    });
+  });
+
   it("detects a forwarding loop and stops using the upstream", async () => {
     forwarder.stop();
     network.probes = false;

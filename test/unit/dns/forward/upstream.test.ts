@@ -13,7 +13,7 @@ describe("an upstream", () => {
       expect(changes).to.deep.equal(expected);
     }
     expect(upstream.status()).to.deep.include({ health: "down", failures: { timeout: 3 }, lastFailure: "nothing" });
-    upstream.answered(10);
+    upstream.answered(10, 0);
     expect(changes).to.deep.equal([true, false]);
   });
 
@@ -28,7 +28,7 @@ describe("an upstream", () => {
     expect(Array.from({ length: 7 }, () => upstream.nextProbeMs())).to.deep.equal(
       [1, 2, 4, 8, 16, 30, 30].map((s) => s * 1000),
     );
-    upstream.answered(1);
+    upstream.answered(1, 0);
     expect(Array.from({ length: 5 }, () => upstream.nextProbeMs())).to.deep.equal([1000, 2000, 4000, 5000, 5000]);
   });
 });

@@ -7,7 +7,7 @@ const [FIRST, SECOND] = ["10.0.0.1:53", "10.0.0.2:53"];
 
 function createStatus(address: string, answers: number, failures = 0, cause = "no answer"): UpstreamStatus {
   const upstream = new Upstream(tryParseUpstream(address) ?? expect.fail(address));
-  for (let count = 0; count < answers; count++) upstream.answered(1);
+  for (let count = 0; count < answers; count++) upstream.answered(1, 0);
   for (let count = 0; count < failures; count++) upstream.failed("timeout", cause, "server");
   return upstream.status();
 }
