@@ -16,7 +16,7 @@ export const MESOS_TASK_DNS_RULES: readonly DiagnosisRule<MesosTaskDnsObservatio
         object: "name servers of Mesos tasks",
         cause: `dcos-net cannot check whether the Mesos agent has --default_container_dns: ${mesosFlagsRefusal}`,
         remedy:
-          "grant view_flags to the principal in mesos_token_file, or set mesos_task_dns to off and restart dcos-net",
+          "grant view_flags to the principal in mesos_token_file, or run `dcos-net config set mesos_task_dns off`",
       };
     },
   },

@@ -76,7 +76,7 @@ export class RunningAdminRouter {
     if (parsePemBlocks(text).some(isCertificate)) return undefined;
     const problem = `${path} contains no CA certificate, so the masters cannot be verified`;
     const remedy =
-      "set l7_admin_router_authorities to the CA file for the masters' certificates, and restart the agent";
+      "name the CA file for the masters' certificates: `dcos-net config set l7_admin_router_authorities FILE`";
     if (this.#problem === undefined) log.error("no pool admin-router", { problem, remedy });
     return { problem, remedy };
   }

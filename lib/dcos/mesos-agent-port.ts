@@ -4,7 +4,7 @@ export const DEFAULT_MESOS_AGENT_PORT = 5051;
 
 /** The two ways to let executors on a restricted network reach their Mesos agent. */
 export const EXECUTOR_REMEDY =
-  "start the Mesos agent with --http_executor_domain_sockets and --http_command_executor, or set mesos_agent_access to open and reload dcos-net, which also exposes the Mesos operator API to containers";
+  "start the Mesos agent with --http_executor_domain_sockets and --http_command_executor, or run `dcos-net config set mesos_agent_access open`, which also exposes the Mesos operator API to containers";
 
 /** The TCP port on this node at which executors register from inside their containers. */
 export interface MesosAgentPort {

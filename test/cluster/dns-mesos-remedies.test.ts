@@ -115,9 +115,7 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
 
     it("turn off the name servers for Mesos tasks", async () => {
       mesos.canViewFlags = false;
-      await remedies.follow("mesos-flags-refused", /set mesos_task_dns to off and restart/, () =>
-        lab.restart(2, { mesos_task_dns: "off" }),
-      );
+      await remedies.apply("mesos-flags-refused", "dcos-net config set");
     });
 
     /** Starts a container that connects to the Mesos agent as an executor does, and follows the resulting finding. */
@@ -135,9 +133,7 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
         const command = await remedies.command("mesos-executor-refused", "dcos-net policy denied");
         expect(await lab.shell(2, command)).to.match(/^refused +restricted\.lab /m);
       }
-      await remedies.follow("mesos-executor-refused", /set mesos_agent_access to open and reload/, () =>
-        lab.reload(2, { mesos_agent_access: "open" }),
-      );
+      await remedies.apply("mesos-executor-refused", "dcos-net config set");
       await retry(async () => expect(await connect()).to.include("agent_info"));
     }
 

@@ -167,9 +167,7 @@ describeLab("the suggested fixes for layer 7 load balancers", function () {
     it("set the CA file", async () => {
       const missing = { l7_admin_router_authorities: lab.path(2, "missing.pem") };
       await restartWith(2, { ...SETTINGS, ...missing, l7_admin_router_port: 8443 });
-      await second.follow("admin-router", /set l7_admin_router_authorities .* restart the agent/, () =>
-        lab.restart(2, authorities()),
-      );
+      await second.apply("admin-router", "dcos-net config set", { FILE: lab.path(2, "ca.pem") });
       await expectProxied(8443);
     });
 

@@ -142,10 +142,10 @@ describeLab("the suggested fix for a finding about workloads", function () {
       // The attempt loads the module if there is one.
       await retry(() => expect(lab.log(1)).to.match(/netlink family IPVS|"dataplane":"ipvs"/));
       if (existsSync("/proc/net/ip_vs")) skipBecause(this, "the kernel has IPVS");
-      await remedies.follow("vips-failing", /set l4lb to another data plane and restart the agent/, async () => {
+      await remedies.follow("vips-failing", /choose another data plane/, async () => {
         const output = await remedies.run("vips-failing", "dcos-net preflight");
         expect(output.replace(/\s+/g, " ")).to.include("kernel module ip_vs, or set l4lb to nftables");
-        await lab.restart(1, { l4lb: "nftables" });
+        await remedies.run("vips-failing", "dcos-net config set", { DATAPLANE: "nftables" });
         await awaitDataplane("nftables");
       });
       await awaitConnects("client", VIP);

@@ -50,7 +50,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
         object: "virtual IPs",
         cause: vips.problem,
         remedy:
-          "fix the reported problem, or set l4lb to another data plane and restart the agent; to check kernel support, run `dcos-net preflight`",
+          "fix the reported problem, or choose another data plane with `dcos-net config set l4lb DATAPLANE`; to check kernel support, run `dcos-net preflight`",
         impact: "virtual IPs may be unreachable or route to stopped tasks",
       };
     },

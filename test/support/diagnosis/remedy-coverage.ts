@@ -58,8 +58,14 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
   "test/cluster/workload-remedies.test.ts": [
     ["isolation-blocked", "dcos-net config set"],
     ["vip-closed", "dcos-net config set"],
+    ["vips-failing", "dcos-net config set"],
   ],
-  "test/cluster/dns-mesos-remedies.test.ts": [["mesos-zone", "dcos-net config set"]],
+  "test/cluster/dns-mesos-remedies.test.ts": [
+    ["mesos-executor-refused", "dcos-net config set"],
+    ["mesos-flags-refused", "dcos-net config set"],
+    ["mesos-zone", "dcos-net config set"],
+  ],
+  "test/cluster/l7-remedies.test.ts": [["admin-router", "dcos-net config set"]],
   "test/cluster/changes.test.ts": [["change-discarded", "dcos-net conflict accept"]],
   "test/cluster/engines.test.ts": [["no-master", "dcos-net store move"]],
   "test/docker/compose-order.test.ts": [["compose-unplaced", "dcos-net compose prepare"]],

@@ -9,7 +9,7 @@ export const L7_EXAMPLES = {
   "admin-router": [
     {
       problem: "/run/dcos/pki/CA/ca-bundle.crt contains no CA certificate, so the masters cannot be verified",
-      remedy: "set l7_admin_router_authorities to the CA file for the masters' certificates, and restart the agent",
+      remedy: "name the CA file for the masters' certificates: `dcos-net config set l7_admin_router_authorities FILE`",
     },
   ].map((adminRouter) => ({ tls: { problems: [], refusals: [], adminRouter } })),
   "l7-pool-unplaced": [
