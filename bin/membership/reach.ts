@@ -1,6 +1,7 @@
 import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
 import { isOnLink } from "../../cluster/membership/own-address.ts";
+import { formatFirewalld } from "../../firewall/host/allow.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { probe } from "../../kernel/sockets/probe.ts";
@@ -83,11 +84,10 @@ export function firewallRemedy(host: string, { gossip, vxlan, wireguard, isVxlan
   const tunnels = [...(isVxlanClosed ? [] : [vxlan]), ...(wireguard === undefined ? [] : [wireguard])];
   const rule = `meta l4proto { tcp, udp } th dport { ${[gossip, ...tunnels].join(", ")} } accept`;
   const ports = [`${gossip}/tcp`, `${gossip}/udp`, ...tunnels.map((port) => `${port}/udp`)];
-  const options = ports.map((port) => `--add-port=${port}`).join(" ");
   return (
     `on ${host}, allow inbound TCP and UDP port ${gossip} and UDP port ${tunnels.join(" and ")}; with nftables: ` +
     `nft 'insert rule inet filter input ${rule}'; with firewalld: ` +
-    `firewall-cmd ${options} && firewall-cmd --runtime-to-permanent`
+    formatFirewalld(ports).join(" && ")
   );
 }
 

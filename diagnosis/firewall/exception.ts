@@ -10,6 +10,8 @@ import type { RuleReference } from "../../kernel/trace/events.ts";
 const IPTABLES_TABLES = ["filter", "raw", "mangle", "security", "nat"];
 /** ufw appends a new rule to its user chain, so the rule cannot override a drop in that chain or in an earlier one. */
 const UFW_EARLY_CHAIN = /^ufw6?-(?:user-|before-|not-local)/;
+/** firewalld applies these policies and rich rules before a zone's open ports, or regardless of them. */
+const FIREWALLD_OVERRIDING_CHAIN = /^filter_IN_(?:policy_|.+_(?:pre|deny)$)/;
 
 export function isUfwChain(chain: string): boolean {
   return /^ufw6?-/.test(chain);
@@ -29,6 +31,7 @@ export function buildException(
   rule: RuleReference & { readonly program: FirewallProgram; readonly isOutgoing: boolean },
   traffic: RequiredTraffic,
 ): string[] | undefined {
-  if (!mayOverride(traffic, rule) || UFW_EARLY_CHAIN.test(rule.chain)) return undefined;
+  const isEarly = UFW_EARLY_CHAIN.test(rule.chain) || FIREWALLD_OVERRIDING_CHAIN.test(rule.chain);
+  if (isEarly || !mayOverride(traffic, rule)) return undefined;
   return buildAllowCommands({ ...rule, position: placeBefore(rule.handle) }, traffic);
 }

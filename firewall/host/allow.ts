@@ -5,7 +5,7 @@ import { quoteWord } from "../../lib/text/shell.ts";
 
 /** The traffic without which dcos-net does not work. A link name may end in `*`. */
 export type RequiredTraffic =
-  /** The tunnel or gossip. */
+  /** The tunnel, gossip or the layer 7 load balancer. */
   | { readonly type: "port"; readonly protocols: readonly ("tcp" | "udp")[]; readonly port: number }
   /** Queries to this node's DNS server, or its responses. */
   | { readonly type: "dns"; readonly links: readonly string[]; readonly port: number; readonly isResponse: boolean }
@@ -36,6 +36,8 @@ interface Match {
 /** Names that are safe in a command without quoting, for both the shell and nft. */
 const PLAIN_NAME = /^[A-Za-z_][\w./-]*$/;
 const CATCH_ALL = /^(?:counter |log(?: prefix "[^"]*")? )*(?:drop|reject|xt target "?REJECT)\b/;
+/** The chain in which firewalld applies a zone's target, or the rich rules that follow the zone's open ports. */
+const ZONE_CHAIN = /^filter_IN_(.+?)(?:_post)?$/;
 const TUNNEL = /^(?:vtep|dcos-wg)/;
 
 export function hasPlainNames({ table, chain }: Pick<Obstacle, "table" | "chain">): boolean {
@@ -73,10 +75,10 @@ export function buildAllowCommands(obstacle: Obstacle, traffic: RequiredTraffic)
     case "firewalld":
       // A zone would admit its interfaces to all services or destinations.
       if (traffic.type !== "port" || isOutgoing) return [];
-      return [
-        `firewall-cmd ${matches.map(({ port, protocol }) => `--add-port=${port}/${protocol}`).join(" ")}`,
-        "firewall-cmd --runtime-to-permanent",
-      ];
+      return formatFirewalld(
+        matches.map(({ port, protocol }) => `${port}/${protocol}`),
+        ZONE_CHAIN.exec(obstacle.chain)?.[1],
+      );
     case "ufw":
       return matches.map((match) => formatUfw(match, isOutgoing));
     case "nftables":
@@ -85,6 +87,15 @@ export function buildAllowCommands(obstacle: Obstacle, traffic: RequiredTraffic)
       // iptables cannot refer to a rule by its handle, but it accepts these rules from nft.
       return matches.map((match) => (typeof position === "object" ? formatNft : formatIptables)(obstacle, match));
   }
+}
+
+/**
+ * Returns the commands that open ports such as `80/tcp` in a zone, or else in the default zone. They avoid
+ * `--runtime-to-permanent`, which would also save the operator's temporary rules, and discard those not yet loaded.
+ */
+export function formatFirewalld(ports: readonly string[], zone?: string): string[] {
+  const options = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...ports.map((port) => `--add-port=${port}`)];
+  return ["firewall-cmd", "firewall-cmd --permanent"].map((command) => `${command} ${options.join(" ")}`);
 }
 
 function listMatches(traffic: RequiredTraffic, isOutgoing: boolean): Match[] {

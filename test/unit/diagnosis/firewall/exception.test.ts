@@ -33,4 +33,20 @@ describe("the exception that a trace suggests for a dropped tunnel packet", () =
       expect(suggestException({} as never, { event, node: "n2", namespace: {} } as never)?.command).to.equal(command);
     });
   }
+
+  const open = (options: string) => `firewall-cmd ${options} && firewall-cmd --permanent ${options}`;
+  for (const [chain, command] of [
+    ["filter_INPUT", open("--add-port=64000/udp")],
+    ["filter_IN_dmz", open("--zone=dmz --add-port=64000/udp")],
+    ["filter_IN_my_zone_post", open("--zone=my_zone --add-port=64000/udp")],
+    ["filter_IN_dmz_deny", undefined],
+    ["filter_IN_dmz_pre", undefined],
+    ["filter_IN_policy_site", undefined],
+  ] as const) {
+    it(`is ${command ?? "no command"} in firewalld's chain ${chain}`, () => {
+      const packet = { isTunnel: true, destinationPort: 64_000 };
+      const event = { family: "inet", table: "firewalld", chain, handle: 7, hook: "input", verdict: "drop", packet };
+      expect(suggestException({} as never, { event, node: "n2", namespace: {} } as never)?.command).to.equal(command);
+    });
+  }
 });
