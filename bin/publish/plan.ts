@@ -24,14 +24,17 @@ export function planSettings(
     l7_group_label: "optional",
     // The application ID port would serve every application to clients that do not know its hostname.
     ...(isNew && origins.l7_application_port === "default" && { l7_application_port: 0 }),
-    ...planAcme(config, options, isNew),
+    ...planAcme(config, options, isNew && (config.l7_acme !== "" || origins.l7_acme === "default")),
   };
-  return Object.fromEntries(Object.entries(desired).filter(([key, value]) => config[key as keyof Config] !== value));
+  const changes = Object.entries(desired).filter(([key, value]) => config[key as keyof Config] !== value);
+  // Storing the default makes `--no-acme` outlast `--off`.
+  const isDeclined = options.acme === false && origins.l7_acme === "default";
+  return { ...Object.fromEntries(changes), ...(isDeclined && { l7_acme: "" }) };
 }
 
-function planAcme(config: Config, { acme, acmeCa, email }: CertificateOptions, isNew: boolean): Partial<Config> {
+function planAcme(config: Config, { acme, acmeCa, email }: CertificateOptions, isImplied: boolean): Partial<Config> {
   if (acme === false) return { l7_acme: "" };
-  if (!isNew && (acme ?? acmeCa ?? email) === undefined) return {};
+  if (!isImplied && (acme ?? acmeCa ?? email) === undefined) return {};
   const server = acme ?? (config.l7_acme || DEFAULT_CA);
   // The CA file of a private server would fail to verify a public one.
   const isNowPublic = server !== config.l7_acme && isKnownDirectory(server);

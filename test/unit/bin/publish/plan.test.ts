@@ -35,8 +35,15 @@ describe("the settings that `publish` changes", () => {
   });
 
   it("disable ACME on request", () => {
-    expect(plan({}, { acme: false })).to.deep.equal({ l7: "on", l7_group_label: "optional", l7_application_port: 0 });
+    const changes = { l7: "on", l7_group_label: "optional", l7_application_port: 0, l7_acme: "" };
+    expect(plan({}, { acme: false })).to.deep.equal(changes);
     expect(plan(FIRST, { acme: false })).to.deep.equal({ l7_acme: "" });
+  });
+
+  it("keep ACME disabled after the load balancer was off, until an option enables it", () => {
+    const withdrawn = { ...plan({}, { acme: false }), l7: "off" };
+    expect(plan(withdrawn)).to.deep.equal({ l7: "on" });
+    expect(plan(withdrawn, { email: "admin@example.com" })).to.include({ l7_acme: "letsencrypt" });
   });
 
   it("drop a private CA file only for a public CA", () => {
