@@ -23,6 +23,8 @@ async function query(app: App, name: string, type: string, options: ApiOptions):
   const queried = new URLSearchParams({ name, type });
   const body = (await queryAgent(app, options, `/v1/dns/query?${queried}`)) as QueryBody;
   show(app.out, options.json === true, body, formatQuery);
+  if (body.forwarded !== undefined && !name.includes(".") && options.json !== true)
+    app.out.note("To list a container's full names, run `dcos-net inspect NAME`.");
   if (body.records.length === 0 && body.forwarded === undefined) app.exitCode = EXIT.bad;
 }
 

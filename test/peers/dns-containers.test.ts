@@ -67,6 +67,7 @@ describePeer("DNS names in a Podman container", PODMAN, () => {
     expect(await reported(machine, "/v1/version")).to.include({ Service: "dcos-net" });
     const found = await machine.must([EXECUTABLE, "dns", "query", NAME]);
     expect(found).to.match(/by rule containerip .* task fact from node-a/);
+    expect((await machine.run([EXECUTABLE, "dns", "query", "web"])).stderr).to.include("dcos-net inspect");
     expect(await machine.must([EXECUTABLE, "dns", "zones"])).to.include("dcos.thisdcos.directory");
   });
 
