@@ -49,6 +49,8 @@ export interface ForwardTimes {
   readonly zone: Name;
   readonly durations: HistogramValues;
   readonly failures: number;
+  /** The time since the last failure. Absent before the first one. */
+  readonly failureAgeMs?: number | undefined;
 }
 
 export interface DnsRepair {

@@ -4,6 +4,9 @@ import type { DnsReport, ForwardTimes } from "../report.ts";
 import { DNS_RULES, type DnsObservations, type ObservedDns } from "./rules.ts";
 import { DNS_STATE } from "./state.ts";
 
+/** How long a failed query keeps an unserved Mesos-DNS zone in the findings. */
+const MESOS_NOTICE_MS = 300_000;
+
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   rules: DNS_RULES,
   observe(state, host) {
@@ -27,9 +30,9 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
 /** Masters that have never answered are no problem by themselves, because most clusters do not use the zone. */
 function findUnservedMesosZone({ forwarding }: DnsReport, times: readonly ForwardTimes[]) {
   const upstreams = forwarding.zones.find(({ zone }) => zone === MESOS_ZONE)?.upstreams ?? [];
-  const failures = times.find(({ zone }) => zone === MESOS_ZONE)?.failures ?? 0;
+  const { failureAgeMs = Number.POSITIVE_INFINITY } = times.find(({ zone }) => zone === MESOS_ZONE) ?? {};
   const isUnserved = upstreams.every(({ health, lastFailure }) => health === "unknown" && lastFailure !== undefined);
-  if (failures === 0 || upstreams.length === 0 || !isUnserved) return undefined;
+  if (failureAgeMs > MESOS_NOTICE_MS || upstreams.length === 0 || !isUnserved) return undefined;
   return { upstreams: upstreams.map(({ upstream }) => upstream) };
 }
 

@@ -18,7 +18,7 @@ export interface ObservedDns {
   /** True if the host has a default route, and therefore needs to resolve external names. */
   readonly hasDefaultRoute: boolean;
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
-  /** Set if `.mesos` queries have failed, and no master is known to serve them. */
+  /** Set if `.mesos` queries have recently failed, and no master is known to serve them. */
   readonly unservedMesosZone?: { readonly upstreams: readonly string[] };
 }
 
@@ -116,7 +116,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       if (dns?.unservedMesosZone === undefined) return;
       yield {
         object: "DNS zone mesos",
-        cause: `clients have queried .mesos names, but no master serves them at ${dns.unservedMesosZone.upstreams.join(", ")}`,
+        cause: `clients have recently queried .mesos names, but no master serves them at ${dns.unservedMesosZone.upstreams.join(", ")}`,
         remedy:
           "on each master, enable Mesos-DNS and name the Mesos masters: `dcos-net config set mesos_dns on mesos_master URLS`",
         impact: "names such as leader.mesos do not resolve",

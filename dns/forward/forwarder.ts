@@ -66,6 +66,8 @@ const LATENCY_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5];
 export interface ZoneTimes {
   readonly durations: Histogram;
   failures: number;
+  /** Monotonic time in milliseconds. */
+  lastFailureAt?: number;
 }
 
 /** Forwarder statistics for status output and metrics. */
@@ -168,7 +170,10 @@ export class Forwarder implements Forwarding {
     const reply = await this.#answer(query, transport, route, identify);
     const times = this.#times.get(route?.zone ?? "");
     times?.durations.observe((clock.monotonic() - startedAt) / 1000);
-    if (times !== undefined && replyRcode(reply) === RCODE.SERVFAIL) times.failures += 1;
+    if (times !== undefined && replyRcode(reply) === RCODE.SERVFAIL) {
+      times.failures += 1;
+      times.lastFailureAt = startedAt;
+    }
     return reply;
   }
 

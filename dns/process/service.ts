@@ -112,9 +112,11 @@ export class DnsService {
       fastBytes: bytes,
       fastAnswers: answered,
       forwarding: forwarder.status(),
-      times: [...forwarder.times()].map(([zone, { durations, failures }]) => {
+      times: [...forwarder.times()].map(([zone, { durations, failures, lastFailureAt }]) => {
         const { bounds, sum, cumulative } = durations;
-        return { zone, durations: { bounds, sum, cumulative }, failures };
+        const failureAgeMs =
+          lastFailureAt === undefined ? undefined : this.#environment.clock.monotonic() - lastFailureAt;
+        return { zone, durations: { bounds, sum, cumulative }, failures, failureAgeMs };
       }),
       listeners: reportListeners(this.#environment.clock.monotonic()),
     };

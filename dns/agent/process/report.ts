@@ -35,6 +35,7 @@ const REPORT = v.object({
       zone: text,
       durations: v.object({ bounds: v.array(number), sum: number, cumulative: v.array(number) }),
       failures: number,
+      failureAgeMs: v.optional(number),
     }),
   ),
   listeners: v.array(

@@ -17,15 +17,16 @@ describe("the DNS observations", () => {
     expect(listUnbound(true)).to.deep.equal([]);
   });
 
-  it("include the mesos zone only if queries have failed and no master has ever answered", () => {
-    const observe = (failures: number, ...healths: string[]) => {
+  it("include the mesos zone only if queries have recently failed and no master has ever answered", () => {
+    const observe = (failureAgeMs: number | undefined, ...healths: string[]) => {
       const upstreams = healths.map((health) => ({ upstream: "10.0.0.1:61053", health, lastFailure: "ECONNREFUSED" }));
       const report = { waiting: [], problems: [], forwarding: { zones: [{ zone: "mesos", upstreams }] } };
-      const dns = { report: () => report, times: () => [{ zone: "mesos", failures }], process: () => ({}) };
+      const dns = { report: () => report, times: () => [{ zone: "mesos", failureAgeMs }], process: () => ({}) };
       const state = DNS_STATE.provide(() => dns as never) as unknown as ApiState;
       return DNS_FINDINGS.observe(state, { hasDefaultRoute: true, portHolder: () => undefined }).dns?.unservedMesosZone;
     };
     expect(observe(1, "unknown")).to.deep.equal({ upstreams: ["10.0.0.1:61053"] });
-    expect([observe(0, "unknown"), observe(1, "unknown", "good"), observe(1)].filter(Boolean)).to.deep.equal([]);
+    expect([observe(1, "unknown", "good"), observe(1)].filter(Boolean)).to.deep.equal([]);
+    expect([observe(undefined, "unknown"), observe(301_000, "unknown")].filter(Boolean)).to.deep.equal([]);
   });
 });
