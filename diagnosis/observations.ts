@@ -50,6 +50,8 @@ export interface Observations {
   readonly droppers?: readonly BlockingRule[];
   /** Third-party firewall rules that drop the DNS traffic between local containers and this node. */
   readonly dnsDroppers?: readonly DnsBlockingRule[];
+  /** The layer 7 load balancer's ports that a third-party firewall closes. */
+  readonly closedPorts?: readonly ClosedPort[];
   /** Local virtual IP backends that are not listening on their declared endpoint. */
   readonly missingListeners?: readonly ListenerMismatch[];
   /** Listeners of local tasks whose accept queue keeps overflowing. */
@@ -194,6 +196,12 @@ export interface MisroutedSubnet {
 export interface ManagedDropRule extends DropRule {
   /** The firewall manager, which determines the command in the suggested fix. */
   readonly program: FirewallProgram;
+}
+
+export interface ClosedPort {
+  readonly rule: ManagedDropRule;
+  readonly link: string;
+  readonly port: number;
 }
 
 export interface BlockingRule extends ManagedDropRule {

@@ -28,6 +28,7 @@ import type { MisroutedSubnet, Observations } from "../observations.ts";
 import type { CapacityObservations } from "../rules/capacity.ts";
 import { toReport } from "../rules/remote.ts";
 import { AddressPools } from "./address-pools.ts";
+import { listClosedPorts } from "./closed-ports.ts";
 import { ContainerProblems } from "./container-problems.ts";
 import { EXTERNAL_IPV4 } from "./containers.ts";
 import { FailedAdds } from "./failed-adds.ts";
@@ -230,7 +231,8 @@ export class RunningDiagnosis {
   }
 
   #readFirewall(cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined): void {
-    const { source, config } = this.#dependencies;
+    const { source, config, kernel } = this.#dependencies;
+    this.#record({ closedPorts: listClosedPorts(kernel, this.#foreignRules, config, source.self.addresses[0] ?? "") });
     this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip, encryption) });
     if (config.dns === "off") return;
     this.#record({ dnsDroppers: this.#foreignRules.dnsDroppers(cluster, source.self.id, parseDnsSettings(config)) });

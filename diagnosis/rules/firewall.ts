@@ -3,7 +3,7 @@ import { formatSaveHint, type RequiredTraffic } from "../../firewall/host/allow.
 import { describeRule } from "../evidence/rules.ts";
 import { HOST_LINK } from "../firewall/dns.ts";
 import { buildException } from "../firewall/exception.ts";
-import type { BlockingRule, DnsBlockingRule, ManagedDropRule, Observations } from "../observations.ts";
+import type { BlockingRule, ClosedPort, DnsBlockingRule, ManagedDropRule, Observations } from "../observations.ts";
 import type { CanaryObservations } from "./canary.ts";
 
 const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {
@@ -69,7 +69,21 @@ export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
       }
     },
   },
+  {
+    kind: "l7-port-closed",
+    // The clients may arrive on another interface, or need only one of the ports.
+    severity: "notice",
+    find: ({ closedPorts = [] }) => closedPorts.map(describeClosedPort),
+  },
 ];
+
+export function describeClosedPort({ rule, link, port }: ClosedPort): RuleMatch {
+  return {
+    object: `port ${port} of the load balancer`,
+    cause: `${describeRule(rule)} blocks connections to port ${port} on ${link}`,
+    remedy: suggestException(rule, false, { type: "port", protocols: ["tcp"], port }),
+  };
+}
 
 /**
  * Returns true if real traffic contradicts the simulation. The simulation covers only new connections, so such a rule
@@ -118,7 +132,7 @@ function describeDnsDrop(rule: DnsBlockingRule): RuleMatch {
   };
 }
 
-export function suggestException(rule: ManagedDropRule, isOutgoing: boolean, traffic: RequiredTraffic): string {
+function suggestException(rule: ManagedDropRule, isOutgoing: boolean, traffic: RequiredTraffic): string {
   const { program } = rule;
   const commands = buildException({ ...rule, isOutgoing }, traffic);
   if (commands === undefined) return "correct the rule, unless it blocks this traffic on purpose";

@@ -214,6 +214,19 @@ describePeer("a host firewall", NEEDS, function () {
     await openPublishedPorts(["ufw allow 80/tcp", "ufw allow 443/tcp"]);
   });
 
+  it("is named by status if ufw closes a port of the running load balancer", async () => {
+    const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
+    const get = () => machine.run(onHost(2, "curl", "--silent", "--max-time", String(PROBE_SECONDS), "10.77.0.1"));
+    const configure = (...settings: string[]) => machine.must(onHost(1, ...CONFIGURED, "config", "set", ...settings));
+    await configure("l7", "on", "l7_statistics", "127.0.0.1:9099");
+    await eventually(HANG_MS, get, ({ code }) => code === 0);
+    await ufw("delete", "allow", "80/tcp");
+    expect((await get()).code).not.to.equal(0);
+    await remedies.apply("l7-port-closed", "ufw allow");
+    await eventually(HANG_MS, get, ({ code }) => code === 0);
+    await configure("l7", "off");
+  });
+
   it("is named by status if ufw drops the tunnel, and opened with the printed command", async () => {
     const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
     await stopAgent();
@@ -255,10 +268,18 @@ describePeer("a host firewall", NEEDS, function () {
   });
 
   it("is named by publish if firewalld closes the load balancer's ports", async () => {
-    const open = (port: number) => `firewall-cmd --add-port=${port}/tcp && firewall-cmd --runtime-to-permanent`;
+    const open = (port: number) =>
+      `firewall-cmd --zone=dmz --add-port=${port}/tcp && firewall-cmd --permanent --zone=dmz --add-port=${port}/tcp`;
+    const inZone = (option: string) => machine.script(`firewall-cmd --zone=dmz ${option}`);
+    await inZone("--change-interface=eth0");
     await startAgent();
+    await inZone("--add-port=2222/tcp");
+    await inZone("--permanent --add-port=9999/tcp");
     await openPublishedPorts([open(80), open(443)]);
+    const saved = (await inZone("--permanent --list-ports")).split(/\s+/);
+    expect(saved).to.include.members(["80/tcp", "443/tcp", "9999/tcp"]).and.not.include("2222/tcp");
     await stopAgent();
+    await inZone("--remove-interface=eth0");
   });
 
   it("is closed again when host_firewall is disabled, and reopened when it is enabled", async () => {
@@ -280,7 +301,7 @@ describePeer("a host firewall", NEEDS, function () {
     const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
     const zones = "/etc/firewalld/zones";
     await startAgent("DCOS_NET_HOST_FIREWALL=off");
-    await remedies.run("dropped", "firewall-cmd --add-port=64000");
+    await remedies.run("dropped", "firewall-cmd --zone=public --add-port=64000");
     await machine.must(["firewall-cmd", "--reload"]);
     expect(await machine.must(["firewall-cmd", "--list-ports"])).to.include("64000/udp");
     // A zone would open more than dcos-net needs.

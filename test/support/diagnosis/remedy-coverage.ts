@@ -124,7 +124,10 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["policy-failed", "modprobe"],
   ],
   "test/qemu/clock.test.ts": [["clock", "timedatectl"]],
-  "test/peers/firewalls.test.ts": [["dropped", "firewall-cmd"]],
+  "test/peers/firewalls.test.ts": [
+    ["dropped", "firewall-cmd"],
+    ["l7-port-closed", "ufw allow"],
+  ],
   "test/support/diagnosis/faults.ts": [["changed-by-others", "grep -rs"]],
 };
 

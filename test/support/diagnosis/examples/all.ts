@@ -257,6 +257,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { dnsDroppers: [{ ...DNS_DROP, chain: "output", hook: "output", isResponse: true, needsTracking: true }] },
     { dnsDroppers: [{ ...DNS_DROP, protocol: "tcp", isOutage: false }] },
   ],
+  "l7-port-closed": [
+    {
+      closedPorts: [
+        { rule: { ...DROP_POLICY, family: "ip", chain: "INPUT", program: "ufw" }, link: "eth0", port: 443 },
+      ],
+    },
+  ],
   "drop-predicted": [{ droppers: [BLOCKING_RULE], cluster: CLUSTER }],
   dropped: [
     { droppers: [BLOCKING_RULE], paths: [{ ...PATH, silentMs: 9000 }] },
