@@ -143,4 +143,9 @@ describePeer("dcos-net publish", { programs: ["dpkg-deb", "debootstrap", "zstd",
     const output = await worker.retry("dcos-net publish --no-acme | grep -A 2 'No container'");
     expect(output).to.include("HAPROXY_0_VHOST=").and.include(` A ${worker.address}`);
   });
+
+  it("keeps --no-acme in effect after --off", async () => {
+    await worker.must("dcos-net publish --off");
+    expect(await worker.must("dcos-net publish --dry-run --json")).not.to.include("acme");
+  });
 });
