@@ -1,4 +1,5 @@
 import type { Alias } from "./answer.ts";
+import { MESOS_ZONE } from "./mesos/zone.ts";
 import type { Name } from "./name.ts";
 import { isBelow } from "./reverse-zones.ts";
 import type { Zone } from "./zone.ts";
@@ -14,7 +15,7 @@ const MAX_DOMAINS = 192;
  */
 export function listRoutingDomains(zones: readonly Zone[], aliases: readonly Alias[]): Name[] {
   const served = zones.filter(({ name, countedAs }) => name !== "localhost" && countedAs === undefined);
-  const names = new Set(["mesos", ...aliases.map(({ from }) => from), ...served.map(({ name }) => name)]);
+  const names = new Set([MESOS_ZONE, ...aliases.map(({ from }) => from), ...served.map(({ name }) => name)]);
   // Reverse zones are dropped first, starting with the smallest, of which one range can have 128.
   const rank = (name: Name): number =>
     name.endsWith(".in-addr.arpa") ? name.split(".").length : Number(name.endsWith(".arpa"));

@@ -1,10 +1,9 @@
 import type { Config } from "../../agent/config/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
 import { formatIp } from "../../lib/address.ts";
 import type { ClosedPort } from "../observations.ts";
-import { EXTERNAL_IPV4 } from "./containers.ts";
 import type { ForeignRules } from "./foreign-rules.ts";
+import { findDefaultRoute } from "./host.ts";
 
 /** Lists the layer 7 load balancer's ports that a host firewall closes to all IPv4 clients on the public link. */
 export function listClosedPorts(
@@ -23,7 +22,7 @@ export function listClosedPorts(
 
 /** Returns the interface of the default route, or else that of the node's address. */
 function findPublicLink(kernel: Kernel, nodeAddress: string): string | undefined {
-  const [route] = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_IPV4 }]));
+  const route = findDefaultRoute(kernel);
   if (route !== undefined) return kernel.linkAt(route.link)?.name;
   return kernel.addresses().find(({ address }) => formatIp(address.ip) === nodeAddress)?.dev;
 }

@@ -1,12 +1,19 @@
 import { readdirSync, readFileSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { lookUpRoutes, type RouteLookupResult } from "../../kernel/routing/route-lookup.ts";
 import { listMounts } from "../../kernel/system/mounts.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 import type { HostResources, Observations, UnwritableDirectory } from "../observations.ts";
+import { EXTERNAL_IPV4 } from "./containers.ts";
 
 /** Free bytes needed to write a lease or the status file. */
 const MIN_FREE_BYTES = 64 << 10;
+
+/** Returns the route that the host's IPv4 traffic to external addresses takes. */
+export function findDefaultRoute(kernel: Kernel): RouteLookupResult | undefined {
+  return kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_IPV4 }]))[0];
+}
 
 /** Finds directories that are not writable. Reports each file system once. */
 export function findUnwritableDirectories(directories: readonly string[]): UnwritableDirectory[] {

@@ -14,7 +14,6 @@ import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { isReachable } from "../../inventory/reachable.ts";
-import { lookUpRoutes } from "../../kernel/routing/route-lookup.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -30,10 +29,9 @@ import { toReport } from "../rules/remote.ts";
 import { AddressPools } from "./address-pools.ts";
 import { listClosedPorts } from "./closed-ports.ts";
 import { ContainerProblems } from "./container-problems.ts";
-import { EXTERNAL_IPV4 } from "./containers.ts";
 import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
-import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
+import { findDefaultRoute, findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
 import { KernelTables } from "./kernel-tables.ts";
 import { countBatches, findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, observe } from "./observe.ts";
@@ -227,7 +225,7 @@ export class RunningDiagnosis {
   #readUplink(address: string): void {
     const { kernel } = this.#dependencies;
     this.#record({ uplink: readUplinkState(kernel, address, this.#checkResults.uplink?.name) });
-    this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_IPV4 }]))[0] !== undefined;
+    this.#hasDefaultRoute = findDefaultRoute(kernel) !== undefined;
   }
 
   #readFirewall(cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined): void {

@@ -5,6 +5,7 @@ import { equalIp } from "../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../lib/collections/memo.ts";
 import type { Endpoint } from "../endpoint.ts";
 import { listOwnAddresses } from "../host-upstreams.ts";
+import { MESOS_ZONE } from "../mesos/zone.ts";
 import { isUnder } from "../name.ts";
 import { LOCAL_ZONES } from "../naming.ts";
 import { parseQueryPolicy, parseTimeouts, type ResolvConf, selectUpstreams } from "../resolv-conf.ts";
@@ -42,7 +43,7 @@ export class HostZonePlanner {
       };
       return { zones: [root] };
     }
-    const reserved = ["mesos", ...LOCAL_ZONES, ...forwardZones.map(({ zone }) => zone)];
+    const reserved = [MESOS_ZONE, ...LOCAL_ZONES, ...forwardZones.map(({ zone }) => zone)];
     const listExternal = (domains: readonly string[]) =>
       domains.filter((name) => !reserved.some((zone) => isUnder(name, zone)));
     const { scopes, published, loopbackNames } = this.#readRouting(readRoutingRevision());
