@@ -2,7 +2,7 @@ import { readlinkSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { DEFAULT_CONFIG_FILE } from "../../agent/config/config.ts";
 import { CONFIG_VARIABLE } from "../../agent/config/config-sources.ts";
-import { netnsIdentity } from "../../agent/host/process.ts";
+import { findMajorityNetns, netnsIdentity } from "../../agent/host/process.ts";
 import { tryOr } from "../../lib/error.ts";
 import { readText } from "../../lib/storage/text-file.ts";
 
@@ -26,7 +26,7 @@ export function readLaunch(pid: number): Launch | undefined {
   const readLink = (name: string): string => readlinkSync(`${proc}/${name}`).replace(/ \(deleted\)$/, "");
   return tryOr(() => {
     const isDetached =
-      statSync(`${proc}/fd/1`).isFile() && netnsIdentity(`${proc}/ns/net`) === netnsIdentity("/proc/self/ns/net");
+      statSync(`${proc}/fd/1`).isFile() && findMajorityNetns(pid) === netnsIdentity("/proc/self/ns/net");
     return {
       command: [readLink("exe"), ...readWords("cmdline").slice(1)],
       cwd: readLink("cwd"),
