@@ -102,6 +102,16 @@ describeLab("the flow cache's shortcut", function () {
     }
   });
 
+  it("lowers the ports of translated connections before it becomes active, also after a recent change", async () => {
+    const listEgressRules = () => runIn(lab.host(2), "nft list table inet dcos_egress");
+    await lab.reload(2, { shortcut: "off" });
+    await waitForShortcut(lab, { state: "off" }, [2]);
+    await retry(async () => expect(await listEgressRules()).to.not.include("jump ports"));
+    await lab.reload(2, { shortcut: "on" });
+    await waitForShortcut(lab, { state: "active" }, [2]);
+    expect(await listEgressRules()).to.include("jump ports");
+  });
+
   it("gives way to an operator's rule, and returns when the rule is gone", async () => {
     const flows = await openAll();
     const path = newPath(lab, 4);

@@ -3,7 +3,6 @@ import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { ManagedTable } from "../../../kernel/packet-path/drift/managed-table.ts";
-import type { Command } from "../../../kernel/packet-path/rules/syntax.ts";
 import { lowersTranslatedPorts } from "../../../kernel/packet-path/rules/translated-ports.ts";
 import type { Prefix } from "../../../lib/address.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
@@ -22,7 +21,7 @@ export class EgressReconciler implements RunningFeature {
   readonly #dependencies: Dependencies;
   readonly #table: ManagedTable;
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
-  #commands: readonly Command[] | undefined;
+  #overlay: AppliedOverlay | undefined;
   readonly #buildCommands = memoLast(
     (
       cluster: Cluster,
@@ -40,17 +39,22 @@ export class EgressReconciler implements RunningFeature {
     startTimer(dependencies.clock, "table", [DRIFT_CHECK_INTERVAL_MS, REST_MS], () => this.#reconcile());
   }
 
-  overlayApplied({ cluster, node, claimed, routes }: AppliedOverlay): void {
-    const { config } = this.#dependencies;
-    const keepsSource = config.tunnel_masquerade === "off";
-    this.#commands = this.#buildCommands(cluster, node, claimed, routes, keepsSource, lowersTranslatedPorts(config));
+  overlayApplied(overlay: AppliedOverlay): void {
+    this.#overlay = overlay;
+    this.#reconcile();
+  }
+
+  /** The shortcut starts during a reload, so its port rules cannot wait for the overlay's next pass. */
+  reload(): void {
     this.#reconcile();
   }
 
   #reconcile(): void {
-    const { retries } = this.#dependencies;
-    const commands = this.#commands;
-    if (commands === undefined) return;
+    if (this.#overlay === undefined) return;
+    const { config, retries } = this.#dependencies;
+    const { cluster, node, claimed, routes } = this.#overlay;
+    const keepsSource = config.tunnel_masquerade === "off";
+    const commands = this.#buildCommands(cluster, node, claimed, routes, keepsSource, lowersTranslatedPorts(config));
     // NAT rules enable connection tracking, which this table must not be the first to do.
     retries.track(OPERATION, () => this.#table.put(commands.length > 0 && usesNat(this.#dependencies) ? commands : []));
   }
