@@ -29,6 +29,8 @@ export interface DnsState {
   /** Returns the addresses of the upstreams of all forward zones. */
   readonly upstreams: () => readonly string[];
   readonly process: () => ProcessState;
+  /** Returns the error that has kept this node's Mesos-DNS from loading its first records. */
+  readonly mesosLoadFailure?: () => string | undefined;
   /** Returns the seconds for which a backlog of changes has not reached the DNS process, or 0. */
   readonly lagSeconds?: () => number;
   /** Returns name and record counts by zone. */

@@ -36,6 +36,9 @@ import { HostZonePlanner } from "./host-zones.ts";
 import { buildMesosForwardZone } from "./mesos-forward-zone.ts";
 import type { DnsProcessClient } from "./process/client.ts";
 
+/** The key of the problem with the source of the Mesos-DNS records. */
+export const MESOS_DNS_OPERATION = "Mesos-DNS";
+
 const MAX_REPAIR_HISTORY = 10;
 
 /** Interval between reconciliation passes, which bounds the time to repair drift. */
@@ -209,6 +212,8 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
       repairs: () => this.#repairs,
       upstreams: () => [...new Set(this.#forwardZones.flatMap(listServers).map(({ ip }) => formatIp(ip)))].sort(),
       process: () => ({ isServing: process.isServing, isStarting: process.isStarting, problem: process.problem }),
+      mesosLoadFailure: () =>
+        this.#mesosZone === undefined || this.#hasMesosNames ? undefined : this.#problems.get(MESOS_DNS_OPERATION),
       zoneCounts: () => zones.counts(),
       times: () => process.report?.times ?? [],
       listeners: () => process.report?.listeners ?? [],

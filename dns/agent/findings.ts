@@ -16,10 +16,12 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
     // Until the process has taken over, its predecessor or `migrate` answers on the addresses.
     const report = { ...dns.report(), ...(!isServing && { waiting: [] }) };
     const unserved = findUnservedMesosZone(report, dns.times());
+    const mesosLoadFailure = dns.mesosLoadFailure?.();
     return {
       dns: {
         ...observeDns(report, host),
         ...(unserved && { unservedMesosZone: unserved }),
+        ...(mesosLoadFailure !== undefined && { mesosLoadFailure }),
         ...(problem !== undefined && { processProblem: problem }),
       },
       isDnsStarting: isStarting,

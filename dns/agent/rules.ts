@@ -20,6 +20,8 @@ export interface ObservedDns {
   readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
   /** Set if `.mesos` queries have recently failed, and no master is known to serve them. */
   readonly unservedMesosZone?: { readonly upstreams: readonly string[] };
+  /** The error that has kept this node's Mesos-DNS from loading its first records. */
+  readonly mesosLoadFailure?: string;
 }
 
 export interface ObservedUpstream {
@@ -109,6 +111,24 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     },
   },
   {
+    kind: "mesos-dns-empty",
+    severity: "failing",
+    suppresses: ["mesos-zone"],
+    *find({ dns }) {
+      const failure = dns?.mesosLoadFailure;
+      // Until its records have loaded, a master forwards the zone to the other masters.
+      const others = dns?.zones.find(({ zone }) => zone === MESOS_ZONE)?.upstreams;
+      if (failure === undefined || !others?.every(hasOnlyFailed)) return;
+      yield {
+        object: "Mesos-DNS",
+        cause: `no records have loaded yet: ${failure}`,
+        remedy: "start the Mesos masters, or correct their addresses in the setting mesos_master or mesos_dns_file",
+        impact: "names such as leader.mesos do not resolve",
+        explains: (cause) => cause === failure,
+      };
+    },
+  },
+  {
     kind: "mesos-zone",
     // One stray query must not make a cluster without Mesos unhealthy.
     severity: "notice",
@@ -184,6 +204,10 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     },
   },
 ];
+
+function hasOnlyFailed({ health, lastFailure }: ObservedUpstream): boolean {
+  return health !== "good" && lastFailure !== undefined;
+}
 
 /** Returns the cause and the fix if this host stops the queries. Another resolver would not help then. */
 function blameHost({ upstream, health, lastFailure }: ObservedUpstream) {

@@ -16,7 +16,7 @@ import type { Prefix } from "../../lib/address.ts";
 import { waitAtMost } from "../../lib/scheduling/time-limit.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
 import { parseDnsSettings } from "../settings.ts";
-import { AgentDns } from "./agent-dns.ts";
+import { AgentDns, MESOS_DNS_OPERATION } from "./agent-dns.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
 import { isDnsBridged, waitForDnsBridge } from "./bridge-lock.ts";
 import { failOver, selectFailoverSettings } from "./failover.ts";
@@ -246,8 +246,8 @@ export class RunningDns implements RunningFeature {
       log,
       onName: (name, records, domain) => this.dns.names.mesos(name, records, domain),
       onAttempt: (problem) => {
-        if (problem === undefined) this.dns.noteProblem("Mesos-DNS", undefined);
-        else this.dns.noteFailure("Mesos-DNS", new Error(problem));
+        if (problem === undefined) this.dns.noteProblem(MESOS_DNS_OPERATION, undefined);
+        else this.dns.noteFailure(MESOS_DNS_OPERATION, new Error(problem));
         firstAttempt.resolve();
       },
     });
@@ -264,7 +264,7 @@ export class RunningDns implements RunningFeature {
       files,
       log,
       caller: createEmbeddedCaller(config, createMesosCaller(this.#dependencies.config, files, clock)),
-      onProblem: (problem) => this.dns.noteProblem("Mesos-DNS", problem),
+      onProblem: (problem) => this.dns.noteProblem(MESOS_DNS_OPERATION, problem),
       onName: (name, records) => this.dns.setMesosName(name, records),
       onRead: () => {
         this.dns.completeMesosNames();

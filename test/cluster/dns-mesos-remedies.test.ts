@@ -64,6 +64,19 @@ describeLab("the suggested fixes for DNS and Mesos", function () {
     await retry(async () => expect((await resolve("large.example", "TXT")).match(/record\d+/g)).to.have.length(20));
   });
 
+  it("start the Mesos master from which Mesos-DNS has never loaded records", async () => {
+    const onMaster = Remedies.inLab(lab, 1);
+    writeFileSync(lab.path(1, "mesos-leader"), MASTER);
+    lab.restoreAfterTest(1);
+    await lab.restart(1, { mesos_dns: "on", mesos_master: `http://${MASTER}:5055` });
+    await onMaster.follow("mesos-dns-empty", /start the Mesos masters/, async () => {
+      expect((await lab.tryCommand(1, "status")).stdout).to.match(/^NOT HEALTHY: names such as leader\.mesos/);
+      expect((await onMaster.findings()).map(({ kind }) => kind)).to.not.include("dns-problem");
+      startServer(1, process.execPath, STATE_SERVER, MASTER, "5055", lab.path(1, "mesos-leader"));
+    });
+    await retry(async () => expect(await resolve("+short", "leader.mesos")).to.equal(`${MASTER}\n`));
+  });
+
   it("serve the zone mesos on the master", async () => {
     writeFileSync(lab.path(1, "mesos-leader"), MASTER);
     startServer(1, process.execPath, STATE_SERVER, MASTER, "5050", lab.path(1, "mesos-leader"));

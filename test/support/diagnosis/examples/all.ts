@@ -447,6 +447,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "dns-problem": [{ dns: { ...DNS, problems: ["cannot write /etc/resolv.conf: Read-only file system"] } }],
   "upstreams-none": [{ dns: { ...DNS, zones: [{ zone: "", upstreams: [] }] } }],
+  "mesos-dns-empty": [
+    {
+      dns: {
+        ...DNS,
+        zones: [{ zone: "mesos", upstreams: [] }],
+        mesosLoadFailure: "cannot read the state of Mesos: 192.168.7.11:5050: ECONNREFUSED",
+      },
+    },
+  ],
   "mesos-zone": [{ dns: { ...DNS, unservedMesosZone: { upstreams: ["192.168.7.11:61053"] } } }],
   "upstreams-dead": [
     { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, rejectsAll: "SERVFAIL" }] }] } },

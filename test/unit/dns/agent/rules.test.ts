@@ -38,3 +38,25 @@ describe("the suggested fix for a DNS upstream", () => {
     expect(findRemedy("upstreams-dead", "mesos", [DOWN])).to.include("dns_forward_zones");
   });
 });
+
+describe("a Mesos-DNS that cannot read the masters", () => {
+  const FAILURE = "192.0.2.1:5050: ECONNREFUSED";
+  function listKinds(upstreams: readonly ObservedUpstream[], hasLoaded = false): string[] {
+    const zones = [{ zone: "mesos", upstreams }];
+    const dns = { unboundAddresses: [], problems: [FAILURE], hasDefaultRoute: true, zones };
+    const observed: ObservedDns = hasLoaded ? dns : { ...dns, mesosLoadFailure: FAILURE };
+    return diagnose({ dns: observed }, () => 0, DNS_RULES).map(({ kind, severity }) => `${kind} ${severity}`);
+  }
+
+  it("is an outage if it has no records, and no other master answers", () => {
+    expect(listKinds([])).to.deep.equal(["mesos-dns-empty failing"]);
+    const refusing = { ...GOOD, health: "unknown", lastFailure: "ECONNREFUSED" } as const;
+    expect(listKinds([refusing])).to.deep.equal(["mesos-dns-empty failing"]);
+  });
+
+  it("only degrades the node while its records or another master may answer", () => {
+    expect(listKinds([], true)).to.deep.equal(["dns-problem degraded"]);
+    expect(listKinds([GOOD])).to.deep.equal(["dns-problem degraded"]);
+    expect(listKinds([{ ...GOOD, health: "unknown" }])).to.deep.equal(["dns-problem degraded"]);
+  });
+});
