@@ -5,6 +5,7 @@ import { shortenId } from "../../inventory/workload.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
 import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
+import { nameBalancerPort } from "../rules/firewall.ts";
 import { probeHttp } from "../trace/answer.ts";
 import { explainConnection } from "../trace/connect.ts";
 import { fetchTraceContext, type TraceContext, takeFirst } from "../trace/context.ts";
@@ -34,11 +35,20 @@ async function traceL7(app: App, url: string, options: ApiOptions): Promise<void
   const failures = await Promise.all(
     takeFirst(context, servers, MAX_PROBED_TASKS, "tasks were probed").map((each) => probeTask(context, host, each)),
   );
-  const all: Hop[] = [...hops, ...failures.flat()];
+  const fullUrl = /^https?:\/\//.test(url) ? url : `http://${url}`;
+  const all: Hop[] = [...traceFirewall(context, new URL(fullUrl)), ...hops, ...failures.flat()];
   // With --api, the load balancer can run on another host.
   if (address !== undefined && options.api === undefined && all.every(({ ok }) => ok))
-    all.push(await probeHttp(context, host, /^https?:\/\//.test(url) ? url : `http://${url}`, address));
+    all.push(await probeHttp(context, host, fullUrl, address));
   showHops(app, options.json === true, all, context.missing);
+}
+
+/** The trace's own request comes from this host, so it misses a rule that blocks only external clients. */
+function traceFirewall({ findings }: TraceContext, { port, protocol }: URL): Hop[] {
+  const name = nameBalancerPort(Number(port || (protocol === "https:" ? 443 : 80)));
+  return findings
+    .filter(({ kind, object, owner }) => kind === "l7-port-closed" && object === name && owner === undefined)
+    .map(({ cause, remedy }) => ({ hop: "filter", ok: true, warning: true, text: cause, remedy }));
 }
 
 /** Returns a failed hop, or no hop if the task accepts connections. */

@@ -77,9 +77,13 @@ export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
   },
 ];
 
+export function nameBalancerPort(port: number): string {
+  return `port ${port} of the load balancer`;
+}
+
 export function describeClosedPort({ rule, link, port }: ClosedPort): RuleMatch {
   return {
-    object: `port ${port} of the load balancer`,
+    object: nameBalancerPort(port),
     cause: `${describeRule(rule)} blocks connections to port ${port} on ${link}`,
     remedy: suggestException(rule, false, { type: "port", protocols: ["tcp"], port }),
   };

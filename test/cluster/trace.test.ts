@@ -11,7 +11,7 @@ import { describeLab, eventually } from "../support/lab/lab.ts";
 import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIP_NAME = "web.lab.l4lb.thisdcos.directory";
 
@@ -207,6 +207,22 @@ describeLab("trace", () => {
   it("sends a request through the layer 7 load balancer", async () => {
     const { stdout } = await works("dcos-net trace l7 http://web.test/");
     expect(stdout).to.match(/answer +http:\/\/web\.test\/ returned 200.*\nall hops are ok\n$/);
+  });
+
+  it("warns if the host's firewall closes the layer 7 load balancer's port to external clients", async () => {
+    const chain = "add chain ip site in { type filter hook input priority 0; }";
+    await run(1, `nft 'add table ip site; ${chain}; add rule ip site in iifname != lo tcp dport 80 drop'`);
+    try {
+      await retry(async () => {
+        const { hops, broken } = await trace(1, "l7 http://web.test/");
+        expect(broken).to.equal(undefined);
+        expect(hops[0]).to.include({ hop: "filter", warning: true });
+        expect(hops[0]?.remedy).to.match(/nft insert rule ip site in handle \d+ tcp dport 80 accept/);
+      });
+    } finally {
+      await run(1, "nft delete table ip site");
+    }
+    await retry(async () => expect(await run(1, "dcos-net trace l7 http://web.test/")).to.match(/all hops are ok\n$/));
   });
 
   it("names the policy that refuses the layer 7 load balancer", async () => {
