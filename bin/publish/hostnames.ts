@@ -1,11 +1,14 @@
 import type { Config } from "../../agent/config/config.ts";
 import type { Task } from "../../inventory/task.ts";
+import { CertificateReader, omitIgnoredFiles, scanDirectory } from "../../l7lb/agent/certificate-files.ts";
 import type { LocalCertificate } from "../../l7lb/api/certificate-query.ts";
 import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
+import { readIgnoredInputs } from "../../l7lb/optional-inputs.ts";
 import { explainOutage, isInService } from "../../l7lb/report.ts";
+import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { toWildcard } from "../../l7lb/tls/wildcard.ts";
 
 /** A hostname that a label requests from this node. */
@@ -44,17 +47,32 @@ export function listRequests(tasks: readonly Task[], config: Config): Request[] 
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
 }
 
-export function formatUrl(hostname: string, isTls: boolean, config: Config): string {
+function formatUrl(hostname: string, isTls: boolean, config: Config): string {
   const [scheme, port, standard] = isTls ? ["https", config.l7_https_port, 443] : ["http", config.l7_http_port, 80];
   return `${scheme}://${hostname}${port === standard ? "" : `:${port}`}/`;
+}
+
+/** Reads the certificate directory, because the agent knows no certificates while the load balancer is off. */
+export function listInstalledNames(config: Config): string[] {
+  const scan = omitIgnoredFiles(scanDirectory(config.l7_certificates), readIgnoredInputs(config));
+  const { identities } = findIdentities(new CertificateReader(config.l7_certificates).read(scan));
+  return identities.flatMap(({ certificate }) => certificate.names);
+}
+
+export function planHostname(hostname: string, installed: readonly string[], config: Config): HostnameState {
+  const isCovered = config.l7_acme !== "" || installed.includes(hostname) || installed.includes(toWildcard(hostname));
+  return { hostname, url: formatUrl(hostname, allowsTls(hostname, config) && isCovered, config), state: "planned" };
+}
+
+/** No certificate covers the label `*`, which matches any hostname. */
+function allowsTls(hostname: string, config: Config): boolean {
+  return config.l7_https_port !== 0 && hostname !== "*";
 }
 
 export function assessHostname(request: Request, { pool, certificates }: Observation, config: Config): HostnameState {
   const { hostname } = request;
   const certificate = selectCertificate(hostname, certificates);
-  // No certificate covers the label `*`, which matches any hostname.
-  const allowsTls = config.l7_https_port !== 0 && hostname !== "*";
-  const isTls = allowsTls && (certificate ? certificate.source !== "none" : config.l7_acme !== "");
+  const isTls = allowsTls(hostname, config) && (certificate ? certificate.source !== "none" : config.l7_acme !== "");
   const result = (state: HostnameState["state"], cause?: Pick<LocalCertificate, "problem" | "remedy">) => ({
     hostname,
     url: formatUrl(hostname, isTls, config),

@@ -18,7 +18,7 @@ import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
 import { checkFirewall } from "./firewall.ts";
 import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
-import { formatUrl } from "./hostnames.ts";
+import { listInstalledNames, planHostname } from "./hostnames.ts";
 import { type CertificateOptions, planSettings } from "./plan.ts";
 import { requireFreePorts, requireHaproxy } from "./prerequisites.ts";
 import { queryRequests, waitForHostnames } from "./wait.ts";
@@ -131,7 +131,6 @@ function describeChange({ dryRun, changes }: NodeChange): Pick<NodeChange, "dryR
 }
 
 async function planHostnames(app: App, config: Config): Promise<Publication["hostnames"]> {
-  const isTls = config.l7_acme !== "" && config.l7_https_port !== 0;
-  const requests = await queryRequests(app, config);
-  return requests.map(({ hostname }) => ({ hostname, url: formatUrl(hostname, isTls, config), state: "planned" }));
+  const installed = listInstalledNames(config);
+  return (await queryRequests(app, config)).map(({ hostname }) => planHostname(hostname, installed, config));
 }
