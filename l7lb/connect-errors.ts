@@ -60,7 +60,8 @@ export class ConnectErrors {
   }
 }
 
-async function tryConnect({ ip, port }: ServerAddress): Promise<string | undefined> {
+/** Returns an errno name or `no answer`, or undefined if the server accepts the connection. */
+export async function tryConnect({ ip, port }: ServerAddress): Promise<string | undefined> {
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
   const socket = connect({ host: ip, port }, () => resolve(undefined)).unref();
   socket.on("error", ({ code = "error" }: NodeJS.ErrnoException) => resolve(code));

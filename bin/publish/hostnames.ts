@@ -80,7 +80,7 @@ export function assessHostname(request: Request, { pool, certificates }: Observa
     ...(cause?.problem !== undefined && { problem: cause.problem }),
     ...(cause?.remedy !== undefined && { remedy: cause.remedy }),
   });
-  const backends = pool.backends.filter(({ reachedBy }) => reachedBy.some((route) => route.split("/")[0] === hostname));
+  const backends = pool.backends.filter((backend) => isReachedBy(backend, hostname));
   if (!backends.some(({ servers }) => servers.length > 0)) {
     const error = pool.problems.find(({ object, isNote }) => !isNote && request.applications.includes(object));
     if (error === undefined) return result("pending", { problem: "the load balancer has no route to a task yet" });
@@ -95,6 +95,10 @@ export function assessHostname(request: Request, { pool, certificates }: Observa
   if (certificate?.state === "valid") return result("serving");
   const remedy = "the agent keeps trying; check with `dcos-net certificate ls`";
   return result("pending", { problem: "the CA has not issued the certificate yet", remedy });
+}
+
+export function isReachedBy({ reachedBy }: PoolEntry["backends"][number], hostname: string): boolean {
+  return reachedBy.some((route) => route.split("/")[0] === hostname);
 }
 
 function explainUnready(backends: PoolEntry["backends"]): string | undefined {

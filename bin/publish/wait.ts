@@ -12,6 +12,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError, tryOr } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { assessHostname, type HostnameState, listRequests, type Request } from "./hostnames.ts";
+import { probeBackends } from "./probe.ts";
 
 const POLL_INTERVAL = { fixedMs: 500 };
 const HANDSHAKE_TIMEOUT_MS = 2000;
@@ -22,6 +23,14 @@ export interface Outcome {
   readonly problems: readonly PoolProblem[];
 }
 
+/** The results that a later poll need not repeat. */
+interface Verified {
+  /** The hostnames whose TLS handshake has succeeded. */
+  readonly hostnames: Set<string>;
+  /** The backends that have accepted a connection. */
+  readonly backends: Set<string>;
+}
+
 export async function queryRequests(app: App, config: Config): Promise<Request[]> {
   return listRequests(await queryAgentPages(app, {}, "/v1/tasks", {}, (page: TaskPage) => page.tasks), config);
 }
@@ -29,7 +38,7 @@ export async function queryRequests(app: App, config: Config): Promise<Request[]
 /** Prints the progress until each hostname is served or has failed. Throws a NetError if HAProxy does not start. */
 export async function waitForHostnames(app: App, config: Config, self: string, timeoutMs: number): Promise<Outcome> {
   const printed = new Set<string>();
-  const verified = new Set<string>();
+  const verified: Verified = { hostnames: new Set(), backends: new Set() };
   let outcome: Outcome | string = "";
   const poll = async (): Promise<boolean> => {
     outcome = await observe(app, config, self, verified);
@@ -48,8 +57,8 @@ export async function waitForHostnames(app: App, config: Config, self: string, t
   throw new NetError("timeout", { tried: "start the load balancer", said: outcome, remedy });
 }
 
-/** Returns the reason if HAProxy does not run yet. `verified` collects the hostnames whose handshake has succeeded. */
-async function observe(app: App, config: Config, self: string, verified: Set<string>): Promise<Outcome | string> {
+/** Returns the reason if HAProxy does not run yet. */
+async function observe(app: App, config: Config, self: string, verified: Verified): Promise<Outcome | string> {
   const pools = (await queryAgent(app, {}, "/v1/l7")) as readonly PoolEntry[];
   const pool = pools.find(({ name }) => name === labelPoolName(config));
   const blockedPorts = pool?.blockedPorts ?? [];
@@ -62,10 +71,13 @@ async function observe(app: App, config: Config, self: string, verified: Set<str
   const certificates = all.filter(({ nodes }) => nodes.some(({ id }) => id === self));
   const blocked = [config.l7_http_port, config.l7_https_port].find((port) => blockedPorts.includes(port));
   const hostnames: HostnameState[] = [];
-  for (const request of await queryRequests(app, config)) {
-    const found = assessHostname(request, { pool, certificates }, config);
+  const requests = await queryRequests(app, config);
+  const backends = await probeBackends(pool.backends, requests, verified.backends);
+  for (const request of requests) {
+    const found = assessHostname(request, { pool: { ...pool, backends }, certificates }, config);
     if (blocked !== undefined) hostnames.push({ ...found, state: "failed", problem: `port ${blocked} is not open` });
-    else if (found.state !== "serving" || (await isLoaded(request.hostname, config, verified))) hostnames.push(found);
+    else if (found.state !== "serving" || (await isLoaded(request.hostname, config, verified.hostnames)))
+      hostnames.push(found);
     else hostnames.push({ ...found, state: "pending", problem: "HAProxy has not loaded the certificate yet" });
   }
   const isShown = ({ problem }: PoolProblem): boolean => hostnames.some((each) => each.problem?.endsWith(problem));

@@ -122,14 +122,13 @@ describePeer("dcos-net publish", { programs: ["dpkg-deb", "debootstrap", "zstd",
     expect(authority.pebble.issued).to.equal(1);
   });
 
-  it("reports a misspelled hostname label, and a task that refuses HAProxy", async () => {
+  it("reports a misspelled hostname label, and a task that refuses HAProxy before any request", async () => {
     const start = (name: string, label: string) =>
       `docker run --detach --name ${name} --network dcos --expose 80 --label ${label} busybox sleep 1d`;
     await authority.addHostname("mute.example.com");
     await worker.must(`${start("typo", "HAPROXY_0_VHOTS=typo.example.com")}
       ${start("mute", "HAPROXY_0_VHOST=mute.example.com")}`);
     await retry(async () => {
-      await request("http://mute.example.com/");
       const { code, stdout } = await master.run(`dcos-net publish --timeout ${PROBE_SECONDS}s`);
       expect(stdout).to.include("HAPROXY_0_VHOTS").and.include("mute.example.com: HAProxy cannot connect to the task");
       expect(code).to.equal(1);
