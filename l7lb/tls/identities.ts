@@ -193,7 +193,10 @@ function pairCertificatesWithKeys(siblings: readonly ParsedFile[], problems: Fil
     const { file, certificate } = best;
     const key = keys.get(certificate.key);
     if (key === undefined) {
-      if (!certificate.isAuthority && !issuers.has(certificate)) problems.push(describeMissingKey(file, siblings));
+      // `openssl req -x509` also marks a server's own certificate as a CA, so a hostname deserves a notice.
+      const { isAuthority, names } = certificate;
+      const isIssuer = issuers.has(certificate) || (isAuthority && !names.some((name) => name.includes(".")));
+      if (!isIssuer) problems.push({ ...describeMissingKey(file, siblings), ...(isAuthority && { isNotice: true }) });
       continue;
     }
     const files = duplicates.map((occurrence) => occurrence.file);

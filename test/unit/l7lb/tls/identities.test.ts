@@ -9,6 +9,31 @@ const GOOD = createSelfSigned("good.example", ISSUED_AT);
 const OTHER = createSelfSigned("other.example", ISSUED_AT);
 const { chain, key } = splitPem(GOOD);
 
+// `openssl req -x509` made both certificates, and marks them as CAs.
+const SELF_SIGNED_SERVER = `-----BEGIN CERTIFICATE-----
+MIIBnTCCAUKgAwIBAgIUCxRKTRnwLQ1c+G2/3Vjai48Eli0wCgYIKoZIzj0EAwIw
+FzEVMBMGA1UEAwwMc2hvcC5leGFtcGxlMB4XDTI3MDEwOTAxMTMyN1oXDTI3MDQw
+OTAxMTMyN1owFzEVMBMGA1UEAwwMc2hvcC5leGFtcGxlMFkwEwYHKoZIzj0CAQYI
+KoZIzj0DAQcDQgAEaoJxhR4dbACyoQLENLlxzo4qjj+QAXbc12RvyI4qbjm5o88J
+QyImdcQXZ6ussAheT8ewReTvTexf9IsFnxTfT6NsMGowHQYDVR0OBBYEFOIyG8t4
+qADjfm/GZoCDHKuIhkqaMB8GA1UdIwQYMBaAFOIyG8t4qADjfm/GZoCDHKuIhkqa
+MA8GA1UdEwEB/wQFMAMBAf8wFwYDVR0RBBAwDoIMc2hvcC5leGFtcGxlMAoGCCqG
+SM49BAMCA0kAMEYCIQD+D8aXCqWMJ3YJsbiYtw8ihlN7D6pToqH65aBbA59ePgIh
+AJJYKZcLMqj0rd4IkcrjH8/HUgtVtrrb5pjGSy7x9KjN
+-----END CERTIFICATE-----
+`;
+const ROOT_AUTHORITY = `-----BEGIN CERTIFICATE-----
+MIIBcjCCARmgAwIBAgIUFuq9xkwz2v4ULMclsRr3BdvqMbkwCgYIKoZIzj0EAwIw
+DzENMAsGA1UEAwwEcm9vdDAeFw0yNzAxMDkwMTEzMjhaFw0yNzA0MDkwMTEzMjha
+MA8xDTALBgNVBAMMBHJvb3QwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNCAAT7D+RI
+r0QUHVyebfit3XR0ZZ8rxY0DPMaYeRtKHXlLyl+1Y13f1Q8t01WWHrQEjxwOYDHt
+fNFAcHKi5sRIYDMAo1MwUTAdBgNVHQ4EFgQUDBGxuSq/ss7Vts3qWyNrfwfE42Qw
+HwYDVR0jBBgwFoAUDBGxuSq/ss7Vts3qWyNrfwfE42QwDwYDVR0TAQH/BAUwAwEB
+/zAKBggqhkjOPQQDAgNHADBEAiBkJTRRWKta7u59d+XbuEmwYYZpZQgu6Got8aCU
+EoC8yQIgF0TzzFw9JhQu0hOlFOo0uvu4iTzm1PaOViBkG1VsnJ0=
+-----END CERTIFICATE-----
+`;
+
 /** Generates truncated, scrambled and unrelated files. */
 const anyText = fc.oneof(
   fc.string({ maxLength: 200 }),
@@ -78,5 +103,15 @@ describe("certificate discovery", () => {
     expect(findIdentities(files).problems.map(({ file, problem }) => [file, problem])).to.deep.equal([
       ["shop.crt", "the private key in shop.key does not match the certificate"],
     ]);
+  });
+
+  it("gives notice of a self-signed server certificate without its key, but not of a root CA", () => {
+    const files = new Map([
+      ["shop.crt", { text: SELF_SIGNED_SERVER }],
+      ["ca.crt", { text: ROOT_AUTHORITY }],
+    ]);
+    expect(
+      findIdentities(files).problems.map(({ file, problem, isNotice }) => [file, problem, isNotice]),
+    ).to.deep.equal([["shop.crt", "the certificate has no private key", true]]);
   });
 });
