@@ -42,6 +42,7 @@ import {
   defaultTaskSettings,
   describeFiles,
   formatFiles,
+  reportHealth,
   type SetupPlan,
   startMember,
 } from "../membership/start.ts";
@@ -151,9 +152,10 @@ export async function init(app: App, given: InitOptions, saved: SavedCluster | u
   // Register the token before the agent listens, because other hosts may already be waiting.
   if (token !== undefined && !wasComplete) record = registerToken(tokens, token, options);
   const { node, changed, restored } = await startFirstNode(app, host, wasComplete ? undefined : saved);
+  const health = reportHealth(app, host);
   if (wasComplete) {
     return show(out, json, { node, ...output, warnings, changed }, () => [
-      `${node} at ${address} is healthy and has already created its cluster.`,
+      `${node} at ${address} is ${health} and has already created its cluster.`,
       describeUnchangedToken(tokens, record),
     ]);
   }
@@ -166,7 +168,7 @@ export async function init(app: App, given: InitOptions, saved: SavedCluster | u
   show(out, json, { node, ...output, warnings, changed, invitation, ...restored }, () => [
     ...report,
     ...(restored ? [...describeSkipped(restored), `Restored ${describeContent(restored)}.`] : []),
-    `${node} at ${address} is healthy and is the first node of ${restored ? "the restored" : "a new"} cluster.`,
+    `${node} at ${address} is ${health} and is the first node of ${restored ? "the restored" : "a new"} cluster.`,
     ...formatInvitation(invitation),
     `Allow TCP and UDP port ${config.gossip_port} and UDP port ${tunnelPort} between the hosts.`,
   ]);

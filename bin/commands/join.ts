@@ -46,6 +46,7 @@ import {
   defaultTaskSettings,
   describeFiles,
   formatFiles,
+  reportHealth,
   type SetupPlan,
   startMember,
 } from "../membership/start.ts";
@@ -127,9 +128,10 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   const { node, changed } = await startAgent(app, host, seed, ports, 2);
   await completeJoin(app, host, offer.node, ports);
   const others = await listLivePeers(host.config);
+  const health = reportHealth(app, host);
   show(out, json, { node, ...output, others, changed }, () => [
     ...formatReport(host, settings, isTerminal(app.out)),
-    `${node} is healthy and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
+    `${node} is ${health} and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
 

@@ -2,9 +2,12 @@ import { existsSync } from "node:fs";
 import type { Line } from "../../agent/cli/output.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
 import type { App } from "../../agent/feature.ts";
+import { formatFinding, isNetworkFailure } from "../../agent/health/finding.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } from "../../containers/cni-install.ts";
+import { inspectHealth } from "../../diagnosis/assess.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { waitForDockerNetworks, waitUntilHealthy, waitUntilSynced } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";
@@ -58,6 +61,13 @@ export async function startMember(
   const boot = bootInstructions(service);
   if (boot !== undefined) out.note(boot);
   return { node, changed: isUnfinished || !service.wasRunning };
+}
+
+/** Returns the node's condition, and warns of each failure. A node can be ready although Mesos is down, for example. */
+export function reportHealth({ files, out }: App, { config: { run_dir: runDir } }: NewHost): "healthy" | "running" {
+  const { healthy, findings } = inspectHealth(files, readStatus(files, runDir), runDir);
+  for (const finding of findings.filter(isNetworkFailure)) out.note(`warning: ${formatFinding(finding)}`);
+  return healthy ? "healthy" : "running";
 }
 
 function installHostFiles({ files, out }: App, { task_dir }: Settings): void {

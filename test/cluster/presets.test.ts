@@ -34,6 +34,7 @@ describeLab("presets", () => {
 
   it("make `init` and `join` set up a Mesos master and a Mesos agent", async () => {
     const output = await a.must("dcos-net init --preset mesos");
+    expect(output).to.contain("is healthy and is the first node");
     expect(output).to.match(/^ {2}mesos_master +http:\/\/192\.168\.7\.11:5050$/m);
     expect(await readConfig(a)).to.include({
       mesos_dns: "on",
@@ -82,6 +83,16 @@ describeLab("presets", () => {
     await a.must(`test ! -e ${CONFIG} -a ! -e /etc/dcos-net/secret`);
   });
 
+  it("do not call a master healthy while Mesos is down", async () => {
+    const init = `dcos-net init --preset mesos --mesos-master http://${a.address}:5055`;
+    await a.must(init);
+    await retry(async () => expect((await a.type("dcos-net status")).stdout).to.match(/^NOT HEALTHY: names such as/));
+    const { stdout, stderr } = await a.type(init);
+    expect(stdout).to.contain("is running and has already created its cluster");
+    expect(stderr).to.contain("warning: Mesos-DNS: there are no records");
+    await a.must("dcos-net leave --force");
+  });
+
   it("keep the overlays of a DC/OS config.yaml, and choose a pool outside them", async () => {
     await a.machine.write("/run/config.yaml", DCOS_CONFIG);
     await a.machine.write("/run/other.json", '{ "overlay_network_file": "/run/config.yaml" }');
@@ -94,7 +105,7 @@ describeLab("presets", () => {
   it("are recommended by a plain `init`, whose cluster reports failed .mesos queries", async () => {
     const { stdout, stderr } = await a.type("dcos-net init");
     for (const text of ["9.0.0.0/8", "plaintext", "--preset mesos"]) expect(stderr).to.contain(text);
-    await b.must(/dcos-net join .*/.exec(stdout)?.[0] ?? "");
+    expect(await b.must(/dcos-net join .*/.exec(stdout)?.[0] ?? "")).to.contain("is healthy and has joined");
     expect(await readConfig(b)).not.to.have.any.keys("dns_resolv_conf", "mesos_agent", "join_defaults");
     expect(await a.refused("dcos-net init --preset mesos")).to.contain("without the preset's settings");
 
