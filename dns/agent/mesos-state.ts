@@ -45,7 +45,7 @@ export async function fetchState(options: FetchOptions): Promise<MesosState> {
       errors.push(`${master.host}:${master.port}: ${messageOf(error)}`);
     }
   }
-  const remedy = "check the masters; until a retry succeeds, only records that were loaded earlier are served";
+  const remedy = "the records are not updated until a master responds";
   throw new NetError("unavailable", { tried: "read the state of the Mesos masters", said: errors.join("; "), remedy });
 }
 

@@ -121,7 +121,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       if (failure === undefined || !others?.every(hasOnlyFailed)) return;
       yield {
         object: "Mesos-DNS",
-        cause: `no records have loaded yet: ${failure}`,
+        cause: `there are no records: ${failure}`,
         remedy: "start the Mesos masters, or correct their addresses in the setting mesos_master or mesos_dns_file",
         impact: "names such as leader.mesos do not resolve",
         explains: (cause) => cause === failure,
@@ -138,7 +138,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
         object: "DNS zone mesos",
         cause: `clients have recently queried .mesos names, but no master serves them at ${dns.unservedMesosZone.upstreams.join(", ")}`,
         remedy:
-          "on each master, enable Mesos-DNS and name the Mesos masters: `dcos-net config set mesos_dns on mesos_master URLS`",
+          "on each master, enable Mesos-DNS and name the Mesos masters: `dcos-net config set mesos_dns on mesos_master URLS`; if it is already enabled, run `dcos-net status` there",
         impact: "names such as leader.mesos do not resolve",
       };
     },

@@ -452,7 +452,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       dns: {
         ...DNS,
         zones: [{ zone: "mesos", upstreams: [] }],
-        mesosLoadFailure: "cannot read the state of Mesos: 192.168.7.11:5050: ECONNREFUSED",
+        mesosLoadFailure: "cannot read the state of the Mesos masters: 192.168.7.11:5050: ECONNREFUSED",
       },
     },
   ],
