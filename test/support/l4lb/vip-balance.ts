@@ -39,9 +39,9 @@ export function balanceCases(current: () => VipFixture): void {
         [THIRD, 1],
       ]),
     );
-    const responses = await peers.node.probe({ ...VIP, port: 8190 }, 300);
+    const responses = await peers.node.probe({ ...VIP, port: 8190 }, 900);
     const few = responses[THIRD] ?? 0;
-    expect(few).to.be.lessThan(10);
+    expect(few).to.be.lessThan(30);
     expectShares(
       { [FIRST]: responses[FIRST] ?? 0, [SECOND]: responses[SECOND] ?? 0 },
       { [FIRST]: 5 / 6, [SECOND]: 1 / 6 },
