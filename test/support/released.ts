@@ -10,8 +10,10 @@ export const RELEASES_BEFORE_0_3: readonly string[] = [FIRST_RELEASE, SECOND_REL
 export const THIRD_RELEASE = "12614479";
 export const RELEASES_BEFORE_0_4: readonly string[] = [...RELEASES_BEFORE_0_3, THIRD_RELEASE];
 
-/** The git revision of every release that this tree must stay compatible with, oldest first. */
-export const RELEASES: readonly string[] = [...RELEASES_BEFORE_0_4, "a8c58f30"];
+export const PREVIOUS_RELEASE = "6e4488a2";
+
+/** The git revision of every release, oldest first. */
+export const RELEASES: readonly string[] = [...RELEASES_BEFORE_0_4, "a8c58f30", PREVIOUS_RELEASE];
 
 const TREE = join(import.meta.dir, "../..");
 

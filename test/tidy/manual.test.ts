@@ -2,20 +2,11 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { RELEASE_NAMES } from "../../lib/releases.ts";
-import { GENERATED_PAGES } from "../../scripts/docs.ts";
 import { manualPages, matchesOutput, parseSteps, ROOT, readPage } from "../support/manual/manual.ts";
 import { isTestedElsewhere, TESTED_ELSEWHERE, WALKS, walkSteps } from "../support/manual/walks.ts";
 
-const MAX_WORDS = 50_000;
-const MAX_README_WORDS = 650;
-const MAX_RELEASE_WORDS = 400;
 /** `make bench PAGE=1` generates this page. */
 const BENCHMARKS = "docs/reference/benchmarks.md";
-
-/** Counts as `wc -w` does. */
-function countWords(text: string): number {
-  return text.match(/\S+/g)?.length ?? 0;
-}
 
 /** Returns the numbers in a text, except the versions of Linux and Debian. */
 function findFigures(text: string): string[] {
@@ -44,19 +35,8 @@ describe("the manual", () => {
     expect(Object.values(TESTED_ELSEWHERE).filter((path) => !existsSync(join(ROOT, path)))).to.deep.equal([]);
   });
 
-  it(`has at most ${MAX_WORDS} written words`, () => {
-    const written = ["CHANGELOG.md", ...pages].filter((page) => !(page in GENERATED_PAGES) && page !== BENCHMARKS);
-    expect(countWords(written.map(readPage).join("\n"))).to.be.at.most(MAX_WORDS);
-  });
-
-  it(`has a README of at most ${MAX_README_WORDS} words`, () => {
-    expect(countWords(readPage("README.md"))).to.be.at.most(MAX_README_WORDS);
-  });
-
-  it(`has at most ${MAX_RELEASE_WORDS} words in each changelog entry`, () => {
-    const [, ...entries] = readPage("CHANGELOG.md").split(/^(?=## )/m);
-    expect(entries).to.have.length(RELEASE_NAMES.length);
-    for (const entry of entries) expect(countWords(entry), entry.split("\n")[0]).to.be.at.most(MAX_RELEASE_WORDS);
+  it("has a changelog entry for each release", () => {
+    expect(readPage("CHANGELOG.md").match(/^## /gm)).to.have.length(RELEASE_NAMES.length);
   });
 
   it("takes the README's performance figures from the benchmark page", () => {

@@ -1,0 +1,2 @@
+tasks: # the shop
+  - { name: shop, groups: [web], addresses: [10.9.0.1] }

@@ -1,0 +1,7 @@
+services:
+  cart:
+    image: busybox
+    command: httpd -f
+  db:
+    image: busybox
+    command: httpd -f

@@ -1,0 +1,4 @@
+services:
+  cart:
+    image: busybox
+    command: httpd -f
