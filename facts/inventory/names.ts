@@ -44,11 +44,10 @@ export function nameTask({ body: task }: RegisteredTask, container: ContainerRep
   // A label that is too long to be selected still names the task.
   const hasOwnName = labels["dcos.task"] !== undefined || (container !== undefined && container.name !== name);
   const runtime = isPodman ? "podman" : "docker";
-  const hasOwnGroup = labels["dcos.framework"] !== undefined || framework !== runtime;
   const runtimeId = isPodman ? containerId.slice(CNI_PREFIX.length) : task.id;
   return {
     runtime,
-    group: hasOwnGroup ? framework : (container?.group ?? labels[COMPOSE_PROJECT]) || framework,
+    group: labels[COMPOSE_PROJECT] || framework,
     service: hasOwnName ? name : (container?.service ?? labels[COMPOSE_SERVICE]) || name,
     instance: container?.name ?? (hasOwnName ? shortenId(runtimeId) : name),
     runtimeId,
@@ -64,7 +63,7 @@ export function nameContainer(container: ContainerReport): Names {
   const runtime = reported === "nerdctl" ? "containerd" : (reported ?? (isCni ? "cni" : "docker"));
   return {
     runtime,
-    group: labels["dcos.framework"] || container.group || labels[COMPOSE_PROJECT] || runtime,
+    group: labels[COMPOSE_PROJECT] || labels["dcos.framework"] || container.group || runtime,
     service: labels["dcos.task"] || container.service || labels[COMPOSE_SERVICE] || name,
     instance: name,
     runtimeId: isCni ? id.slice(CNI_PREFIX.length) : id,
