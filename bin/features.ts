@@ -10,6 +10,7 @@ import { memoryFeature } from "../agent/memory/feature.ts";
 import { restFeature } from "../agent/rest/feature.ts";
 import { settingsFeature } from "../agent/settings/feature.ts";
 import { statusFeature } from "../agent/status/feature.ts";
+import { claimsFeature } from "../bindings/agent/claims-feature.ts";
 import { bindingsFeature } from "../bindings/agent/feature.ts";
 import { attachmentsFeature } from "../containers/attachments/feature.ts";
 import { cniServerFeature } from "../containers/cni-server/feature.ts";
@@ -78,6 +79,7 @@ export const FEATURES: readonly Feature[] = [
   dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,
+  claimsFeature,
   dnsFeature,
   shortNamesFeature,
   mesosTaskDnsFeature,

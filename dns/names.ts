@@ -3,6 +3,7 @@ import { isReachable } from "../inventory/reachable.ts";
 import { type Prefix, parsePrefix } from "../lib/address.ts";
 import { type ClusterAddressOptions, deriveClusterAddresses } from "./cluster-addresses.ts";
 import type { Name } from "./name.ts";
+import { listNamedTasks, nameChanges, toSubject } from "./named-tasks.ts";
 import {
   buildContainerPtrRecords,
   type CustomAlias,
@@ -55,7 +56,7 @@ export class Names {
   readonly #taskRecords: TaskRecords;
   readonly #mesos = new Map<Name, readonly Subject[]>();
   /** Undefined until `begin`. */
-  #tasks: Snapshot["tasks"] | undefined;
+  #tasks: Snapshot["inventory"]["registrations"] | undefined;
   /** The remaining steps of the last change of ranges. */
   #rangeSteps: IteratorObject<void> = [].values();
 
@@ -77,13 +78,16 @@ export class Names {
 
   /** Replaces all task and node records from a snapshot. Pass subsequent deltas to `change`. */
   begin(snapshot: Snapshot): void {
-    this.#tasks = snapshot.tasks;
+    this.#tasks = snapshot.inventory.registrations;
+    const tasks = [...this.#tasks.values().flatMap(listNamedTasks)];
+    let current: ReadonlySet<string> | undefined;
     const staleOrigins = [...this.zones.origins()].filter((origin) => {
-      if (origin.startsWith(ADDED_ORIGIN)) return true;
-      return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
+      if (!origin.startsWith(TASK_ORIGIN)) return origin.startsWith(ADDED_ORIGIN);
+      current ??= new Set(tasks.map(({ key }) => key));
+      return !current.has(origin.slice(TASK_ORIGIN.length));
     });
     for (const origin of staleOrigins) this.zones.put(origin, []);
-    this.#taskRecords.begin(snapshot.tasks.values());
+    this.#taskRecords.begin(tasks);
     this.#updateClusterRecords([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
@@ -97,9 +101,9 @@ export class Names {
       for (const [key, node] of this.#nodes) if (node.addresses.some(isAffected)) this.#putNodeRecords(key, node);
       for (const [key, vip] of this.#vips) if (vip.addresses.some(isAffected)) this.#putVipRecords(key, vip);
       if (change === "added") return;
-      for (const [key, fact] of this.#tasks ?? []) {
-        if (fact.body.addresses.some(({ address }) => isAffected(address)))
-          this.#putTaskRecords(key, this.#taskRecords.list(fact));
+      for (const task of this.#tasks?.values().flatMap(listNamedTasks) ?? []) {
+        if (task.body.addresses.some(({ address }) => isAffected(address)))
+          this.#putTaskRecords(task.key, this.#taskRecords.list(task));
       }
     });
     this.#rangeSteps = this.#fillZones(opening);
@@ -115,9 +119,9 @@ export class Names {
     if (zones.size === 0) return;
     for (const key of this.#tasks?.keys() ?? []) {
       // The task may have changed or ended since the first step.
-      const fact = this.#tasks?.get(key);
-      const all =
-        fact !== undefined && isReachable(fact) ? buildContainerPtrRecords(fact.body, this.#options.reverseName) : [];
+      const registered = this.#tasks?.get(key);
+      const [task] = registered === undefined ? [] : listNamedTasks(registered);
+      const all = task && isReachable(task) ? buildContainerPtrRecords(task.body, this.#options.reverseName) : [];
       const records = all.filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${ADDED_ORIGIN}${key}`, records);
       yield;
@@ -126,9 +130,9 @@ export class Names {
   }
 
   /** Applies a delta. `snapshot` is the view after the delta. */
-  change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
-    this.#tasks = snapshot.tasks;
-    this.#taskRecords.change(tasks);
+  change({ registrations, nodes }: ViewDelta, snapshot: Snapshot): void {
+    this.#tasks = snapshot.inventory.registrations;
+    this.#taskRecords.change(nameChanges(registrations));
     const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
     if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);
   }
@@ -161,7 +165,8 @@ export class Names {
     yield { subject: { kind: "fixed" }, fact: undefined };
     yield* this.#clusterSources(snapshot);
     const { reverseName } = this.#options;
-    for (const fact of snapshot.tasks.values()) yield { subject: { kind: "task", task: fact.body, reverseName }, fact };
+    for (const fact of snapshot.inventory.registrations.values())
+      for (const task of listNamedTasks(fact)) yield { subject: toSubject(task, reverseName), fact };
     for (const vip of this.#vips.values()) yield { subject: { kind: "vip", vip }, fact: undefined };
     for (const subjects of this.#mesos.values()) for (const subject of subjects) yield { subject, fact: undefined };
     for (const alias of this.#options.custom) yield { subject: { kind: "custom", alias }, fact: undefined };

@@ -57,7 +57,7 @@ export type Subject =
   | { readonly kind: "fixed" }
   | { readonly kind: "cluster"; readonly cluster: Cluster }
   | { readonly kind: "node"; readonly node: NamedNode }
-  | { readonly kind: "task"; readonly task: Task; readonly reverseName?: ReverseName | undefined }
+  | { readonly kind: "task"; readonly task: Task; readonly reverseName?: ReverseName | "none" | undefined }
   | { readonly kind: "vip"; readonly vip: NamedVip }
   | { readonly kind: "mesos"; readonly record: DnsRecord; readonly domain: Name }
   | { readonly kind: "custom"; readonly alias: CustomAlias };
@@ -265,8 +265,8 @@ function serviceLabel(label: string): string {
 }
 
 /** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
-export function buildContainerPtrRecords(task: Task, reverseName: ReverseName = "service"): DnsRecord[] {
-  if (task.state !== "running" || task.mode !== "container") return [];
+export function buildContainerPtrRecords(task: Task, reverseName: ReverseName | "none" = "service"): DnsRecord[] {
+  if (reverseName === "none" || task.state !== "running" || task.mode !== "container") return [];
   const { shared, instance, framework } = labelsOf(task);
   const name = `${reverseName === "instance" ? instance : shared}.${framework}.containerip.${DCOS}`;
   return task.addresses.flatMap(({ address, path }) => (path === "conflict" ? [] : buildPtrRecord(address, name)));

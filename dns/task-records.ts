@@ -1,13 +1,13 @@
 import { isReachable } from "../inventory/reachable.ts";
-import type { RegisteredTask } from "../inventory/task.ts";
 import type { Changes } from "../lib/collections/delta.ts";
+import { type NamedTask, toSubject } from "./named-tasks.ts";
 import { generateRecords, isInstanceName, listSharedNames, type ReverseName } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { ZoneLookup } from "./zones.ts";
 
 /** The running, unreachable tasks that share a name. */
 interface Group {
-  readonly tasks: Map<string, RegisteredTask>;
+  readonly tasks: Map<string, NamedTask>;
   /** True while no reachable task has the name. */
   isUsed: boolean;
 }
@@ -33,8 +33,8 @@ export class TaskRecords {
   }
 
   /** Returns the records that a task currently has. */
-  list(fact: RegisteredTask): DnsRecord[] {
-    const records = generateRecords({ kind: "task", task: fact.body, reverseName: this.#reverseName });
+  list(fact: NamedTask): DnsRecord[] {
+    const records = generateRecords(toSubject(fact, this.#reverseName));
     if (isReachable(fact)) return records;
     const isUsed = this.#groups.get(groupName(fact))?.isUsed === true;
     // The address of an unreachable task may belong to another task by now, so it has no reverse name.
@@ -42,14 +42,14 @@ export class TaskRecords {
   }
 
   /** Writes the records of all tasks. The caller must first remove the records of any other tasks. */
-  begin(tasks: Iterable<RegisteredTask>): void {
+  begin(tasks: Iterable<NamedTask>): void {
     this.#groups.clear();
     const affected = new Set<string>();
     for (const fact of tasks) this.#add(fact, affected);
     for (const name of this.#groups.keys()) this.#settle(name);
   }
 
-  change({ added, changed, removed }: Changes<RegisteredTask>): void {
+  change({ added, changed, removed }: Changes<NamedTask>): void {
     const affected = new Set<string>();
     for (const { value } of added) this.#add(value, affected);
     for (const { before, after } of changed) {
@@ -65,7 +65,7 @@ export class TaskRecords {
     for (const name of affected) this.#settle(name);
   }
 
-  #add(fact: RegisteredTask, affected: Set<string>): void {
+  #add(fact: NamedTask, affected: Set<string>): void {
     const isRunning = fact.body.state === "running";
     if (isRunning && !isReachable(fact))
       this.#groups
@@ -78,7 +78,7 @@ export class TaskRecords {
     if (isReachable(fact)) this.#setUsed(group, false);
   }
 
-  #unindex(fact: RegisteredTask, affected: Set<string>): void {
+  #unindex(fact: NamedTask, affected: Set<string>): void {
     if (this.#groups.size === 0) return;
     this.#groups.get(groupName(fact))?.tasks.delete(fact.key);
     affected.add(groupName(fact));
@@ -99,6 +99,6 @@ export class TaskRecords {
   }
 }
 
-function groupName({ body }: RegisteredTask): string {
+function groupName({ body }: NamedTask): string {
   return listSharedNames(body)[0] ?? "";
 }

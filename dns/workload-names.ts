@@ -1,6 +1,7 @@
 import { findShortNames, type Workload } from "../inventory/workload.ts";
 import { dcosLabel } from "../lib/dcos/label.ts";
 import { isSendableName } from "./name.ts";
+import { listNamedTasks, toSubject } from "./named-tasks.ts";
 import { generateRecords } from "./naming.ts";
 
 /**
@@ -14,7 +15,7 @@ export function listWorkloadNames(workload: Workload): string[] {
     const names = [`${container.name}.${dcosLabel(nodeName)}`, container.name, ...aliases];
     return names.map((name) => `${name}.${network}`.toLowerCase());
   });
-  const records = tasks.flatMap(({ body }) => generateRecords({ kind: "task", task: body }));
+  const records = tasks.flatMap(listNamedTasks).flatMap((task) => generateRecords(toSubject(task)));
   const taskNames = records.flatMap(({ name, data }) => ("address" in data ? name : []));
   return [...new Set([...shortNames, ...taskNames])].filter(isSendableName);
 }

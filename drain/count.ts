@@ -12,11 +12,11 @@ export function uncountableError(said: string): NetError {
 }
 
 /** Returns the tasks to which the drain of a node applies. Throws if the snapshot lacks the drain. */
-export function listDrainedTasks({ drains, nodes, tasks }: Snapshot, node: string): RegisteredTask[] {
+export function listDrainedTasks({ drains, nodes, inventory }: Snapshot, node: string): RegisteredTask[] {
   const requests = [...drains].filter(([, { body }]) => body.target === "node" && body.id === node);
   if (requests.length === 0) throw uncountableError("the drain has not arrived");
   const index = indexDrains(requests, nodes);
-  return [...tasks.values()].filter((fact) => index.since(fact.key, fact) !== undefined);
+  return [...inventory.registrations.values()].filter((fact) => index.since(fact.key, fact) !== undefined);
 }
 
 /** Counts this node's TCP connections to the tasks through virtual IPs. A drain moves UDP flows at once. */

@@ -1,9 +1,9 @@
 import { markUnreachable, prefer } from "../inventory/reachable.ts";
-import { copyIdentity, type RegisteredTask, type Task } from "../inventory/task.ts";
+import { copyIdentity, type Task, type TaskReport } from "../inventory/task.ts";
 import type { ChoiceContext, FactHead } from "./kind.ts";
 
 /** A task observed by the owner. Key: `keyOfTask`. */
-export interface TaskFact extends FactHead, RegisteredTask {}
+export interface TaskFact extends FactHead, TaskReport {}
 
 export type Report = Pick<TaskFact, "body" | "owner" | "observedAt">;
 

@@ -4,6 +4,7 @@
 export * from "./kinds/assignment.ts";
 export * from "./kinds/attachment.ts";
 export * from "./kinds/certificate.ts";
+export * from "./kinds/claim.ts";
 export * from "./kinds/drain.ts";
 export * from "./kinds/endpoint.ts";
 export * from "./kinds/host-ports.ts";

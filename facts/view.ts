@@ -1,9 +1,11 @@
+import { type ClaimOptions, Ownership, type OwnershipReader } from "../inventory/claims/ownership.ts";
 import type { HostState } from "../inventory/reachable.ts";
-import type { Task, TaskAgent } from "../inventory/task.ts";
+import type { RegisteredTask, Task, TaskAgent } from "../inventory/task.ts";
 import type { Inventory } from "../inventory/workload.ts";
 import { type Changes, hasNoChanges, NO_CHANGES } from "../lib/collections/delta.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
 import type { TrieMap } from "../lib/collections/trie.ts";
+import type { Bindings } from "../lib/net/bindings.ts";
 import { type SubscriberOwner, Subscribers } from "../lib/scheduling/subscribers.ts";
 import { AuthorityIndex } from "./authority.ts";
 import { chooseTask } from "./choose.ts";
@@ -20,6 +22,7 @@ import {
   type TaskFact,
 } from "./fact.ts";
 import { FactInventory, type ListNodeFacts } from "./inventory/inventory.ts";
+import { Registrations } from "./inventory/registrations.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
 import type { NodeBody } from "./kinds/node.ts";
 import { Table } from "./table.ts";
@@ -61,7 +64,11 @@ export type Snapshot = Tables & {
 type Tables = { readonly [T in keyof Entries]: TrieMap<Entries[T]> };
 
 /** The changes from the previous snapshot to the snapshot with this generation. */
-export type ViewDelta = { readonly generation: number } & { readonly [T in keyof Entries]: Changes<Entries[T]> };
+export type ViewDelta = { readonly [T in keyof Entries]: Changes<Entries[T]> } & {
+  readonly generation: number;
+  /** The changes to `inventory.registrations`. A task also changes if it gains or loses a claim. */
+  readonly registrations: Changes<RegisteredTask>;
+};
 
 /** Kinds with a merge rule. */
 const MERGED_KINDS: ReadonlySet<string> = new Set(KINDS.filter(({ choose }) => choose).map(({ kind }) => kind));
@@ -120,6 +127,10 @@ export class FactView {
   readonly #noChanges: object;
   #snapshot: Snapshot;
   #inventory: FactInventory;
+  #registrations = Registrations.EMPTY;
+  readonly #ownership: Ownership;
+  /** True if owners may have changed without a change of facts. */
+  #hasNewRules = false;
   #isNotifying = false;
   #isCutOff: (task: Task) => boolean = () => false;
   readonly #self: string | undefined;
@@ -131,6 +142,7 @@ export class FactView {
   /** With the ID of the view's own node, the addresses of tasks have their paths from that node. */
   constructor(self?: string) {
     this.#self = self;
+    this.#ownership = new Ownership(self);
     this.#nodes = new Table({
       choose: ([fact]) => fact && { fact, liveness: this.#livenessOf(fact.owner), host: this.#hostStateOf(fact.owner) },
       same: (a, b) => a.fact === b.fact && a.liveness === b.liveness && a.host === b.host,
@@ -143,13 +155,30 @@ export class FactView {
       this.#tables.push({ name: definition.table, table });
     }
     const empty: Tables = Object.fromEntries(this.#tables.map(({ name, table }) => [name, table.shown])) as Tables;
-    this.#inventory = FactInventory.create(empty, self);
+    this.#inventory = FactInventory.create(empty, this.#registrations, self);
     this.#snapshot = { generation: 0, ...empty, inventory: this.#inventory };
     this.#noChanges = { generation: 0, ...Object.fromEntries(this.#tables.map(({ name }) => [name, NO_CHANGES])) };
   }
 
   snapshot(): Snapshot {
     return this.#snapshot;
+  }
+
+  get ownership(): OwnershipReader {
+    return this.#ownership;
+  }
+
+  /** Starts to decide who owns the claims of the tasks. Until then, no task has refusals. */
+  followClaims(options: ClaimOptions): void {
+    this.#ownership.follow(options, [...this.#registrations.byKey.values()]);
+    this.#hasNewRules = true;
+    this.apply([]);
+  }
+
+  setBindings(bindings: Bindings): void {
+    this.#ownership.setBindings(bindings);
+    this.#hasNewRules = true;
+    this.apply([]);
   }
 
   /** Returns true if the owner has announced its departure. Its node fact remains until the owner is forgotten. */
@@ -255,23 +284,32 @@ export class FactView {
   /** Applies a batch atomically. Produces one snapshot and one delta if any visible entry changed. */
   apply(batch: Iterable<FactChange>): void {
     this.stage(batch);
-    let delta: Record<string, unknown> | undefined;
-    let snapshot: Record<string, unknown> | undefined;
+    let changed: { readonly delta: Record<string, unknown>; readonly snapshot: Record<string, unknown> } | undefined;
+    const begin = () => {
+      const generation = this.#snapshot.generation + 1;
+      return { delta: { ...this.#noChanges, generation }, snapshot: { ...this.#snapshot, generation } };
+    };
     for (const { name, table } of this.#tables) {
       if (name === "tasks" && this.#hasMoved) this.#updateViewpoint();
       const changes = table.settle();
       if (hasNoChanges(changes)) continue;
       this.#hasMoved ||= name === "nodes" || name === "assignments";
-      const generation = this.#snapshot.generation + 1;
-      delta ??= { ...this.#noChanges, generation };
-      snapshot ??= { ...this.#snapshot, generation };
-      delta[name] = changes;
-      snapshot[name] = table.shown;
+      changed ??= begin();
+      changed.delta[name] = changes;
+      changed.snapshot[name] = table.shown;
     }
-    if (delta === undefined) return;
-    this.#inventory = this.#inventory.advance(snapshot as Snapshot, delta as ViewDelta, this.#listNodeFacts);
-    this.#snapshot = Object.assign(snapshot as Snapshot, { inventory: this.#inventory });
-    this.#notify(delta as ViewDelta);
+    if (this.#hasNewRules) changed ??= begin();
+    this.#hasNewRules = false;
+    if (changed !== undefined) this.#publish(changed.delta as ViewDelta, changed.snapshot as Snapshot);
+  }
+
+  /** Completes the delta and the snapshot with the inventory. */
+  #publish(delta: ViewDelta, snapshot: Snapshot): void {
+    const { next, changes } = this.#registrations.advance(snapshot.tasks, delta, this.#ownership);
+    this.#registrations = next;
+    this.#inventory = this.#inventory.advance(snapshot, next, delta, this.#listNodeFacts);
+    this.#snapshot = Object.assign(snapshot, { inventory: this.#inventory });
+    this.#notify(Object.assign(delta, { registrations: changes }));
   }
 
   readonly #listNodeFacts: ListNodeFacts = (node, hostKeys) => {

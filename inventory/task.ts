@@ -1,3 +1,4 @@
+import type { Claimant, Refusal } from "./claims/claim.ts";
 import type { Identity } from "./identity.ts";
 import type { L7Labels } from "./l7-labels.ts";
 import { LIMIT } from "./limit.ts";
@@ -188,8 +189,8 @@ export interface Task {
   readonly at?: number;
 }
 
-/** A task as the cluster knows it: the part of a workload from which its task names, virtual IPs and routes follow. */
-export interface RegisteredTask extends Flagged {
+/** One node's report of a task. */
+export interface TaskReport extends Flagged {
   readonly kind: "task";
   /** The result of {@link keyOfTask}. */
   readonly key: string;
@@ -200,6 +201,25 @@ export interface RegisteredTask extends Flagged {
   /** When the owner observed this state, as Unix time in milliseconds. */
   readonly observedAt: number;
   readonly body: Task;
+}
+
+/** A task in the inventory: the part of a workload from which its task names, virtual IPs and routes follow. */
+export interface RegisteredTask extends TaskReport {
+  /** The workload's runtime, group and service. */
+  readonly runtime: string;
+  readonly group: string;
+  readonly service: string;
+  /** True for the first task of a workload. Podman's aliases and Nomad's services are further tasks. */
+  readonly namesService: boolean;
+  /** The claims for which the task must get no traffic, by `keyOfClaim`. Undefined if there are none. */
+  readonly refusals: ReadonlyMap<string, Refusal> | undefined;
+}
+
+/** With `joinsMesos`, all Mesos tasks count as one owner. */
+export function claimantOf({ runtime, group, service, body }: RegisteredTask, joinsMesos = false): Claimant {
+  const framework = body.framework.name;
+  const team = runtime === POOL_SOURCE ? "pools" : joinsMesos && runtime === "mesos" ? "mesos" : undefined;
+  return team === undefined ? { group, service, framework } : { group, service, framework, team };
 }
 
 /** Identifies a task. Task IDs are unique only within a framework. */

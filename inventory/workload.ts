@@ -1,3 +1,4 @@
+import type { TrieMap } from "../lib/collections/trie.ts";
 import type { ContainerReport } from "./container.ts";
 import type { Flagged } from "./reachable.ts";
 import type { Health, RegisteredTask, TaskPort, TaskState } from "./task.ts";
@@ -72,6 +73,8 @@ export interface LegacyIdentity {
  * ID or by value.
  */
 export interface Inventory {
+  /** The tasks of all workloads, by `keyOfTask`. Each view delta lists their changes as `registrations`. */
+  readonly registrations: TrieMap<RegisteredTask>;
   get(id: string): Workload | undefined;
   /** Visits every workload, so use it only for a command, or in time slices. */
   values(): Generator<Workload>;
@@ -141,6 +144,11 @@ export function formatInstance({ instance, nodeName }: Pick<Workload, "instance"
 /** Returns `INSTANCE (SERVICE.GROUP)`, for a message that has no use for the node. */
 export function formatReplica(workload: Pick<Workload, "instance" | "service" | "group">): string {
   return `${shortenId(workload.instance)} (${formatService(workload)})`;
+}
+
+/** Names a task and its service in a message, without a lookup of its container. */
+export function describeTask(task: RegisteredTask): string {
+  return `task ${shortenId(task.body.id)} of ${formatService(task)}`;
 }
 
 /** Names a task in a message. A runtime's container ID is replaced with the instance and its service. */

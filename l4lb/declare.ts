@@ -1,8 +1,13 @@
+import { type Bid, type Claim, keyOfClaim } from "../inventory/claims/claim.ts";
+import { explainRefusal } from "../inventory/claims/explain.ts";
 import { type Route, selectReach } from "../inventory/reach.ts";
-import type { Task, TaskPort } from "../inventory/task.ts";
-import { equalIp, type Family, type Ip, parseIp } from "../lib/address.ts";
+import { claimantOf, type RegisteredTask, type Task, type TaskPort } from "../inventory/task.ts";
+import { isDefaultNamespace, listNamespaces, weighNamespace } from "../inventory/task-names.ts";
+import { equalIp, type Family, formatPrefix, hostPrefix, type Ip, parseIp } from "../lib/address.ts";
+import { VIP_ZONE } from "../lib/dcos/names.ts";
+import { formatEndpoint } from "../lib/net/endpoint.ts";
 import { type BalanceOptions, readBalance } from "./balance.ts";
-import { formatVip, readVipLabel, type Vip, type VipHost } from "./label.ts";
+import { formatVip, type LabelError, readVipLabel, type Vip, type VipHost } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
 
 export interface TaskEndpoint {
@@ -30,14 +35,15 @@ export interface TaskVips {
 
 /**
  * Parses the VIP labels on a task's ports. Invalid labels are reported and skipped. `families` lists the address
- * families that have a pool. `check` returns the reason if the task may not use an address or name.
+ * families that have a pool. `checkAddress` returns the reason if no label may use an address.
  */
 export function parseTaskVips(
-  task: Task,
+  registered: RegisteredTask,
   isOwn: boolean,
   families: ReadonlySet<Family>,
-  check?: (host: VipHost) => string | undefined,
+  checkAddress?: (ip: Ip) => string | undefined,
 ): TaskVips {
+  const task = registered.body;
   const memberships = new Map<string, Membership>();
   const problems: string[] = [];
   for (const port of task.ports) {
@@ -50,20 +56,41 @@ export function parseTaskVips(
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
     const endpoints = taskEndpoints(task, port, { isOwn });
     for (const label of port.vips) {
-      const parsed = parseVip(label, protocol, task.framework.name, check);
-      const problem = "problem" in parsed ? parsed.problem : findMistypedAddress(label, parsed.host);
-      if (problem !== undefined) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${problem}`);
-      if (!("problem" in parsed))
-        mergeMembership(memberships, {
-          id: formatVip(parsed),
-          vip: parsed,
-          endpoints: filterByFamily(endpoints, parsed, families),
-          balance,
-        });
+      const report = (problem: string) => problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${problem}`);
+      for (const vip of admitLabel(label, protocol, registered, checkAddress, report)) {
+        const usable = filterByFamily(endpoints, vip, families);
+        mergeMembership(memberships, { id: formatVip(vip), vip, endpoints: usable, balance });
+      }
     }
   }
   for (const membership of memberships.values()) problems.push(...checkBackends(membership, task));
   return { memberships: [...memberships.values()], problems };
+}
+
+/** Returns the virtual IPs of one label that the task may join. */
+function admitLabel(
+  label: string,
+  protocol: VipProtocol,
+  task: RegisteredTask,
+  checkAddress: ((ip: Ip) => string | undefined) | undefined,
+  report: (problem: string) => void,
+): Vip[] {
+  const admitted: Vip[] = [];
+  for (const { namespace, vip } of readLabel(label, protocol, task)) {
+    if ("problem" in vip) {
+      report(vip.problem);
+      continue;
+    }
+    const refusal = task.refusals?.get(keyOfClaim(toClaim(vip)));
+    // The label still works in the task's own group.
+    if (refusal !== undefined && isDefaultNamespace(task, namespace)) continue;
+    const ip = vip.host.kind === "ip" ? vip.host.ip : undefined;
+    const reason = refusal === undefined ? ip && checkAddress?.(ip) : explainRefusal(toClaim(vip), refusal);
+    const problem = reason === undefined ? findMistypedAddress(label, vip.host) : `is refused: ${reason}`;
+    if (problem !== undefined) report(problem);
+    if (reason === undefined) admitted.push(vip);
+  }
+  return admitted;
 }
 
 function checkBackends({ id, vip, endpoints }: Membership, task: Task): string[] {
@@ -82,30 +109,59 @@ function taskEndpoints(task: Task, taskPort: TaskPort, route: Route): TaskEndpoi
 }
 
 /** Returns every virtual IP that a task's labels name, even if the task may not join it. */
-export function listDeclaredVips({ ports, framework }: Task): Vip[] {
-  const declared: Vip[] = [];
-  for (const { protocol, vips } of ports) {
+export function listDeclaredVips(task: NamedTask): Vip[] {
+  return listLabeledVips(task).map(({ vip }) => vip);
+}
+
+/** With `joinsMesos`, all Mesos tasks count as one owner. */
+export function listVipBids(task: RegisteredTask, joinsMesos: boolean): Bid[] {
+  return listLabeledVips(task).map(({ namespace, vip }) => {
+    const [claim, claimant] = [toClaim(vip), claimantOf(task, joinsMesos)];
+    if (vip.host.kind === "ip") return { claim, claimant };
+    // Only a container's labels can put a name into another group's namespace.
+    const isCommon = task.runtime === "mesos" || task.runtime === "file";
+    const isImplicit = isDefaultNamespace(task, namespace);
+    return { claim, claimant, weight: weighNamespace(task, namespace), isImplicit, isCommon };
+  });
+}
+
+type NamedTask = Pick<RegisteredTask, "body" | "group">;
+
+interface LabeledVip<V = Vip> {
+  readonly namespace: string;
+  readonly vip: V;
+}
+
+function listLabeledVips(task: NamedTask): LabeledVip[] {
+  const declared: LabeledVip[] = [];
+  for (const { protocol, vips } of task.body.ports) {
     if (protocol === "sctp") continue;
-    for (const label of vips) {
-      const parsed = parseVip(label, protocol, framework.name, undefined);
-      if (!("problem" in parsed)) declared.push(parsed);
-    }
+    for (const label of vips)
+      for (const { namespace, vip } of readLabel(label, protocol, task))
+        if (!("problem" in vip)) declared.push({ namespace, vip });
   }
   return declared;
 }
 
-function parseVip(
-  label: string,
-  protocol: VipProtocol,
-  framework: string,
-  check: ((host: VipHost) => string | undefined) | undefined,
-): Vip | { readonly problem: string } {
-  const parsed = readVipLabel(label, framework);
-  if ("problem" in parsed) return parsed;
-  const refusal = check?.(parsed.host);
-  return refusal === undefined
-    ? { protocol, host: parsed.host, port: parsed.port }
-    : { problem: `is refused: ${refusal}` };
+/** A name yields one virtual IP in each of the task's namespaces. An address or an error yields a single entry. */
+function readLabel(label: string, protocol: VipProtocol, task: NamedTask): LabeledVip<Vip | LabelError>[] {
+  const entries: LabeledVip<Vip | LabelError>[] = [];
+  let previous: string | undefined;
+  for (const namespace of listNamespaces(task)) {
+    const parsed = readVipLabel(label, namespace);
+    const vip = "problem" in parsed ? parsed : { protocol, host: parsed.host, port: parsed.port };
+    const identity = "problem" in vip ? vip.problem : vip.host.kind === "name" ? vip.host.name : "";
+    if (identity !== previous) entries.push({ namespace, vip });
+    previous = identity;
+  }
+  return entries;
+}
+
+function toClaim({ protocol, host, port }: Vip): Claim {
+  if (host.kind === "name")
+    return { kind: "vip", name: `${host.name}:${port}/${protocol}`, target: `${host.name}.${VIP_ZONE}` };
+  const name = `${formatEndpoint({ ip: host.ip, port })}/${protocol}`;
+  return { kind: "vip", name, target: formatPrefix(hostPrefix(host.ip)) };
 }
 
 /** As in DC/OS, a malformed address is a valid name, so the label stays in effect. */
@@ -150,11 +206,11 @@ function formatPort({ protocol, host, container, name }: TaskPort): string {
 
 /** A task's label that specifies an address. */
 export interface LiteralClaim {
-  readonly task: Task;
+  readonly task: RegisteredTask;
   readonly ip: Ip;
   readonly port: number;
 }
 
-export function listLiteralClaims(task: Task): LiteralClaim[] {
+export function listLiteralClaims(task: RegisteredTask): LiteralClaim[] {
   return listDeclaredVips(task).flatMap(({ host, port }) => (host.kind === "ip" ? { task, ip: host.ip, port } : []));
 }

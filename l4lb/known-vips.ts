@@ -66,7 +66,7 @@ export class KnownVips {
 
   /** Replaces a task's member in each of its virtual IPs. If `update` returns undefined, the member is removed. */
   updateMembers(fact: RegisteredTask, update: (member: Member) => Member | undefined): void {
-    for (const vip of listDeclaredVips(fact.body)) {
+    for (const vip of listDeclaredVips(fact)) {
       const known = this.find(vip);
       const index = findPosition(known?.members ?? [], fact.key);
       const member = known?.members[index];

@@ -1,15 +1,14 @@
 import type { NodeBody } from "../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
-import { isPoolTask, type Task } from "../inventory/task.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
-import { type Bindings, describeBinding, excludes } from "../lib/net/bindings.ts";
-import type { VipHost } from "./label.ts";
+import type { Bindings } from "../lib/net/bindings.ts";
 import { Occupancy } from "./occupancy.ts";
 import { ReservedAddresses, type ReservedRange } from "./reserved.ts";
 import { TaskAddresses } from "./task-addresses.ts";
 
 export interface LabelRulesOptions {
   readonly snapshot: () => Snapshot;
+  /** A binding allows the addresses of other hosts. */
   readonly bindings: () => Bindings;
   /** The ranges of the overlays and the tunnel. */
   readonly overlayRanges: () => readonly ReservedRange[];
@@ -32,7 +31,7 @@ export interface Refusal {
 const BINDING_HINT = "an operator can allow the address with `dcos-net binding add`";
 
 /**
- * Decides which addresses and names a VIP label may use. The address indexes are built when the first label with a
+ * Decides which addresses a VIP label may use, whoever owns it. The address indexes are built when the first label with a
  * literal address appears, so a cluster that uses only names does not pay for them.
  */
 export class LabelRules {
@@ -77,14 +76,6 @@ export class LabelRules {
     this.invalidate();
   }
 
-  /** Returns the reason why the task may not use the host part of a label, or undefined if it may. */
-  check(host: VipHost, task: Task): string | undefined {
-    if (host.kind === "ip") return this.checkAddress(host.ip, task.framework.name)?.reason;
-    const binding = this.bindings.findForVipName(host.name);
-    const isRefused = binding !== undefined && excludes(binding, task.framework.name) && !isPoolTask(task);
-    return isRefused ? describeBinding(binding) : undefined;
-  }
-
   /** Returns true if the address is in service without a binding. */
   isServed(address: string): boolean {
     const last = this.#history.get(address);
@@ -104,7 +95,7 @@ export class LabelRules {
     return network !== undefined && !this.#isBound(ip, network) && this.#reserved.findOwner(ip) === undefined;
   }
 
-  checkAddress(ip: Ip, framework: string): Refusal | undefined {
+  checkAddress(ip: Ip): Refusal | undefined {
     const address = formatIp(ip);
     if (!this.#checked.has(address)) this.#options.onClaim?.();
     this.#checked.add(address);
@@ -117,9 +108,6 @@ export class LabelRules {
         kind: "forbidden",
         reason: `${address} is outside l4lb_label_ranges (${this.#allowedRanges.map(formatPrefix).join(", ")})`,
       };
-    const binding = this.bindings.findForAddress(ip);
-    if (binding !== undefined && excludes(binding, framework))
-      return { kind: "forbidden", reason: describeBinding(binding) };
     const network = this.#reserved.findBindable(ip);
     return this.#isBound(ip, network) ? undefined : this.#checkOccupancy(ip, network);
   }

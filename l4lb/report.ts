@@ -1,5 +1,4 @@
 import type { Ip } from "../lib/address.ts";
-import type { SharedClaim } from "../lib/net/bindings.ts";
 import type { DataplaneKind, ServiceCounters } from "./dataplane.ts";
 import type { VipMetrics } from "./metric.ts";
 import type { VipRow } from "./row.ts";
@@ -36,11 +35,11 @@ export interface VipReport {
   /** The number of distinct address, protocol and port combinations. */
   readonly serviceCount: number;
   readonly totals: Readonly<Omit<RowTotals, "replace">>;
+  /** Changes whenever a row changes. */
+  readonly revision: number;
   rows(): Iterable<VipRow>;
   /** Yields messages about invalid labels and conflicts. */
   problems(): IteratorObject<string>;
-  /** Returns the names and addresses that several frameworks use without a binding. */
-  sharedClaims(): readonly SharedClaim[];
   stateOf(service: Service): ServiceState;
   /** Returns true if the address is published in DNS for the name. */
   isNamed(name: string, ip: Ip): boolean;

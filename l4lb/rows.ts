@@ -23,6 +23,8 @@ export class Rows {
   #changes = new Map<string, ServiceChange>();
   /** Covers only the winning rows. */
   readonly totals: RowTotals;
+  /** Increases with each change of a row. */
+  revision = 0;
 
   constructor(node: string) {
     this.totals = new RowTotals(node);
@@ -87,6 +89,7 @@ export class Rows {
   }
 
   #change(row: VipRow, change: (rows: readonly VipRow[]) => readonly VipRow[]): void {
+    this.revision += 1;
     const service = serviceName(row.service);
     const before = this.#rows.get(service);
     if (!this.#changes.has(service)) this.#changes.set(service, { before: before?.service, after: undefined });

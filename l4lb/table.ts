@@ -3,23 +3,22 @@ import { DrainIndex } from "../facts/drained.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { isReachable } from "../inventory/reachable.ts";
 import type { RegisteredTask, Task } from "../inventory/task.ts";
-import { shortenId } from "../inventory/workload.ts";
+import { describeTask } from "../inventory/workload.ts";
 import { FAMILIES, type Family, type Ip } from "../lib/address.ts";
 import type { Entry } from "../lib/collections/delta.ts";
 import type { TrieMap } from "../lib/collections/trie.ts";
-import { type Bindings, NO_BINDINGS, type SharedClaim } from "../lib/net/bindings.ts";
+import type { Bindings } from "../lib/net/bindings.ts";
 import type { NameAssignment } from "./address-table.ts";
 import { type LiteralClaim, listLiteralClaims, parseTaskVips } from "./declare.ts";
 import { type DrainCause, Drains } from "./drain.ts";
 import { collectRows, type KnownVip, KnownVips } from "./known-vips.ts";
-import { formatVip, type Vip, type VipHost } from "./label.ts";
+import { formatVip, type Vip } from "./label.ts";
 import type { LabelRules } from "./label-rules.ts";
 import { type NameKey, VipNames } from "./names.ts";
 import { equalServices } from "./plan.ts";
 import { buildRow, hasEndpoint, type Member, type VipRow } from "./row.ts";
 import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
-import { findSharedVips, hasSeveralFrameworks } from "./sharing.ts";
 
 export interface VipTableOptions {
   /** This node's ID. */
@@ -33,8 +32,8 @@ export interface VipTableOptions {
   readonly now: () => number;
   /** Returns true if this node's clients must use the host ports of a local task, as the clients of other nodes do. */
   readonly needsHostPorts?: ((task: Task) => boolean) | undefined;
-  /** If omitted, labels may use any address and name. */
-  readonly rules?: Pick<LabelRules, "check" | "bindings" | "revision"> | undefined;
+  /** If omitted, labels may use any address. */
+  readonly rules?: Pick<LabelRules, "checkAddress" | "bindings" | "revision"> | undefined;
 }
 
 export interface VipChanges {
@@ -72,9 +71,6 @@ export class VipTable {
   readonly rows: Rows;
   /** The state of the rules with which the labels were checked. */
   #checkedWith: { readonly bindings: Bindings; readonly revision: number } | undefined;
-  /** The names that several frameworks use. */
-  readonly #sharedNames = new Set<string>();
-  #sharedClaims: readonly SharedClaim[] | undefined;
 
   constructor(options: VipTableOptions) {
     this.#options = options;
@@ -98,12 +94,12 @@ export class VipTable {
     const nodes = { ...none, added: entries(snapshot.nodes) };
     this.#names.change({ ...none, added: entries(snapshot.vips) }, nodes);
     this.#drainRequests.change({ ...none, added: entries(snapshot.drains) }, nodes);
-    for (const fact of snapshot.tasks.values()) this.#putTask(fact, fact.observedAt);
+    for (const fact of snapshot.inventory.registrations.values()) this.#putTask(fact, fact.observedAt);
     return this.#applyPendingChanges();
   }
 
   /** Applies a view delta. New drains start at the current time. */
-  change({ tasks, vips, drains, nodes }: ViewDelta): VipChanges {
+  change({ registrations: tasks, vips, drains, nodes }: ViewDelta): VipChanges {
     const now = this.#options.now();
     this.#names.change(vips, nodes);
     const haveDrainsChanged = this.#drainRequests.change(drains, nodes);
@@ -160,30 +156,15 @@ export class VipTable {
   /** Yields messages about invalid labels and conflicts. */
   *problems(): Generator<string, void, undefined> {
     for (const { fact, problems } of this.#labelProblems.values()) {
-      for (const problem of problems)
-        yield `task ${shortenId(fact.body.id)} of ${fact.body.framework.name}: ${problem}`;
+      for (const problem of problems) yield `${describeTask(fact)}: ${problem}`;
     }
     for (const { message } of this.rows.conflicts()) yield message;
     yield* this.rows.problems();
   }
 
-  /** Returns the names and addresses that several frameworks use without a binding. */
-  sharedClaims(): readonly SharedClaim[] {
-    const bindings = this.#options.rules?.bindings ?? NO_BINDINGS;
-    this.#sharedClaims ??= findSharedVips(
-      {
-        names: this.#sharedNames.values().map((name) => this.rowsNamed(name)),
-        literal: collectRows(this.#vips.literal),
-        all: this.rows,
-      },
-      bindings,
-    );
-    return this.#sharedClaims;
-  }
-
   /** Lists the literal labels of the tasks that have a label error. */
   listDoubtfulClaims(): LiteralClaim[] {
-    return [...this.#labelProblems.values()].flatMap(({ fact }) => listLiteralClaims(fact.body));
+    return [...this.#labelProblems.values()].flatMap(({ fact }) => listLiteralClaims(fact));
   }
 
   /** Lists the addresses in labels, with the accepted ones first. May repeat an address. */
@@ -210,15 +191,15 @@ export class VipTable {
     }
     const isLocal = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
     const isOwn = isLocal && this.#options.needsHostPorts?.(fact.body) !== true;
-    const check = (host: VipHost) => this.#options.rules?.check(host, fact.body);
-    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, check);
+    const check = (ip: Ip) => this.#options.rules?.checkAddress(ip)?.reason;
+    const { memberships, problems } = parseTaskVips(fact, isOwn, this.#names.families, check);
     if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
     else this.#labelProblems.delete(key);
     this.#updateTimers(fact, since);
     const drain = this.#drains.of(key);
     const keepsConnections = this.#losses.of(key)?.isOver === false;
     const other = this.#findOtherPath(fact);
-    const spares = other && parseTaskVips(other, isOwn, this.#names.families).memberships;
+    const spares = other && parseTaskVips({ ...fact, body: other }, isOwn, this.#names.families).memberships;
     for (const { id, vip, endpoints: targets, balance } of memberships) {
       const spare = spares?.find((each) => each.id === id)?.endpoints;
       const endpoints = targets.map(({ ip, port }) => ({ ip, port, weight: balance.weight }));
@@ -283,7 +264,7 @@ export class VipTable {
     this.#losses.update(key, isReachable(fact) ? undefined : "lost", now, now);
   }
 
-  /** Checks the labels again if the rules have changed. Only a binding can affect a name. */
+  /** Checks the labels with addresses again if the rules have changed. */
   #recheckLabels(): void {
     const { rules, now } = this.#options;
     if (rules === undefined) return;
@@ -291,10 +272,7 @@ export class VipTable {
     this.#checkedWith = { bindings, revision };
     if (before === undefined || (before.bindings === bindings && before.revision === revision)) return;
     const affected = new Map<string, Pick<Member, "fact">>(this.#labelProblems);
-    for (const { vip, members } of this.#vips) {
-      if (vip.host.kind === "name" && before.bindings === bindings) continue;
-      for (const member of members) affected.set(member.fact.key, member);
-    }
+    for (const { members } of this.#vips.literal) for (const member of members) affected.set(member.fact.key, member);
     for (const { fact } of affected.values()) {
       this.#removeMembers(fact);
       this.#putTask(fact, now());
@@ -316,11 +294,6 @@ export class VipTable {
     const names = this.#names.settle();
     for (const key of names) this.#markMoved(key);
     for (const known of dirty) this.#rebuild(known);
-    if (dirty.size > 0) this.#sharedClaims = undefined;
-    for (const name of new Set(names.map((key) => key.name)).union(dirtyNames)) {
-      if (hasSeveralFrameworks(this.rowsNamed(name))) this.#sharedNames.add(name);
-      else this.#sharedNames.delete(name);
-    }
     dirty.clear();
     for (const name of dirtyNames) for (const family of this.#names.families) names.push({ name, family });
     return { services: this.rows.settle(), names };

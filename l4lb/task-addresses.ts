@@ -1,7 +1,7 @@
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import type { Task } from "../inventory/task.ts";
 import type { Inventory } from "../inventory/workload.ts";
-import { shortenId } from "../inventory/workload.ts";
+import { describeTask } from "../inventory/workload.ts";
 import { compareText } from "../lib/text/compare.ts";
 
 /**
@@ -12,12 +12,12 @@ export class TaskAddresses {
   /** The number of tasks on each host address. */
   readonly #hosts = new Map<string, number>();
 
-  constructor({ tasks }: Snapshot) {
-    for (const { body } of tasks.values()) this.#count(body, 1);
+  constructor({ inventory }: Snapshot) {
+    for (const { body } of inventory.registrations.values()) this.#count(body, 1);
   }
 
   /** Applies a delta. Returns the addresses whose description may have changed. */
-  change({ tasks }: ViewDelta): string[] {
+  change({ registrations: tasks }: ViewDelta): string[] {
     const removed = [
       ...tasks.removed.map(({ value }) => value.body),
       ...tasks.changed.map(({ before }) => before.body),
@@ -36,7 +36,7 @@ export class TaskAddresses {
       .flatMap(({ tasks }) => tasks)
       .filter(({ body }) => listAddresses(body).includes(address))
       .sort((a, b) => compareText(a.key, b.key));
-    return first && `the address of task ${shortenId(first.body.id)} of ${first.body.framework.name}`;
+    return first && `the address of ${describeTask(first)}`;
   }
 
   #count(task: Task, step: 1 | -1): void {

@@ -1,5 +1,6 @@
-import type { RegisteredTask, Task } from "../inventory/task.ts";
-import { shortenId } from "../inventory/workload.ts";
+import type { RegisteredTask } from "../inventory/task.ts";
+import { listNamespaces } from "../inventory/task-names.ts";
+import { describeTask, shortenId } from "../inventory/workload.ts";
 import { formatIp } from "../lib/address.ts";
 import { formatAge } from "../lib/text/age.ts";
 import { readVipLabel, type Vip } from "./label.ts";
@@ -56,19 +57,19 @@ function formatReasons(members: readonly Member[], table: VipTable): string {
 function explainIneligibleTask(name: string, { port }: VipTraceQuery, input: VipTraceInput): TraceHop | undefined {
   for (const fact of input.tasks) {
     const { body, owner, observedAt } = fact;
-    const match = parseLabels(body).find(
+    const match = parseLabels(fact).find(
       ({ vip }) => vip && vipHostNames(vip).includes(name) && (port ?? vip.port) === vip.port,
     );
     if (match === undefined) continue;
     if (match.protocol === "sctp")
       return fail(
         "label",
-        `${formatTask(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
+        `${describeTask(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
       );
     const refusal = input.table.problemsOf(fact.key).find((problem) => problem.includes(JSON.stringify(match.label)));
-    if (refusal !== undefined) return fail("label", `${formatTask(fact)}: ${refusal}`);
+    if (refusal !== undefined) return fail("label", `${describeTask(fact)}: ${refusal}`);
     const reported = `reported by ${formatNode(owner, input.nodeOf)} ${formatAge(input.now - observedAt)} ago`;
-    return fail("task", `${formatTask(fact)} is ${body.state}, ${reported}`);
+    return fail("task", `${describeTask(fact)} is ${body.state}, ${reported}`);
   }
   return undefined;
 }
@@ -77,17 +78,20 @@ function explainIneligibleTask(name: string, { port }: VipTraceQuery, input: Vip
 function explainInvalidLabel(name: string, { tasks }: VipTraceInput): TraceHop | undefined {
   const [first = name] = name.split(".");
   for (const fact of tasks) {
-    const bad = parseLabels(fact.body).find(({ label, problem }) => problem && label.toLowerCase().includes(first));
+    const bad = parseLabels(fact).find(({ label, problem }) => problem && label.toLowerCase().includes(first));
     if (bad !== undefined)
-      return fail("label", `${formatTask(fact)}: VIP label ${JSON.stringify(bad.label.slice(0, 100))} ${bad.problem}`);
+      return fail(
+        "label",
+        `${describeTask(fact)}: VIP label ${JSON.stringify(bad.label.slice(0, 100))} ${bad.problem}`,
+      );
   }
   return undefined;
 }
 
 function explainUnknownName(name: string, { tasks, suggest }: VipTraceInput): TraceHop {
   const names = new Set<string>();
-  for (const { body } of tasks)
-    for (const { vip } of parseLabels(body)) for (const each of vip ? vipHostNames(vip) : []) names.add(each);
+  for (const task of tasks)
+    for (const { vip } of parseLabels(task)) for (const each of vip ? vipHostNames(vip) : []) names.add(each);
   const suggestion = suggest(name, names);
   const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
   return fail("label", `no task known to this node has a VIP label for ${name}${hint}`);
@@ -100,11 +104,12 @@ interface ParsedLabel {
   readonly problem?: string;
 }
 
-function parseLabels({ ports, framework }: Task): ParsedLabel[] {
-  return ports.flatMap(({ vips, protocol }) =>
-    vips.map((label) => {
-      const found = readVipLabel(label, framework.name);
-      return "problem" in found ? { label, protocol, problem: found.problem } : { label, protocol, vip: found };
+function parseLabels(task: RegisteredTask): ParsedLabel[] {
+  const labels = task.body.ports.flatMap(({ vips, protocol }) => vips.map((label) => ({ label, protocol })));
+  return labels.flatMap((entry) =>
+    listNamespaces(task).map((namespace) => {
+      const found = readVipLabel(entry.label, namespace);
+      return "problem" in found ? { ...entry, problem: found.problem } : { ...entry, vip: found };
     }),
   );
 }
@@ -112,8 +117,4 @@ function parseLabels({ ports, framework }: Task): ParsedLabel[] {
 /** Returns the names by which a virtual IP can be queried. */
 function vipHostNames({ host }: Pick<Vip, "host">): string[] {
   return host.kind === "name" ? [host.name, host.label] : [formatIp(host.ip)];
-}
-
-function formatTask({ body }: RegisteredTask): string {
-  return `task ${shortenId(body.id)} of ${body.framework.name}`;
 }

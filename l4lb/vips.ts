@@ -6,7 +6,6 @@ import type { Cancel } from "../lib/clock.ts";
 import { memoLast } from "../lib/collections/memo.ts";
 import { messageOf } from "../lib/error.ts";
 import { truncateList } from "../lib/log.ts";
-import type { SharedClaim } from "../lib/net/bindings.ts";
 import { createCheckInterval } from "../lib/scheduling/check-interval.ts";
 import { type Controller, startController } from "../lib/scheduling/controller.ts";
 import { Deferred } from "../lib/scheduling/deferred.ts";
@@ -213,6 +212,10 @@ export class Vips implements VipReport {
     return this.#table.rows.totals;
   }
 
+  get revision(): number {
+    return this.#table.rows.revision;
+  }
+
   rows(): Iterable<VipRow> {
     return this.#table.rows;
   }
@@ -224,10 +227,6 @@ export class Vips implements VipReport {
 
   problems(): IteratorObject<string> {
     return this.#table.problems();
-  }
-
-  sharedClaims(): readonly SharedClaim[] {
-    return this.#table.sharedClaims();
   }
 
   get labels(): Pick<VipTable, "listDoubtfulClaims" | "listClaimedAddresses"> {

@@ -349,10 +349,12 @@ export class Balancer {
     this.#needsReload = needsReload || this.#isReloadForced;
     if (!this.#needsReload) this.#reloadFailure = undefined;
     const { backends } = worker.servers;
+    // The new tenant must not get the requests for its predecessor's hostnames, so remove those routes first.
+    let routeChanges = this.#desired.hasNewTenant() ? await worker.routes.sync(pool, () => false) : 0;
     // Fill a backend before routing to it, and empty a backend after its last route is gone.
     for (const backend of backends.keys()) if (pool.backends.has(backend)) this.#changedBackends.add(backend);
     await this.#syncServers(worker);
-    const routeChanges = await worker.routes.sync(pool, (name) => backends.has(name) && !pending.has(name));
+    routeChanges += await worker.routes.sync(pool, (name) => backends.has(name) && !pending.has(name));
     this.metrics.routeChanges += routeChanges;
     if (routeChanges > 0) this.#saveAt = 0;
     await worker.closeUnused(pool);

@@ -52,6 +52,8 @@ export class DesiredState {
   #rejections: readonly (Rejection & { readonly definition: string })[] = [];
   #duplicates: readonly Refusal[] = [];
   #blocked: ReadonlyMap<Listener, Refusal> = new Map();
+  /** The servers that were last admitted to each backend under its loaded rules. */
+  readonly #admitted = new Map<string, readonly Server[]>();
 
   constructor(options: DesiredOptions) {
     this.#options = options;
@@ -136,29 +138,51 @@ export class DesiredState {
     return { config, maps: buildMaps(pool), ...planHandover(config, current, serversOf) };
   }
 
-  /** A backend in `restricted` gets no new servers, because they may rely on access rules that are not loaded yet. */
+  /**
+   * A backend in `restricted` gets no new servers, because they may rely on access rules that are not loaded yet. A
+   * recreated container can have the endpoint of its predecessor, so an endpoint with another task counts as new.
+   */
   serverSource(worker: RunningWorker, restricted: ReadonlySet<string>): ServerSource {
     const { source } = this.#options;
     const { backends } = this.#pool;
-    let moving: ReadonlySet<string> | undefined;
-    const listMoving = (): string[] => {
+    const admitted = this.#admitted;
+    if (admitted.size > worker.servers.backends.size)
+      for (const name of admitted.keys()) if (!worker.servers.backends.has(name)) admitted.delete(name);
+    const isSuccessor = (backend: string, server: Server): boolean =>
+      admitted.get(backend)?.some((each) => endpointOf(each) === endpointOf(server) && each.task !== server.task) ===
+      true;
+    let moving: ReadonlyMap<string, Server> | undefined;
+    const listMoving = (): Server[] => {
       const unloaded = [...source.pool().backends.values()].filter(({ name }) => {
         const isRejected = this.#rejections.some((each) => each.kind === "backend" && each.name === name);
         return !worker.servers.backends.has(name) && !isRejected;
       });
-      return unloaded.flatMap(({ servers }) => servers.filter(({ weight }) => weight > 0).map(endpointOf));
+      return unloaded.flatMap(({ servers }) => servers.filter(({ weight }) => weight > 0));
     };
     return {
       serversOf(backend) {
         const servers = backends.has(backend) ? source.backend(backend)?.servers : undefined;
         const observed = restricted.has(backend) ? worker.servers.observe(backend) : undefined;
-        return observed ? servers?.filter((each) => (observed.get(endpointOf(each))?.weight ?? 0) > 0) : servers;
+        if (servers !== undefined && observed === undefined) admitted.set(backend, servers);
+        const isKnown = (each: Server) =>
+          (observed?.get(endpointOf(each))?.weight ?? 0) > 0 && !isSuccessor(backend, each);
+        return observed ? servers?.filter(isKnown) : servers;
       },
-      isMoving(endpoint) {
-        moving ??= new Set(listMoving());
-        return moving.has(endpoint);
+      isMoving(backend, endpoint) {
+        moving ??= new Map(listMoving().map((server) => [endpointOf(server), server]));
+        const server = moving.get(endpoint);
+        return server !== undefined && !isSuccessor(backend, server);
       },
     };
+  }
+
+  /** Returns true if a backend's name has passed to other tasks, which can belong to a service with other routes. */
+  hasNewTenant(): boolean {
+    return this.#admitted.entries().some(([name, before]) => {
+      const servers = this.#pool.backends.get(name)?.servers ?? [];
+      if (servers === before || servers.length === 0 || before.length === 0) return false;
+      return new Set(before.map(({ task }) => task)).isDisjointFrom(new Set(servers.map(({ task }) => task)));
+    });
   }
 
   #buildPortContext(worker: RunningWorker | undefined): PortContext {

@@ -26,7 +26,7 @@ export interface PoolReport {
   readonly problems: () => Iterable<PoolProblem>;
   /** Returns the invalid label because of which a requested hostname has no route. */
   readonly findClosure?: (host: string) => PoolProblem | undefined;
-  /** Returns the names that several frameworks serve without a binding. */
+  /** Returns the names that several groups serve without a binding. */
   readonly sharedClaims?: () => readonly SharedClaim[];
 }
 

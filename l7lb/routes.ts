@@ -40,7 +40,7 @@ export function listRouteEntries(routes: readonly Route[]): Route[] {
   const hasPaths = routes.some(({ path }) => path !== "/");
   return [...Map.groupBy(routes, ({ host }) => host).values()].flatMap((hostRoutes) => {
     const all = normalizePathCase(hostRoutes);
-    const visible = all.filter((route) => !all.some((other) => shadows(other, route)));
+    const visible = all.filter((route) => !all.some((other) => isShadowed(route, other)));
     const entries = hasPaths ? [...visible, ...listNormalEntries(visible)] : visible;
     // The first of two identical routes wins.
     return [...Map.groupBy(entries, ({ path }) => path).values()].flatMap((same) => same.slice(0, 1));
@@ -63,9 +63,11 @@ function normalizePathCase(routes: readonly Route[]): readonly Route[] {
   return routes.map((route) => ({ ...route, ignoreCase: true, path: route.path.toLowerCase() }));
 }
 
-function shadows(other: Route, route: Route): boolean {
+export function isShadowed(route: Route, other: Route): boolean {
   if (other.weight <= route.weight) return false;
-  return other.ignoreCase ? route.path.toLowerCase().startsWith(other.path) : route.path.startsWith(other.path);
+  return other.ignoreCase
+    ? route.path.toLowerCase().startsWith(other.path.toLowerCase())
+    : route.path.startsWith(other.path);
 }
 
 export function renderMap(lines: Maps[MapName]): string {

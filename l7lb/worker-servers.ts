@@ -23,7 +23,7 @@ export interface ServerSource {
   /** Returns undefined if the backend no longer exists. */
   readonly serversOf: (backend: string) => readonly Server[] | undefined;
   /** Returns true if an endpoint of a removed backend must keep serving until another backend takes over. */
-  readonly isMoving: (endpoint: string) => boolean;
+  readonly isMoving: (backend: string, endpoint: string) => boolean;
 }
 
 export interface SyncResult {
@@ -127,7 +127,8 @@ export class WorkerServers {
     const byGroup = Map.groupBy(servers ?? [], ({ options }) => groupName(backend, options));
     const unplaced = [...byGroup].flatMap(([name, members]) => (groups.has(name) ? [] : members));
     const moving = new Set(unplaced.filter(({ weight }) => weight > 0).map(endpointOf));
-    const isMoving = servers === undefined ? source.isMoving : (endpoint: string) => moving.has(endpoint);
+    const isMoving = (endpoint: string) =>
+      servers === undefined ? source.isMoving(backend, endpoint) : moving.has(endpoint);
     const [enabling, disabling]: [string[], string[]] = [[], []];
     let [changes, left] = [0, unplaced.length];
     for (const [name, group] of groups) {

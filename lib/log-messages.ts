@@ -94,7 +94,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
 
   // l4lb/
   "no virtual IPs": "cannot start the layer 4 load balancer",
-  "binding changed": "the frameworks that may use a virtual IP changed",
+  "binding changed": "the groups that may claim a hostname, port or virtual IP changed",
   "data plane of virtual IPs": "virtual IP data plane selected",
   "former data plane of virtual IPs removed": "previous virtual IP data plane removed",
   "address of a virtual IP not claimed": "cannot claim an address for a named virtual IP",

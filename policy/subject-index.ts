@@ -81,8 +81,8 @@ export class SubjectIndex {
 
   /** Yields the tasks that share their node's addresses, which policies cannot control. Scans all tasks. */
   *hostModeTasks(): Generator<IndexedSubject> {
-    const { tasks, inventory } = this.#options.view.snapshot();
-    for (const task of tasks.values())
+    const { inventory } = this.#options.view.snapshot();
+    for (const task of inventory.registrations.values())
       if (task.body.mode === "host" && task.body.state === "running") yield describeWorkload(inventory.ofTask(task));
   }
 

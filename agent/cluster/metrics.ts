@@ -88,12 +88,12 @@ export const FACT_METRICS: readonly Metric[] = [
     },
   ),
   labelled("gauge", "dcos_net_tasks", "state", "Number of distinct tasks in the cluster.", ({ state }) =>
-    TASK_COUNTERS.map(([name, count]) => [name, count(state.facts().tasks)]),
+    TASK_COUNTERS.map(([name, count]) => [name, count(state.facts().inventory.registrations)]),
   ),
   gauge(
     "dcos_net_unreachable_tasks",
     "Number of tasks that this node cannot reach. dcos_net_tasks omits them.",
-    ({ state }) => countUnreachable(state.facts().tasks),
+    ({ state }) => countUnreachable(state.facts().inventory.registrations),
   ),
   labelled("gauge", "dcos_net_source_tasks", "source", "Number of tasks from each local source.", ({ state }) =>
     [...state.sources()].map(({ name, tasks }) => [name, tasks] as const),

@@ -2,12 +2,16 @@ import type { Snapshot } from "../../facts/view.ts";
 import { type Flagged, isReachable } from "../../inventory/reachable.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
 import { redactTask } from "../../inventory/task-shape.ts";
+import type { Inventory } from "../../inventory/workload.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
 /** An entry of `GET /v1/tasks`. */
 export interface TaskEntry extends Task, Flagged {
+  /** The identity of the task's workload, as in `dcos-net ps`. */
+  readonly group: string;
+  readonly service: string;
   /** ID of the node that published the task. */
   readonly owner: string;
   /** Time at which the owner observed this state (RFC 3339, UTC). */
@@ -24,20 +28,21 @@ export interface TaskPage {
 
 const QUERY_KEYS = ["framework", "name", "node", "all", "limit", "after"] as const;
 
-const sortedKeys = memoByObject((tasks: Snapshot["tasks"]): readonly string[] => [...tasks.keys()].sort());
+const sortedKeys = memoByObject((tasks: Inventory["registrations"]): readonly string[] => [...tasks.keys()].sort());
 
 /**
- * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID or name), `name`
- * (task or discovery name) and `node` (ID, name or address). Unreachable tasks are listed only with `all=true`.
+ * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID, name or group),
+ * `name` (task name, discovery name or service) and `node` (ID, name or address). Unreachable tasks are listed only with
+ * `all=true`.
  */
 export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage {
   const { framework, name, node, all, limit, after } = readQuery(query, QUERY_KEYS);
   const listsAll = readChoice("all", all, ["true", "false"]) === "true";
   const snapshot = state.facts();
-  const { tasks, generation } = snapshot;
-  const matches = ({ owner, body }: RegisteredTask): boolean =>
-    (framework === undefined || framework === body.framework.id || framework === body.framework.name) &&
-    (name === undefined || name === body.name || name === discoveryName(body)) &&
+  const [tasks, { generation }] = [snapshot.inventory.registrations, snapshot];
+  const matches = ({ owner, body, group, service }: RegisteredTask): boolean =>
+    (framework === undefined || [body.framework.id, body.framework.name, group].includes(framework)) &&
+    (name === undefined || [body.name, discoveryName(body), service].includes(name)) &&
     (node === undefined || isOnNode(owner, body, node, snapshot));
   const find = (key: string): RegisteredTask | undefined => {
     const fact = tasks.get(key);
@@ -56,7 +61,7 @@ function isOnNode(owner: string, { agent, observer }: Task, node: string, { node
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);
 }
 
-function toTaskEntry({ owner, observedAt, body, reachable }: RegisteredTask): TaskEntry {
+function toTaskEntry({ owner, observedAt, body, reachable, group, service }: RegisteredTask): TaskEntry {
   const flag = reachable === undefined ? {} : { reachable };
-  return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString(), ...flag };
+  return { ...redactTask(body), group, service, owner, observedAt: new Date(observedAt).toISOString(), ...flag };
 }

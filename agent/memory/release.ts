@@ -8,7 +8,7 @@ export function releaseAfterLoads(view: FactView, clock: Clock, release: () => v
   const memory = scheduleRelease(clock, release, (): boolean => load.isActive);
   const load = new BulkLoad(view, clock, memory.record);
   // These tasks came from the snapshot, or arrived while the other features were starting.
-  load.record(view.snapshot().tasks.size);
+  load.record(view.snapshot().inventory.registrations.size);
   return () => {
     load.stop();
     memory.stop();

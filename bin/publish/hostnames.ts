@@ -1,11 +1,12 @@
 import type { Config } from "../../agent/config/config.ts";
+import { register } from "../../facts/inventory/registrations.ts";
 import type { Task } from "../../inventory/task.ts";
 import { CertificateReader, omitIgnoredFiles, scanDirectory } from "../../l7lb/agent/certificate-files.ts";
 import type { LocalCertificate } from "../../l7lb/api/certificate-query.ts";
 import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
-import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
+import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit.ts";
 import { readIgnoredInputs } from "../../l7lb/optional-inputs.ts";
 import { explainOutage, isInService } from "../../l7lb/report.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
@@ -14,7 +15,7 @@ import { toWildcard } from "../../l7lb/tls/wildcard.ts";
 /** A hostname that a label requests from this node. */
 export interface Request {
   readonly hostname: string;
-  /** The application IDs, as in the pool's problems. */
+  /** The names of the applications, as in the pool's problems. */
   readonly applications: readonly string[];
 }
 
@@ -43,8 +44,13 @@ export function listRequests(tasks: readonly Task[], config: Config): Request[] 
     .filter(({ state }) => state === "running")
     .flatMap((body) => listRequestedHostnames(body, options).map((hostname) => ({ hostname, body })));
   return [...Map.groupBy(all, ({ hostname }) => hostname)]
-    .map(([hostname, group]) => ({ hostname, applications: group.map((task) => resolveBalancedApplication(task).id) }))
+    .map(([hostname, group]) => ({ hostname, applications: group.map((task) => nameApplication(task.body)) }))
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+}
+
+function nameApplication(body: Task): string {
+  const report = { kind: "task", key: "", owner: "", version: 0, observedAt: 0, body } as const;
+  return resolveBalancedApplication(register(report, report)).name;
 }
 
 function formatUrl(hostname: string, isTls: boolean, config: Config): string {

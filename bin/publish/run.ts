@@ -16,6 +16,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
+import { listClaimProblems } from "./claims.ts";
 import { checkFirewall } from "./firewall.ts";
 import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
 import { listInstalledNames, planHostname } from "./hostnames.ts";
@@ -64,7 +65,11 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
     ...(acme !== undefined && { acme }),
     address: self.public_ips[0] ?? self.private_ip,
     hostnames: outcome.hostnames,
-    problems: [...checkFirewall(app.kernel, config, self.private_ip), ...outcome.problems],
+    problems: [
+      ...checkFirewall(app.kernel, config, self.private_ip),
+      ...outcome.problems,
+      ...(await listClaimProblems(app, config, outcome)),
+    ],
   };
   show(app.out, options.json === true, result, (value) => formatPublication(value, config));
   const hasFailed = result.hostnames.some(({ state }) => state === "failed" || state === "pending");

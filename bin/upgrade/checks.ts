@@ -4,6 +4,7 @@ import { l7ApplicationPortCheck, l7LabelCheck, l7PortCheck, l7TemplateCheck } fr
 import { poolReaderCheck } from "./pool-readers.ts";
 import { RESOLVED_CHECKS } from "./resolved.ts";
 import { savedRulesetCheck } from "./saved-rulesets.ts";
+import { SERVICE_CHECKS } from "./services.ts";
 import { taskFileCheck } from "./task-files.ts";
 import { vipLabelCheck } from "./vip-labels.ts";
 import { fencedPoolCheck, vipPoolCheck } from "./vip-pools.ts";
@@ -22,4 +23,5 @@ export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [
   poolReaderCheck,
   ...RESOLVED_CHECKS,
   ...ISOLATION_CHECKS,
+  ...SERVICE_CHECKS,
 ];

@@ -1,7 +1,7 @@
 import type { Overlay } from "../../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import { clusterFromFacts } from "../../cluster/view/facts-cluster.ts";
-import { isSharedPort, type Task } from "../../inventory/task.ts";
+import { isSharedPort, type RegisteredTask } from "../../inventory/task.ts";
 import { type IsolatedContainer, inspectContainers, listCustomBridges } from "../../isolation/agent/containers.ts";
 import { listDeclaredVips } from "../../l4lb/declare.ts";
 import { formatVip } from "../../l4lb/label.ts";
@@ -20,8 +20,8 @@ export const ISOLATION_CHECKS: readonly UpgradeCheck[] = [
     stopsService: false,
     remedy: "if other networks use a virtual IP, label its tasks L4LB_SHARED=true and upgrade their nodes first",
     async find(context) {
-      const [{ tasks }, isolated] = [await context.view(), await listIsolated(context)];
-      return [...new Set([...tasks.values()].flatMap(({ body }) => listUnshared(body, isolated)))].sort();
+      const [{ inventory }, isolated] = [await context.view(), await listIsolated(context)];
+      return [...new Set([...inventory.registrations.values()].flatMap((task) => listUnshared(task, isolated)))].sort();
     },
   },
   {
@@ -68,9 +68,9 @@ async function listIsolated({ view, node }: UpgradeContext): Promise<Overlay[]> 
   return clusterFromFacts(await view(), node, undefined)?.overlays.filter(({ isolated }) => isolated) ?? [];
 }
 
-function listUnshared(task: Task, isolated: readonly Overlay[]): string[] {
+function listUnshared({ body: task, group }: RegisteredTask, isolated: readonly Overlay[]): string[] {
   if (task.state === "terminal") return [];
-  const vips = listDeclaredVips({ ...task, ports: task.ports.filter((port) => !isSharedPort(port)) });
+  const vips = listDeclaredVips({ group, body: { ...task, ports: task.ports.filter((port) => !isSharedPort(port)) } });
   return task.addresses
     .flatMap(({ address }) => findOverlayContaining(isolated, parseIp(address)) ?? [])
     .flatMap(({ name }) => vips.map((vip) => `${formatVip(vip)} of task ${task.name} on overlay ${name}`));

@@ -41,7 +41,7 @@ export const l7TemplateCheck: UpgradeCheck = {
   async find(context) {
     const services = (await loadTables(context)).flatMap((table) => table.services());
     const affected = services.filter((each) => each.hostRules ?? each.applicationRules ?? each.frontend?.backendRules);
-    return [...new Set(affected.map(({ application }) => application.id))];
+    return [...new Set(affected.map(({ application }) => application.name))];
   },
 };
 
@@ -136,6 +136,6 @@ function withPlaceholderCredentials(snapshot: Snapshot): Snapshot {
     return { ...fact, body: { ...fact.body, l7: { ...l7, values: Object.fromEntries(entries) } } };
   };
   const view = new FactView();
-  view.apply([...snapshot.tasks.values()].map((fact) => ({ type: "put", fact: restore(fact) })));
-  return { ...snapshot, tasks: view.snapshot().tasks };
+  view.apply([...snapshot.inventory.registrations.values()].map((fact) => ({ type: "put", fact: restore(fact) })));
+  return { ...snapshot, inventory: view.snapshot().inventory };
 }

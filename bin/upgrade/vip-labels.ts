@@ -21,8 +21,8 @@ export const vipLabelCheck: UpgradeCheck = {
   remedy: "move each virtual IP to an unused address; where a binding helps, add it on the first upgraded node",
   async find(context) {
     const view = await context.view();
-    const claims = [...view.tasks.values()].flatMap(({ body }) =>
-      body.state === "running" ? listLiteralClaims(body) : [],
+    const claims = [...view.inventory.registrations.values()].flatMap((task) =>
+      task.body.state === "running" ? listLiteralClaims(task) : [],
     );
     if (claims.length === 0) return [];
     const addresses = new Map(claims.map(({ ip }) => [formatIp(ip), ip]));
@@ -34,8 +34,8 @@ export const vipLabelCheck: UpgradeCheck = {
       wasServed: () => true,
     });
     return claims.flatMap((claim) => {
-      const { id, framework } = claim.task;
-      const refusal = rules.checkAddress(claim.ip, framework.name);
+      const { id, framework } = claim.task.body;
+      const refusal = rules.checkAddress(claim.ip);
       return refusal ? `${backendName(claim)} of task ${id} of ${framework.name}: ${refusal.reason}` : [];
     });
   },

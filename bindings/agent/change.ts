@@ -24,7 +24,7 @@ const bindingRequest = v.variant("action", [
 ]);
 type BindingRequest = v.InferOutput<typeof bindingRequest>;
 
-/** Adds frameworks to a binding or removes them, and waits until the reachable nodes have stored the change. */
+/** Adds groups to a binding or removes them, and waits until the reachable nodes have stored the change. */
 export async function changeBinding(source: ChangeSource, log: Log, body: unknown): Promise<BindingChange> {
   const { definition } = source;
   const request = validateBody(bindingRequest, body, "change a binding", EXAMPLE);
@@ -76,14 +76,17 @@ function rejectReserved(source: ChangeSource, target: string, tried: string): vo
   throw new NetError("invalid", { tried, said, remedy: "bind an unused address" });
 }
 
-/** A mistyped list would lock out all of its frameworks. A name with a comma is accepted if a task has it. */
+/** A mistyped list would lock out all of its groups. A name with a comma is accepted if a task has it. */
 function rejectFrameworkList({ facts }: ChangeSource, names: readonly string[], tried: string): void {
   const isUsed = (name: string) =>
-    [...facts.view.snapshot().tasks.values()].some(({ body }) => body.framework.name === name);
+    facts.view
+      .snapshot()
+      .inventory.registrations.values()
+      .some(({ body }) => body.framework.name === name);
   const list = names.find((name) => name.includes(",") && !isUsed(name));
   if (list === undefined) return;
-  const said = `no task has the framework ${JSON.stringify(list)}`;
-  throw new NetError("invalid", { tried, said, remedy: "separate framework names with spaces, not commas" });
+  const said = `no task has the group ${JSON.stringify(list)}`;
+  throw new NetError("invalid", { tried, said, remedy: "separate group names with spaces, not commas" });
 }
 
 function applyRequest(before: readonly string[], request: BindingRequest, tried: string): string[] {
@@ -92,6 +95,6 @@ function applyRequest(before: readonly string[], request: BindingRequest, tried:
   const unknown = removed.find((name) => !before.includes(name));
   if (before.length > 0 && unknown === undefined) return before.filter((name) => !removed.includes(name));
   const said =
-    before.length === 0 ? "the binding does not exist" : `the binding has no framework ${JSON.stringify(unknown)}`;
+    before.length === 0 ? "the binding does not exist" : `the binding has no group ${JSON.stringify(unknown)}`;
   throw new NetError("not-found", { tried, said, remedy: "see `dcos-net binding ls`" });
 }

@@ -9,7 +9,6 @@ import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { ProbedAddresses } from "../../facts/kinds/node.ts";
 import { PUBLISH_PROBED } from "../../l4lb/agent/inputs.ts";
-import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { L7_STATE } from "../../l7lb/agent/state.ts";
 import { BINDINGS_STATE } from "../api/bindings.ts";
 import { listGateways, selectReserved } from "./reserved.ts";
@@ -21,8 +20,7 @@ const findings: FeatureFindings<SharingObservations> = {
   rules: SHARING_RULES,
   observe(state) {
     const pools = [...(L7_STATE.read(state)?.pools() ?? [])].flatMap((pool) => pool.sharedClaims?.() ?? []);
-    const vips = VIP_STATE.read(state)?.current()?.sharedClaims() ?? [];
-    return { sharedClaims: [...vips.slice(0, MAX_CLAIMS), ...pools.slice(0, MAX_CLAIMS)] };
+    return { sharedClaims: pools.slice(0, MAX_CLAIMS) };
   },
 };
 

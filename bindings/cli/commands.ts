@@ -5,7 +5,7 @@ import type { App, Examples } from "../../agent/feature.ts";
 import { type Binding, describeBinding } from "../../lib/net/bindings.ts";
 import type { BindingChange } from "../api/bindings.ts";
 
-const TARGET = "an address, a subnet, a hostname or a wildcard such as '*.example.com'";
+const TARGET = "a hostname, a wildcard such as '*.example.com', a service port such as :5432, an address or a subnet";
 
 export const EXAMPLES: Examples = {
   binding: ["dcos-net binding add shop.example.com sales", "dcos-net binding ls"],
@@ -17,25 +17,26 @@ export const EXAMPLES: Examples = {
 export function addCommands(program: Command, app: App): void {
   const binding = program
     .command("binding")
-    .description("reserve addresses and hostnames for the labels of some frameworks")
+    .description("reserve, share or transfer hostnames, ports and virtual IPs")
     .addHelpText(
       "after",
       `
-Bindings apply to the whole cluster, and the most specific binding decides. The labels of other
-frameworks are refused, and \`dcos-net status\` reports them. To bind a named virtual IP, use its
-DNS name, such as db.shop.l4lb.thisdcos.directory.`,
+Without a binding, a hostname, service port, virtual IP or task name belongs to the group that
+claimed it first. A binding gives it to the listed groups instead, as \`dcos-net ps\` prints them.
+Bindings apply to the whole cluster, and the most specific binding decides. To bind a named virtual
+IP or a task name, use its DNS name, such as db.shop.l4lb.thisdcos.directory.`,
     );
   withForce(withApi(binding.command("add")))
-    .description("allow these frameworks to use an address range or hostname, and refuse all unlisted frameworks")
+    .description("allow these groups to claim the target, and refuse all unlisted groups")
     .argument("<target>", TARGET)
-    .argument("<framework...>", "exact framework names")
+    .argument("<group...>", "exact names of Compose projects, frameworks or namespaces")
     .action((target: string, frameworks: string[], options: WriteOptions) =>
       change(app, { action: "add", target, frameworks }, options),
     );
   withForce(withApi(binding.command("rm")))
-    .description("remove a binding, or some of its frameworks")
+    .description("remove a binding, or some of its groups")
     .argument("<target>", TARGET)
-    .argument("[framework...]", "the frameworks to remove (default: all)")
+    .argument("[group...]", "the groups to remove (default: all)")
     .action((target: string, frameworks: string[], options: WriteOptions) =>
       change(app, { action: "remove", target, ...(frameworks.length > 0 && { frameworks }) }, options),
     );
@@ -62,6 +63,6 @@ async function list(app: App, options: ApiOptions): Promise<void> {
   const bindings = (await queryAgent(app, options, "/v1/bindings")) as readonly Binding[];
   show(app.out, options.json === true, bindings, (all) => {
     const rows = all.map(({ target, frameworks }) => [target, frameworks.join(", ")]);
-    return rows.length === 0 ? ["there are no bindings"] : table(["TARGET", "FRAMEWORKS"], rows);
+    return rows.length === 0 ? ["there are no bindings"] : table(["TARGET", "GROUPS"], rows);
   });
 }

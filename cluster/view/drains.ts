@@ -168,8 +168,8 @@ function indexDrains(drains: readonly DrainBody[]): Map<string, DrainBody> {
   return new Map(drains.map((drain) => [keyOf(drain), drain]));
 }
 
-function exists({ nodes, tasks }: Snapshot, { target, id }: Target): boolean {
-  return (target === "node" ? nodes : tasks).has(id);
+function exists({ nodes, inventory }: Snapshot, { target, id }: Target): boolean {
+  return (target === "node" ? nodes : inventory.registrations).has(id);
 }
 
 function isFirstLiveNode({ nodes }: Snapshot, id: string): boolean {

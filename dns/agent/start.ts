@@ -119,7 +119,7 @@ export class RunningDns implements RunningFeature {
     this.#mesosMirror = mirrorsMesosDns ? this.#startMesosMirror() : undefined;
     if (mesosDns === undefined) this.#mesosNamesLoaded.resolve();
     // Refresh ahead of the polling interval when gossip reports a leader or task change.
-    this.#unsubscribe = view.subscribe(({ tasks, nodes }) => {
+    this.#unsubscribe = view.subscribe(({ registrations: tasks, nodes }) => {
       if (nodes.changed.some(({ before, after }) => hasLeaderChanged(before.fact, after.fact))) mesosDns?.refresh();
       if (tasks.added.length + tasks.changed.length + tasks.removed.length > 0) mesosDns?.refreshSoon();
     });

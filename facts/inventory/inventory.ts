@@ -1,6 +1,5 @@
-import { isRenamedPodmanTask } from "../../inventory/adapters/podman/ids.ts";
 import { chooseHolder } from "../../inventory/holder.ts";
-import type { RegisteredTask, TaskPort } from "../../inventory/task.ts";
+import type { RegisteredTask, TaskPort, TaskReport } from "../../inventory/task.ts";
 import type { Inventory, Workload, WorkloadNames } from "../../inventory/workload.ts";
 import type { Changes } from "../../lib/collections/delta.ts";
 import { sameItems } from "../../lib/collections/memo.ts";
@@ -8,6 +7,7 @@ import type { Difference, TrieMap } from "../../lib/collections/trie.ts";
 import { TrieIndex } from "../../lib/collections/trie-index.ts";
 import { type Fact, type FactsByTable, KIND_BY_NAME, type WorkloadFact } from "../fact.ts";
 import { findContainerId, nameTask } from "./names.ts";
+import { idOfTask, type Registrations } from "./registrations.ts";
 import {
   createHostIndexer,
   findOverlay,
@@ -58,37 +58,44 @@ const MAX_STEP_FACTS = 1000;
 const RANK = { unclaimedMesosContainer: 0, attachment: 1, identified: 2 } as const;
 
 /**
- * Presents the facts of one snapshot as workloads. It stores only two indexes of IDs, so that a large cluster does not
- * hold each task twice. A workload's ID is the key of its task, `NODE~CONTAINER` or `NODE~~ATTACHMENT`.
+ * Presents the facts of one snapshot as workloads. It builds them on demand, so that a large cluster does not hold each
+ * task twice. A workload's ID is the key of its task, `NODE~CONTAINER` or `NODE~~ATTACHMENT`.
  */
 export class FactInventory implements Inventory {
   readonly #tables: InventoryTables;
   readonly #site: Site;
-  /** The keys of the Docker and Podman tasks, by the ID of their workload. */
-  readonly #taskKeys: TrieIndex;
+  readonly #tasks: Registrations;
   /** For each address, the workload ID of every fact that reports it. Exists from the first lookup on. */
   #addressIndex: TrieIndex | undefined;
   #step: Step | undefined;
 
-  private constructor(tables: InventoryTables, site: Site, taskKeys: TrieIndex) {
+  private constructor(tables: InventoryTables, site: Site, tasks: Registrations) {
     this.#tables = tables;
     this.#site = site;
-    this.#taskKeys = taskKeys;
+    this.#tasks = tasks;
+  }
+
+  get registrations(): TrieMap<RegisteredTask> {
+    return this.#tasks.byKey;
   }
 
   /** `tables` must be empty. */
-  static create(tables: InventoryTables, self: string | undefined): FactInventory {
+  static create(tables: InventoryTables, tasks: Registrations, self: string | undefined): FactInventory {
     const site = { self, overlays: [], nodes: tables.nodes, indexHosts: createHostIndexer() };
-    return new FactInventory(tables, site, TrieIndex.EMPTY);
+    return new FactInventory(tables, site, tasks);
   }
 
   /** Returns the inventory of the next snapshot. */
-  advance(tables: InventoryTables, delta: InventoryChanges, listNodeFacts: ListNodeFacts): FactInventory {
-    let [taskKeys, addresses] = [this.#taskKeys, this.#addressIndex];
+  advance(
+    tables: InventoryTables,
+    tasks: Registrations,
+    delta: InventoryChanges,
+    listNodeFacts: ListNodeFacts,
+  ): FactInventory {
+    let addresses = this.#addressIndex;
     const facts: WorkloadFact[] = [];
     const reindex = (fact: WorkloadFact, operation: "with" | "without"): void => {
       const id = idOf(fact);
-      if (fact.kind === "task" && id !== fact.key) taskKeys = taskKeys[operation](id, fact.key);
       addresses &&= listReported(fact).reduce((index, address) => index[operation](address, id), addresses);
     };
     for (const table of REPORT_TABLES) {
@@ -104,7 +111,7 @@ export class FactInventory implements Inventory {
       }
     }
     const site = { ...this.#site, overlays: this.#readOverlays(tables), nodes: tables.nodes };
-    const next = new FactInventory(tables, site, taskKeys);
+    const next = new FactInventory(tables, site, tasks);
     next.#addressIndex = addresses;
     const moved = facts.length <= MAX_STEP_FACTS ? listOnRenamedNodes(delta.nodes, listNodeFacts) : undefined;
     if (moved !== undefined) next.#step = { from: this.#site, facts, moved };
@@ -127,7 +134,7 @@ export class FactInventory implements Inventory {
   }
 
   *names(): Generator<WorkloadNames> {
-    for (const task of this.#tables.tasks.values()) {
+    for (const task of this.registrations.values()) {
       if (findContainerId(task.body) !== undefined) continue;
       const container = this.#mayAbsorb && this.#sharesAddress(task.key) ? this.get(task.key)?.container : undefined;
       const { runtime, group, service, instance, runtimeId, legacy } = nameTask(task, undefined);
@@ -243,7 +250,7 @@ export class FactInventory implements Inventory {
 
   *#listContainerIds(): Generator<string> {
     const { endpoints, localEndpoints, attachments } = this.#tables;
-    yield* new Set([...this.#taskKeys.keys(), ...endpoints.keys(), ...localEndpoints.keys()]);
+    yield* new Set([...this.#tasks.listContainerIds(), ...endpoints.keys(), ...localEndpoints.keys()]);
     yield* attachments.values().map(idOf);
   }
 
@@ -267,20 +274,16 @@ export class FactInventory implements Inventory {
   }
 
   #readReports(id: string): Reports | undefined {
-    const { tasks, endpoints, localEndpoints, attachments } = this.#tables;
+    const { endpoints, localEndpoints, attachments } = this.#tables;
     if (isTaskKey(id)) {
-      const task = tasks.get(id);
+      const task = this.registrations.get(id);
       return task && idOfTask(task) === id ? { tasks: [task], containers: [], attachments: [] } : undefined;
     }
     const attachment = id.includes("~~") ? attachments.get(id.replace("~~", "/")) : undefined;
     if (attachment !== undefined) return { tasks: [], containers: [], attachments: [attachment] };
-    const keys = this.#taskKeys.get(id).toSorted();
+    const tasks = this.#tasks.ofContainer(id);
     const containers = [endpoints.get(id), localEndpoints.get(id)].filter((fact) => fact !== undefined);
-    if (keys.length + containers.length === 0) return undefined;
-    const own = keys.flatMap((key) => tasks.get(key) ?? []);
-    // The first task names the workload.
-    own.sort((a, b) => Number(isRenamedPodmanTask(b.body)) - Number(isRenamedPodmanTask(a.body)));
-    return { tasks: own, containers, attachments: [] };
+    return tasks.length + containers.length === 0 ? undefined : { tasks, containers, attachments: [] };
   }
 
   get #hasContainers(): boolean {
@@ -365,12 +368,7 @@ function idOf(fact: WorkloadFact): string {
   return fact.kind === "attachment" ? `${fact.owner}~~${fact.key}` : fact.key;
 }
 
-function idOfTask({ key, owner, body }: RegisteredTask): string {
-  const id = findContainerId(body);
-  return id === undefined ? key : `${owner}~${id}`;
-}
-
-function listReported(fact: WorkloadFact | RegisteredTask): readonly string[] {
+function listReported(fact: WorkloadFact | TaskReport): readonly string[] {
   const { body } = fact;
   if ("networks" in body) return body.networks.flatMap(({ addresses }) => addresses);
   return "agent" in body ? listTaskAddresses(body).map(({ address }) => address) : body.addresses;

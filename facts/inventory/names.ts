@@ -24,35 +24,37 @@ export function findContainerId(task: Task): string | undefined {
   return podmanId === undefined ? undefined : CNI_PREFIX + podmanId;
 }
 
-export function nameTask({ body: task }: RegisteredTask, container: ContainerReport | undefined): Names {
+/** Returns the identity of the workload whose first task this is. */
+export function identifyTask(task: Task): Pick<Names, "runtime" | "group" | "service"> {
   const [framework, name] = [task.framework.name, discoveryName(task)];
-  const legacy: LegacyIdentity = { kind: "task", id: task.id, framework, name };
-  const allocationId = findAllocationId(task);
-  if (allocationId !== undefined) {
-    const instance = shortenAllocationId(allocationId);
-    return { runtime: findSource(task), group: framework, service: name, instance, runtimeId: allocationId, legacy };
-  }
-  const containerId = findContainerId(task);
+  const containerId = findAllocationId(task) === undefined ? findContainerId(task) : undefined;
   if (containerId === undefined) {
     const runtime = findSource(task);
     const compose = runtime === "mesos" ? readComposeTaskName(task) : undefined;
-    const { project: group = framework, service = name } = compose ?? {};
-    return { runtime, group, service, instance: task.id, runtimeId: task.id, legacy };
+    return { runtime, group: compose?.project ?? framework, service: compose?.service ?? name };
   }
-  const isPodman = containerId.startsWith(CNI_PREFIX);
   const labels = task.identity?.labels ?? {};
-  // A label that is too long to be selected still names the task.
-  const hasOwnName = labels["dcos.task"] !== undefined || (container !== undefined && container.name !== name);
-  const runtime = isPodman ? "podman" : "docker";
-  const runtimeId = isPodman ? containerId.slice(CNI_PREFIX.length) : task.id;
   return {
-    runtime,
+    runtime: containerId.startsWith(CNI_PREFIX) ? "podman" : "docker",
+    // Copies of a project have the same labels, so no label can change its group.
     group: labels[COMPOSE_PROJECT] || framework,
-    service: hasOwnName ? name : (container?.service ?? labels[COMPOSE_SERVICE]) || name,
-    instance: container?.name ?? (hasOwnName ? shortenId(runtimeId) : name),
-    runtimeId,
-    legacy,
+    service: labels["dcos.task"] || labels[COMPOSE_SERVICE] || name,
   };
+}
+
+export function nameTask(registered: RegisteredTask, container: ContainerReport | undefined): Names {
+  const { runtime, group, service, body: task } = registered;
+  const name = discoveryName(task);
+  const legacy: LegacyIdentity = { kind: "task", id: task.id, framework: task.framework.name, name };
+  const allocationId = findAllocationId(task);
+  if (allocationId !== undefined)
+    return { runtime, group, service, instance: shortenAllocationId(allocationId), runtimeId: allocationId, legacy };
+  const containerId = findContainerId(task);
+  if (containerId === undefined) return { runtime, group, service, instance: task.id, runtimeId: task.id, legacy };
+  const runtimeId = runtime === "podman" ? containerId.slice(CNI_PREFIX.length) : task.id;
+  const isRenamed = task.identity?.labels?.["dcos.task"] !== undefined;
+  const instance = container?.name ?? (isRenamed ? shortenId(runtimeId) : name);
+  return { runtime, group, service, instance, runtimeId, legacy };
 }
 
 export function nameContainer(container: ContainerReport): Names {

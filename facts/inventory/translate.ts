@@ -1,6 +1,6 @@
 import type { ContainerReport } from "../../inventory/container.ts";
 import { isReachable, markUnreachable } from "../../inventory/reachable.ts";
-import { buildTaskPort, type RegisteredTask, type Task, type TaskPort } from "../../inventory/task.ts";
+import { buildTaskPort, type RegisteredTask, type Task, type TaskPort, type TaskReport } from "../../inventory/task.ts";
 import type { Workload, WorkloadAddress } from "../../inventory/workload.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
 import type { AttachmentFact, EndpointFact, HostPortRange, LocalEndpointFact } from "../fact.ts";
@@ -68,7 +68,7 @@ function deferHostPorts(workload: Workload, ranges: readonly HostPortRange[]): W
 }
 
 /** On a host that is not a node, the Mesos agent ID stands for the node ID. */
-export function findNode({ owner, body: { observer, agent } }: RegisteredTask, site: Site): string {
+export function findNode({ owner, body: { observer, agent } }: TaskReport, site: Site): string {
   return observer === "node" ? owner : (findNodeAt(site, [...agent.addresses, agent.id]) ?? agent.id);
 }
 

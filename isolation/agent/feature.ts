@@ -52,20 +52,20 @@ export const isolationFeature: Feature = {
       const blocked = require("./blocked.ts") as typeof import("./blocked.ts");
       monitor = new blocked.BlockedMonitor({ ...context, sets: services.sets, mesosAgent, reportsServices }, isolated);
     };
-    // The claims are an argument only to invalidate the cache: they are a new list after every change of the rows.
+    // The revision is an argument only to invalidate the cache.
     // A static cluster has no facts about other nodes.
     const observe = memoLast(
       (
         overlays: readonly Overlay[],
         nodes: Snapshot["nodes"],
         vips: VipReport | undefined,
-        _claims: object | undefined,
+        _revision: number | undefined,
       ) => observeIsolation(overlays, isStatic ? [] : nodes.values(), vips?.rows() ?? []),
     );
     const isolation = () => {
       if (isolated.length === 0) return undefined;
       const vips = VIP_STATE.read(state)?.current();
-      const gaps = observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.sharedClaims());
+      const gaps = observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.revision);
       return monitor?.observation === undefined ? gaps : { ...gaps, blocked: monitor.observation };
     };
     return {

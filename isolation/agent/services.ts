@@ -87,7 +87,7 @@ export class IsolationServices {
     this.#ranges = ranges;
     this.sets.removeOwners("task ");
     if (ranges.length > 0) {
-      for (const [key, fact] of view.snapshot().tasks) this.#putTask(key, fact);
+      for (const [key, fact] of view.snapshot().inventory.registrations) this.#putTask(key, fact);
       this.#unsubscribe = view.subscribe((delta) => this.#changeTasks(delta));
     }
     this.settle();
@@ -146,7 +146,7 @@ export class IsolationServices {
     return errors;
   }
 
-  #changeTasks({ tasks }: ViewDelta): void {
+  #changeTasks({ registrations: tasks }: ViewDelta): void {
     for (const { key } of tasks.removed) this.sets.put(`task ${key}`, []);
     for (const { key, value } of tasks.added) this.#putTask(key, value);
     for (const { key, after } of tasks.changed) this.#putTask(key, after);

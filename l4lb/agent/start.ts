@@ -140,7 +140,7 @@ export class RunningVips implements VipState {
     const countsReserved = this.#dependencies.config.blocked_services === "fail";
     const stopped = new Map<string, string>();
     for (const claim of this.#vips?.labels.listDoubtfulClaims() ?? []) {
-      const refusal = this.#rules.checkAddress(claim.ip, claim.task.framework.name);
+      const refusal = this.#rules.checkAddress(claim.ip);
       if (refusal?.kind === "displaced" || (countsReserved && refusal?.kind === "reserved"))
         stopped.set(backendName(claim), refusal.reason);
     }

@@ -93,7 +93,7 @@ export function buildVipTrace(state: ApiState, query: VipTraceQuery): VipTrace {
   const vips = requireVips(VIP_STATE.read(state));
   const snapshot = state.facts();
   return vips.trace(query, {
-    tasks: [...snapshot.tasks.values()],
+    tasks: [...snapshot.inventory.registrations.values()],
     nodeOf: (id) => snapshot.nodes.get(id),
     formatTask: (task) => formatTask(snapshot.inventory, task),
     hasDns: VIP_NAME_SERVER.read(state) !== undefined,

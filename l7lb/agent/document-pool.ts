@@ -276,7 +276,7 @@ export class DocumentPool {
     const table = new DocumentTable(readDocument(JSON.parse(document)), {
       addresses: source.self.addresses,
       compile: () => buildCompileOptions(config, certificateStore),
-      binding: () => this.#dependencies.bindings?.current().findForVipName(this.#vipName),
+      binding: () => this.#dependencies.bindings?.current().findForClusterName(`${this.#vipName}.${VIP_ZONE}`),
     });
     table.refresh();
     return table;
@@ -378,7 +378,7 @@ export class DocumentPool {
       yield {
         object,
         problem,
-        remedy: "narrow the service's selector, or add the framework with `dcos-net binding add`",
+        remedy: "narrow the service's selector, or add the group with `dcos-net binding add`",
       };
     }
     for (const { backend, ...refusal } of this.#balancer?.refusals ?? []) {

@@ -51,6 +51,7 @@ export class RunningLabelPool {
     this.#table = createLabelTable({
       ...dependencies,
       addresses: source.self.addresses,
+      owners: source.facts.view.ownership,
       definitionOf: (application) => this.#marathon?.definitionOf(application),
       isMarathonCurrent: () => this.#marathon?.isCurrent ?? true,
     });
@@ -86,19 +87,12 @@ export class RunningLabelPool {
     this.#hasBegun = true;
     const { view } = this.#dependencies.source.facts;
     this.#table.begin(view.snapshot());
-    const cancelBindings = this.#dependencies.bindings?.subscribe(() =>
-      this.#applyChange({ ...this.#table.refresh(), pool: true }),
-    );
-    const cancelView = view.subscribe((delta) => {
+    this.#unsubscribe = view.subscribe((delta) => {
       this.#applyChange(this.#table.change(delta));
       if (affectsChallenges(delta)) this.#balancer?.change([], true);
-      for (const { value } of delta.tasks.added) this.#marathon?.noticeTask(value.body);
-      for (const { after } of delta.tasks.changed) this.#marathon?.noticeTask(after.body);
+      for (const { value } of delta.registrations.added) this.#marathon?.noticeTask(value.body);
+      for (const { after } of delta.registrations.changed) this.#marathon?.noticeTask(after.body);
     });
-    this.#unsubscribe = () => {
-      cancelBindings?.();
-      cancelView();
-    };
   }
 
   start(): void {
@@ -193,12 +187,12 @@ export class RunningLabelPool {
 }
 
 export interface LabelTableDependencies
-  extends Pick<LabelPoolDependencies, "config" | "certificateStore" | "standalone" | "bindings">,
-    Pick<LabelTableOptions, "addresses" | "definitionOf" | "isMarathonCurrent"> {}
+  extends Pick<LabelPoolDependencies, "config" | "certificateStore" | "standalone">,
+    Pick<LabelTableOptions, "addresses" | "definitionOf" | "isMarathonCurrent" | "owners"> {}
 
 /** Creates an empty table with the options that the settings define. */
 export function createLabelTable({ config, certificateStore, ...dependencies }: LabelTableDependencies): LabelTable {
-  const { standalone, addresses, definitionOf, isMarathonCurrent, bindings } = dependencies;
+  const { standalone, addresses, definitionOf, isMarathonCurrent, owners } = dependencies;
   return new LabelTable({
     groups: parseGroups(config.l7_groups),
     templates: config.l7_templates === "on",
@@ -211,7 +205,7 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
     addresses,
     definitionOf,
     ...(isMarathonCurrent && { isMarathonCurrent }),
-    ...(bindings && { bindings: () => bindings.current() }),
+    ...(owners && { owners }),
     shared: () => buildSharedPorts(config, certificateStore),
     certificate: (name) => certificateStore.pathOfLabel(name),
   });

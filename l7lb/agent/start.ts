@@ -231,7 +231,7 @@ export class RunningL7 implements L7State {
 
   /** Returns the ports in the pool's current task, which may be from the previous run of the agent. */
   #listPublishedPorts(name: string, agent: LocalAgent): readonly number[] {
-    const { tasks } = this.#dependencies.source.facts.view.snapshot();
+    const tasks = this.#dependencies.source.facts.view.snapshot().inventory.registrations;
     const ports = tasks.get(keyOfTask(buildPoolTask(name, [], agent)))?.body.ports ?? [];
     return ports.flatMap(({ container }) => container ?? []);
   }

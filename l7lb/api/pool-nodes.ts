@@ -34,10 +34,10 @@ export function toPoolNode({ fact: { key: id, body } }: NodeView): PoolNode | un
  * Returns the ports that a node publishes for a pool, or undefined if the node does not run the pool. Ignores the
  * node's label pool, so that its ports are not attributed to a definition with the same name.
  */
-export function findPublishedPorts({ tasks, nodes }: Snapshot, node: string, pool: string): number[] | undefined {
+export function findPublishedPorts({ inventory, nodes }: Snapshot, node: string, pool: string): number[] | undefined {
   if (nodes.get(node)?.fact.body.l7?.labelPool === pool) return undefined;
   const frameworkId = localFrameworkId("balancer", { id: node, addresses: [] }, "dcos-net");
-  const task = tasks.get(taskKey({ frameworkId, taskId: `pool.${pool}` }));
+  const task = inventory.registrations.get(taskKey({ frameworkId, taskId: `pool.${pool}` }));
   return task?.body.ports.flatMap(({ container }) => container ?? []);
 }
 

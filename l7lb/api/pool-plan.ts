@@ -101,8 +101,8 @@ function listCandidates({ facts, pools }: PlanState, pool: string): Candidate[] 
   return candidates.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function listBalancers({ tasks }: Snapshot): { readonly node: string; readonly pool: string }[] {
-  return [...tasks.values()].flatMap(({ owner, body: { id, name, framework } }) =>
+function listBalancers({ inventory }: Snapshot): { readonly node: string; readonly pool: string }[] {
+  return [...inventory.registrations.values()].flatMap(({ owner, body: { id, name, framework } }) =>
     framework.name === "dcos-net" && id === `pool.${name}` ? [{ node: owner, pool: name }] : [],
   );
 }

@@ -1,4 +1,5 @@
 import type { RegisteredTask, Task, TaskPort } from "../../inventory/task.ts";
+import { declaredName, ownsName } from "../../inventory/task-names.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { applicationOf, listTaskPorts, selectEndpoint } from "../marathon-lb/application.ts";
@@ -71,8 +72,10 @@ function compileTaskSelection({ marathon, mesos, endpoint = {} }: ServiceDocumen
     }),
   ];
   if (tests.length === 0) throw new ShapeError("marathon", "a marathon or mesos task selector is required");
+  const usesName = Boolean(mesos?.taskName || mesos?.taskNamePattern);
   return {
     serversOf(fact, isLocal) {
+      if (usesName && !ownsName(fact, declaredName(fact.body))) return [];
       if (!tests.every((test) => test(fact.body))) return [];
       return selectPorts(fact.body, endpoint).flatMap((port) => buildServer(fact, port, endpoint, isLocal) ?? []);
     },

@@ -1,10 +1,10 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
-import type { RegisteredTask } from "../../inventory/task.ts";
-import { shortenId } from "../../inventory/workload.ts";
+import { claimantOf, type RegisteredTask } from "../../inventory/task.ts";
+import { describeTask, shortenId } from "../../inventory/workload.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
-import { type Binding, describeBinding, excludes, formatClaimants, formatFrameworks } from "../../lib/net/bindings.ts";
+import { type Binding, describeBinding, excludes, formatClaimants } from "../../lib/net/bindings.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
 import { type CompiledPool, type CompileOptions, compile } from "./compile.ts";
 import type { PoolDocument } from "./document.ts";
@@ -15,7 +15,7 @@ export interface DocumentTableOptions {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly compile: () => CompileOptions;
-  /** Returns the binding that limits the frameworks of the backend tasks. Call `rematch` when the result changes. */
+  /** Returns the binding that limits the groups of the backend tasks. Call `rematch` when the result changes. */
   readonly binding?: () => Binding | undefined;
 }
 
@@ -49,14 +49,14 @@ export class DocumentTable {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => Array.from(map, ([key, value]) => ({ key, value }));
     this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
-    for (const [key, fact] of snapshot.tasks) this.#facts.set(key, fact);
+    for (const [key, fact] of snapshot.inventory.registrations) this.#facts.set(key, fact);
     this.#rebuild();
   }
 
   /** Applies a delta and returns the backends whose servers changed. */
   change(delta: ViewDelta): ReadonlySet<string> {
     const touched = new Set<string>();
-    const { removed, changed, added } = delta.tasks;
+    const { removed, changed, added } = delta.registrations;
     for (const { key } of removed) this.#updateTask(key, undefined, touched);
     for (const { key, after } of changed) this.#updateTask(key, after, touched);
     for (const { key, value } of added) this.#updateTask(key, value, touched);
@@ -88,24 +88,23 @@ export class DocumentTable {
   *refusals(): Generator<string> {
     const binding = this.#options.binding?.();
     for (const [name, { refused }] of this.#members) {
-      const task = refused.values().next().value?.body;
+      const task = refused.values().next().value;
       if (binding === undefined || task === undefined) continue;
-      const owner = formatFrameworks([task.framework.name]);
-      yield `backend ${name} refuses task ${shortenId(task.id)} of ${owner}, because ${describeBinding(binding)}`;
+      yield `backend ${name} refuses ${describeTask(task)}, because ${describeBinding(binding)}`;
     }
   }
 
-  /** Describes the services whose selectors match the tasks of several frameworks, unless a binding allows that. */
+  /** Describes the services whose selectors match the tasks of several groups, unless a binding allows that. */
   *sharedServices(): Generator<string> {
     if (this.#options.binding?.() !== undefined) return;
     for (const [name, { services, tasks }] of this.#members) {
       const facts = [...tasks.keys()].flatMap((key) => this.#facts.get(key) ?? []);
-      if (facts.every(({ body }) => body.framework.name === facts[0]?.body.framework.name)) continue;
+      if (facts.every(({ group }) => group === facts[0]?.group)) continue;
       for (const { serversOf } of services) {
         const matching = facts.filter((fact) => serversOf(fact, false).length > 0);
-        const claimants = new Map(matching.map(({ body }) => [body.framework.name, `task ${shortenId(body.id)}`]));
+        const claimants = new Map(matching.map(({ group, body }) => [group, `task ${shortenId(body.id)}`]));
         if (claimants.size > 1)
-          yield `one service of backend ${name} selects several frameworks: ${formatClaimants(claimants)}`;
+          yield `one service of backend ${name} selects several groups: ${formatClaimants(claimants)}`;
       }
     }
   }
@@ -167,7 +166,7 @@ export class DocumentTable {
     for (const [name, { services, tasks, refused }] of this.#members) {
       const matched = fact === undefined ? [] : this.#buildServers(key, fact, services);
       const isRefused =
-        fact !== undefined && matched.length > 0 && excludes(this.#options.binding?.(), fact.body.framework.name);
+        fact !== undefined && matched.length > 0 && excludes(this.#options.binding?.(), claimantOf(fact));
       if (isRefused) refused.set(key, fact);
       else if (refused.size > 0) refused.delete(key);
       const servers = isRefused ? [] : matched;

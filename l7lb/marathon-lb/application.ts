@@ -1,14 +1,12 @@
 import { type Route, selectReach } from "../../inventory/reach.ts";
 import type { DiscoveryPort, RegisteredTask, Task, TaskPort } from "../../inventory/task.ts";
 
-/** The application that a task is an instance of. */
+/** The Mesos application that a task is an instance of. */
 export interface Application {
   /** The framework name. */
   readonly framework: string;
   /** In Marathon's format, such as `/shop/web`. */
   readonly id: string;
-  /** The pod's ID, if the application is one container of a pod. */
-  readonly pod?: string;
 }
 
 /** A Marathon application definition. */

@@ -53,7 +53,7 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
     // Two ports of one application request the same service port, or two IDs differ only by `/` and `_`.
     const owner = owners.get(backend.name);
     if (owner !== undefined) return void reportPortConflict(service, owner, report);
-    owners.set(backend.name, application.id);
+    owners.set(backend.name, application.name);
     backends.set(backend.name, backend);
     checkClientCa(service, shared, report);
     return true;
@@ -166,11 +166,11 @@ function allocateServicePorts(
       reportPortConflict(service, holder.name, report);
       return [];
     }
-    holders.set(frontend.port, [...portHolders, { name: application.id, address: frontend.address }]);
+    holders.set(frontend.port, [...portHolders, { name: application.name, address: frontend.address }]);
     const listener = withSharedTls(frontend, backend, tls);
     if (listener !== undefined) return listener;
     const [problem, remedy] = ["needs a default certificate, but there is none", "add cert.pem to l7_certificates"];
-    report({ application: application.id, label: `HAPROXY_${index}_SSL_CERT`, problem, remedy });
+    report({ application: application.name, label: `HAPROXY_${index}_SSL_CERT`, problem, remedy });
     return [];
   });
 }
@@ -190,7 +190,7 @@ function reportPortConflict(
 ): void {
   const resource = frontend === undefined ? `the backend name ${backend.name}` : `service port ${frontend.port}`;
   report({
-    application: application.id,
+    application: application.name,
     label: labelNames.port,
     problem: `${resource} is already used by ${holder}`,
     ...(holder !== ITSELF && { conflictsWith: holder }),
@@ -200,7 +200,7 @@ function reportPortConflict(
 
 function reportDefaultBackend({ application, labelNames }: Service, report: Report): void {
   report({
-    application: application.id,
+    application: application.name,
     label: labelNames.port,
     problem:
       "is the shared HTTP port, so the application receives the requests that match no route on all shared ports",
@@ -212,7 +212,7 @@ function reportDefaultBackend({ application, labelNames }: Service, report: Repo
 
 function reportBlockedDefault({ application, frontend, labelNames }: Service, report: Report): void {
   report({
-    application: application.id,
+    application: application.name,
     label: labelNames.port,
     problem: `service port ${frontend?.port} is already used by ${ITSELF}`,
     remedy:
@@ -225,7 +225,7 @@ function reportBlockedDefault({ application, frontend, labelNames }: Service, re
 function checkClientCa({ application, backend, index }: Service, { tls }: SharedPorts, report: Report): void {
   if (backend.http?.clientCertificate !== true || tls?.clientAuthorities !== undefined) return;
   report({
-    application: application.id,
+    application: application.name,
     label: `HAPROXY_${index}_CLIENT_CERTIFICATE`,
     problem: "rejects all clients because no client CA is configured",
     remedy: "set l7_client_authorities to a CA file",

@@ -4,7 +4,7 @@ import { type AutoPoolGroup, findUnknownLabels, readGroups } from "../edge-lb/au
 import { renderExactRewrite } from "../edge-lb/compile-backend.ts";
 import { isEncrypted, isHttp } from "../edge-lb/protocols.ts";
 import type { Backend, Condition, Frontend, Route } from "../pool.ts";
-import type { LabelProblem, Labels } from "./port.ts";
+import { isExposed, type LabelProblem, type Labels } from "./port.ts";
 
 // Serves Edge-LB auto pool labels in the label pool. Each label group is built like a port with marathon-lb labels, so
 // that labels such as HAPROXY_0_AUTH also apply to it. The result is then adapted to the group's routing.
@@ -61,7 +61,7 @@ export function planPorts(
   const unchanged = indexes.map((index) => planUnchanged(index, labels));
   if (/^(?:|false|f|0)$/i.test(expose)) return unchanged;
   const grouped = { HAPROXY_GROUP: labels["edgelb.template"] ?? "default", ...labels };
-  if (!/^(?:true|t|1)$/i.test(expose)) {
+  if (!isExposed(labels)) {
     const problem = { label: "edgelb.expose", problem: "is not a boolean", remedy: "use true or false", closes: true };
     return [...unchanged, { ...planUnchanged(0, grouped), problems: [problem] }];
   }

@@ -1,3 +1,4 @@
+import type { L7Labels } from "../../inventory/l7-labels.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { type Directive, directive } from "../directive.ts";
 import type { HttpOptions, Mode } from "../pool.ts";
@@ -66,6 +67,15 @@ export type Labels = Readonly<Record<string, string>>;
 
 /** Placeholder for a label value that does not fit in a task fact. */
 export const UNREADABLE = "\0";
+
+export function readTaskLabels({ values: known, omitted = [] }: L7Labels = { values: {} }): Labels {
+  return omitted.length === 0 ? known : { ...known, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
+}
+
+/** Returns true if Edge-LB's auto pool labels are enabled. */
+export function isExposed(labels: Labels): boolean {
+  return /^(?:true|t|1)$/i.test(labels["edgelb.expose"]?.trim() ?? "");
+}
 
 /** An empty value is an error for these labels. Otherwise an unset template variable would disable access control. */
 const NEVER_EMPTY: ReadonlySet<string> = new Set(["ENABLED", "AUTH", "CLIENT_CERTIFICATE"]);

@@ -18,14 +18,14 @@ export function describeRouteOverlaps(services: readonly Service[]): Application
         (each, index) => each.route.backend !== route.backend && precedes(each.route, route, index < position),
       );
       if (winner === undefined) return [];
-      const [target, rival] = [`${route.host}${route.path}`, winner.service.application.id];
-      const other = rival === service.application.id ? `its port ${winner.service.index}` : rival;
+      const [target, rival] = [`${route.host}${route.path}`, winner.service.application.name];
+      const other = rival === service.application.name ? `its port ${winner.service.index}` : rival;
       const isHidden = winner.route.weight > route.weight || winner.route.path === route.path;
       const problem = isHidden
         ? `does not receive the requests for ${target}, because ${other} has precedence`
         : `receives the requests for ${target} because its path is longer; marathon-lb sends them to ${other}`;
       const remedy = "to choose the application, give it a higher BACKEND_WEIGHT";
-      const [application, label] = [service.application.id, service.labelNames.hosts];
+      const [application, label] = [service.application.name, service.labelNames.hosts];
       return [{ application, label, problem, remedy, isNote: true, changesTraffic: !isHidden, conflictsWith: rival }];
     });
   });

@@ -1,7 +1,7 @@
 import type { Task } from "../../inventory/task.ts";
 import type { IgnoredInputs } from "../optional-inputs.ts";
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route } from "../pool.ts";
-import { type Application, type DefinedCheck, type Definition, isMarathonTask, listTaskPorts } from "./application.ts";
+import { type DefinedCheck, type Definition, isMarathonTask, listTaskPorts } from "./application.ts";
 import {
   auditLabels,
   describeDifferences,
@@ -12,12 +12,21 @@ import {
 import { planBasicPorts } from "./basic-edge-labels.ts";
 import { type PortPlan, planPorts } from "./edge-labels.ts";
 import { addDefaultGroup, listHostnameIndexes, reviewHostnamePorts, usesHostnameLabel } from "./hostname-label.ts";
-import { type LabelProblem, type Labels, type PortLabels, parseGroups, readPort, UNREADABLE } from "./port.ts";
+import {
+  isExposed,
+  type LabelProblem,
+  type Labels,
+  type PortLabels,
+  parseGroups,
+  readPort,
+  readTaskLabels,
+} from "./port.ts";
 import { buildServers, type Instance } from "./servers.ts";
 import { resolveCertificates } from "./service-tls.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
 import { applyTemplates, type TemplateRules } from "./templates/apply.ts";
 import { redirectRootOfHosts } from "./templates/root-redirect.ts";
+import type { BalancedApplication } from "./unit.ts";
 
 /** The cookie that marathon-lb uses for sticky sessions. */
 const COOKIE = "mesosphere_server_id";
@@ -25,11 +34,13 @@ const HSTS_SECONDS = 15_768_000;
 
 /** An application with its effective labels and its tasks. */
 export interface ApplicationState {
-  readonly application: Application;
+  readonly application: BalancedApplication;
   readonly labels: Readonly<Record<string, string>>;
   readonly definition: Definition | undefined;
   /** Replaces the application's ID in backend names. */
   readonly backendId?: string;
+  /** Distinguishes the backends of a service while it has several versions. */
+  readonly version?: string;
   readonly instances: readonly Instance[];
 }
 
@@ -53,8 +64,10 @@ export interface ServiceOptions {
 
 /** One load-balanced application port. */
 export interface Service extends TemplateRules {
-  readonly application: Application;
+  readonly application: BalancedApplication;
   readonly index: number;
+  /** The port's load balancer groups that this load balancer serves. */
+  readonly groups: readonly string[];
   readonly backend: Backend;
   /** The frontend that listens on the service port. Absent if there is no service port. */
   readonly frontend?: Frontend;
@@ -118,8 +131,7 @@ export function listRequestedHostnames(
   task: Task,
   options: Pick<ServiceOptions, "groups" | "strict" | "isGroupOptional">,
 ): string[] {
-  const { values = {}, omitted = [] } = task.l7 ?? {};
-  const own = { ...values, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
+  const own = readTaskLabels(task.l7);
   const labels = options.isGroupOptional && usesHostnameLabel(own, [task]) ? addDefaultGroup(own) : own;
   const ports = listHostnameIndexes(labels).map((index) => readPort(labels, index, ignoreProblem));
   return ports.flatMap((port) => (isServed(port, options) ? port.hosts : []));
@@ -172,8 +184,8 @@ export function listGroups(labels: Labels): string[] {
   const named = Object.entries(labels).flatMap(([label, text]) =>
     /^HAPROXY_(?:\d+_)?GROUP$/.test(label) ? parseGroups(text) : [],
   );
-  const isExposed = /^(?:true|t|1)$/i.test(labels["edgelb.expose"]?.trim() ?? "");
-  const template = isExposed && labels["HAPROXY_GROUP"] === undefined ? (labels["edgelb.template"] ?? "default") : "";
+  const template =
+    isExposed(labels) && labels["HAPROXY_GROUP"] === undefined ? (labels["edgelb.template"] ?? "default") : "";
   return [...new Set([...named, ...parseGroups(template)])].filter((group) => !/\p{Cc}/u.test(group));
 }
 
@@ -234,12 +246,13 @@ interface PortState {
 }
 
 function buildService(
-  { application, definition, instances, labels, backendId = application.id }: ApplicationState,
+  appState: ApplicationState,
   { index, rename }: PortPlan,
   { portLabels, check, checkIndex }: PortState,
   options: ServiceOptions,
   report: (problem: LabelProblem) => void,
 ): Service | undefined {
+  const { application, definition, instances, labels } = appState;
   const port = portLabels.port ?? (definition?.servicePorts[index] || undefined);
   const servers = buildServers(instances, index, checkIndex, check, options.usesHostPorts !== true);
   const mode = portLabels.mode ?? inferMode(portLabels, check, checkIndex !== index);
@@ -250,7 +263,7 @@ function buildService(
     if (instances.length > 0) for (const problem of describeUnreachablePort(labels, index, reason)) report(problem);
     return undefined;
   }
-  const name = formatBackendName({ ...application, id: backendId }, index, port);
+  const name = formatBackendName(appState, index, port);
   const source = { certificate: options.certificate, isStandalone: options.standalone !== undefined };
   const tls = resolveCertificates(portLabels.certificates, source, `HAPROXY_${index}_SSL_CERT`, report);
   const backend = buildBackend({ name, mode, servers }, portLabels, check, followsMarathonLb(options));
@@ -272,7 +285,8 @@ function buildService(
   const labelNames = { port: nameLabel("PORT"), hosts: nameLabel("VHOST") };
   const limits = { address: portLabels.address, paths: portLabels.paths, ignoreCase: portLabels.ignoreCase };
   const isMarathon = definition !== undefined || instances.some(({ fact }) => isMarathonTask(fact.body));
-  return { application, index, backend, ...(frontend && { frontend }), routes, limits, isMarathon, labelNames };
+  const groups = portLabels.groups.filter((group) => options.groups.includes("*") || options.groups.includes(group));
+  return { application, index, groups, backend, ...(frontend && { frontend }), routes, limits, isMarathon, labelNames };
 }
 
 function buildBackend(
@@ -377,11 +391,17 @@ function buildRoutes({ hosts, paths, ignoreCase, weight }: PortLabels, backend: 
 }
 
 /**
- * Uses marathon-lb's backend names, such as `shop_web_10101`, so that statistics stay familiar. Applications of other
- * frameworks, and ports that have no service port, get names in other formats that cannot collide with marathon-lb's
- * names.
+ * A service's backend is called `web.shop:0` after its port index, or `web.shop_10101` after its service port. Marathon's
+ * applications keep marathon-lb's names, such as `shop_web_10101`, so that statistics stay familiar. The names for other
+ * Mesos frameworks cannot collide with those.
  */
-function formatBackendName({ framework, id }: Application, index: number, port: number | undefined): string {
+function formatBackendName(state: ApplicationState, index: number, port: number | undefined): string {
+  const { application, backendId: id = application.id, version } = state;
+  const { framework, group } = application.claimant;
+  if (!application.isMesos) {
+    const service = `${escapeName(id.slice(1))}.${escapeName(group).replaceAll(".", ":2e:")}`;
+    return `${service}${version === undefined ? "" : `:${version}`}${port === undefined ? `:${index}` : `_${port}`}`;
+  }
   const isMarathon = framework === "marathon" && /^[\w./-]*$/.test(id);
   const path = isMarathon ? id.slice(1).replaceAll("/", "_") : `${escapeName(framework)}:${escapeName(id.slice(1))}`;
   return port === undefined ? `${path}.${index}` : `${path}_${port}`;

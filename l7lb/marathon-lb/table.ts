@@ -1,19 +1,29 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import { Ownership } from "../../inventory/claims/ownership.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
+import { IndexedKeys } from "../../lib/collections/indexed-keys.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
-import { type Bindings, NO_BINDINGS, type SharedClaim } from "../../lib/net/bindings.ts";
+import type { SharedClaim } from "../../lib/net/bindings.ts";
 import type { Backend } from "../pool.ts";
 import { type Application, applicationOf, type Definition } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
-import { enforceBindings, findSharedHostnames } from "./hostname-claims.ts";
+import {
+  confineWeights,
+  findSharedHostnames,
+  isRoute,
+  listRefused,
+  type Owners,
+  type Refused,
+  withoutEntrances,
+} from "./owners.ts";
 import type { ApplicationProblem, LabelProblem } from "./port.ts";
 import { type ApplicationState, buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
 import { DEFAULT_TEXT } from "./templates/catalog.ts";
-import { buildUnitState, resolveBalancedApplication, type UnitContext } from "./unit-state.ts";
+import { breakTies } from "./ties.ts";
+import { findVersion, HARMLESS_LABEL, resolveBalancedApplication } from "./unit.ts";
+import { buildUnitState, type UnitContext } from "./unit-state.ts";
 
-/** Labels that cannot restrict access, so that an application can keep their previous values. */
-const HARMLESS_LABEL = /^HAPROXY_(?:DEPLOYMENT_\w+|\d+_(?:BALANCE|STICKY|COMPRESS|TIMEOUT|HTTP2|BACKEND_WEIGHT))$/;
 /** Templates, and the labels under which unreplicated labels and unusable default templates are reported. */
 const RULE_LABEL = new RegExp(`^HAPROXY_(?:\\d+_)?(?:${Object.keys(DEFAULT_TEXT).join("|")}|GROUP|VHOST)$`);
 
@@ -27,8 +37,8 @@ export interface LabelTableOptions extends ServiceOptions {
   readonly definitionOf: (application: Application) => Definition | undefined;
   /** Returns false while Marathon is unreachable. Call `refresh` when the result changes. */
   readonly isMarathonCurrent?: () => boolean;
-  /** Call `refresh` when the result changes. */
-  readonly bindings?: () => Bindings;
+  /** The view's owners of hostnames and service ports. Without them, the groups are ordered by name. */
+  readonly owners?: Owners;
 }
 
 /** The effect of a task update on the pool. */
@@ -44,8 +54,12 @@ export type TableProblem = Omit<ApplicationProblem, "changesTraffic" | "conflict
 
 type Configuration = Pick<ApplicationState, "labels" | "definition">;
 
-/** The unit of load balancing: one application, one container of a pod, or a whole deployment group. */
+/** The tasks of one version of a balanced application. */
 interface Unit {
+  /** Equal for all versions of the application. */
+  readonly family: string;
+  /** The application's name in problems. */
+  readonly name: string;
   readonly tasks: Map<string, RegisteredTask>;
   built: Services;
   /** The pod whose name the unit's backends use. */
@@ -61,29 +75,37 @@ export class LabelTable {
   readonly #options: LabelTableOptions;
   readonly #drainRequests = new DrainIndex();
   readonly #units = new Map<string, Unit>();
-  /** Maps task keys to unit names. */
+  /** The keys of the units that have tasks, by family. */
+  readonly #versions = new IndexedKeys();
+  /** Maps task keys to unit keys. */
   readonly #unitByTask = new Map<string, string>();
   /** The pods whose name a unit uses. */
   readonly #namedPods = new Set<string>();
   #assembled: Assembled | undefined;
+  readonly #owners: Owners;
+  #ownersRevision = 0;
   #sharedClaims: readonly SharedClaim[] = [];
+  #refused: readonly Refused[] = [];
+  /** The backends whose routes depend on which of them has a ready task. */
+  #tied: ReadonlySet<string> = new Set();
   /** The service that each assembled backend belongs to. Two services can request the same backend name. */
-  #owners = new Map<string, Service>();
+  #serviceByBackend = new Map<string, Service>();
 
   constructor(options: LabelTableOptions) {
     this.#options = options;
+    this.#owners = options.owners ?? new Ownership(undefined);
   }
 
   /** Loads the initial snapshot. */
-  begin({ tasks, drains, nodes }: Snapshot): void {
+  begin({ inventory, drains, nodes }: Snapshot): void {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => [...map].map(([key, value]) => ({ key, value }));
     this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
-    for (const [key, fact] of tasks) this.#addTask(key, fact);
+    for (const [key, fact] of inventory.registrations) this.#addTask(key, fact);
     this.#rebuild(this.#units.keys());
   }
 
-  change({ tasks, drains, nodes }: ViewDelta): TableChange {
+  change({ registrations: tasks, drains, nodes }: ViewDelta): TableChange {
     const touched = new Set<string>();
     const touch = (unit: string | undefined): void => void (unit !== undefined && touched.add(unit));
     for (const { key } of [...tasks.removed, ...tasks.changed]) touch(this.#removeTask(key));
@@ -103,16 +125,22 @@ export class LabelTable {
 
   assembled(): Assembled {
     if (this.#assembled !== undefined) return this.#assembled;
-    const [shared, bindings] = [this.#options.shared(), this.#options.bindings?.() ?? NO_BINDINGS];
-    const { services, problems } = enforceBindings(this.services(), bindings, shared.http);
-    this.#sharedClaims = findSharedHostnames(services, bindings);
-    this.#owners = new Map(services.toReversed().map((service) => [service.backend.name, service]));
+    const [shared, all, owners] = [this.#options.shared(), this.services(), this.#owners];
+    this.#refused = listRefused(all, owners, shared.http);
+    const ties = breakTies(confineWeights(withoutEntrances(all, this.#refused), owners.bindings), owners);
+    const { services } = ties;
+    this.#tied = ties.backends;
+    this.#sharedClaims = findSharedHostnames(services, owners.bindings);
+    this.#serviceByBackend = new Map(services.toReversed().map((service) => [service.backend.name, service]));
     const assembled = assemble(services, shared, this.#options.standalone?.templates);
-    this.#assembled = { ...assembled, problems: [...problems, ...assembled.problems] };
+    // A service has the same problem for each of its paths.
+    const own = [...this.#refused.map(({ problem }) => problem), ...ties.problems];
+    const distinct = new Map(own.map((problem) => [JSON.stringify(problem), problem]));
+    this.#assembled = { ...assembled, problems: [...distinct.values(), ...assembled.problems] };
     return this.#assembled;
   }
 
-  /** Returns the hostnames that several frameworks route without a binding. */
+  /** Returns the hostnames that several groups route without a binding. */
   sharedClaims(): readonly SharedClaim[] {
     this.assembled();
     return this.#sharedClaims;
@@ -123,7 +151,7 @@ export class LabelTable {
   }
 
   services(): readonly Service[] {
-    const key = ({ application }: Service): string => `${application.id} ${application.framework}`;
+    const key = ({ application }: Service): string => `${application.id} ${application.claimant.group}`;
     return [...this.#units.values()]
       .flatMap(({ built }) => built.services)
       .sort((a, b) => (key(a) === key(b) ? a.index - b.index : key(a) < key(b) ? -1 : 1));
@@ -135,18 +163,19 @@ export class LabelTable {
   }
 
   *detailedProblems(): Generator<ApplicationProblem> {
-    for (const [name, { built }] of [...this.#units].sort(([a], [b]) => (a < b ? -1 : 1)))
+    for (const [, { name, built }] of [...this.#units].sort(([a], [b]) => (a < b ? -1 : 1)))
       for (const problem of built.problems) yield toApplicationProblem(name, problem);
     yield* this.assembled().problems;
   }
 
   /** Returns the problem that prevents a route for a hostname that the labels request. */
   findClosure(host: string): ApplicationProblem | undefined {
-    for (const [name, { built }] of this.#units) {
+    for (const { name, built } of this.#units.values()) {
       const closure = built.closures?.find(({ hosts }) => hosts.some((each) => coversHost(each, host)));
       if (closure !== undefined) return toApplicationProblem(name, closure.problem);
     }
-    return undefined;
+    this.assembled();
+    return this.#refused.find(({ part }) => isRoute(part) && coversHost(part.host, host))?.problem;
   }
 
   #addTask(key: string, fact: RegisteredTask): string | undefined {
@@ -154,13 +183,13 @@ export class LabelTable {
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
     if (state !== "running" && state !== "killing") return undefined;
-    const { framework, id, pod } = resolveBalancedApplication(fact);
-    const name = `${framework}\n${id}`;
-    const unit = this.#units.get(name) ?? { tasks: new Map(), built: NO_SERVICES, pod: this.#claimName(pod) };
-    unit.tasks.set(key, fact);
-    this.#units.set(name, unit);
-    this.#unitByTask.set(key, name);
-    return name;
+    const { name, id, pod, claimant, isMesos } = resolveBalancedApplication(fact);
+    const family = `${isMesos ? claimant.framework : claimant.group}\n${id}\n${isMesos}`;
+    const unitKey = `${family}\n${findVersion(fact)}`;
+    const create = (): Unit => ({ family, name, tasks: new Map(), built: NO_SERVICES, pod: this.#claimName(pod) });
+    this.#units.getOrInsertComputed(unitKey, create).tasks.set(key, fact);
+    this.#unitByTask.set(key, unitKey);
+    return unitKey;
   }
 
   #claimName(pod: string | undefined): string | undefined {
@@ -183,27 +212,43 @@ export class LabelTable {
     return name;
   }
 
-  #rebuild(names: Iterable<string>): TableChange {
+  #rebuild(keys: Iterable<string>): TableChange {
     const backends = new Set<string>();
     const context = this.#createContext();
-    let pool = false;
-    for (const name of [...names]) {
-      const unit = this.#units.get(name);
+    let pool = this.#owners.revision !== this.#ownersRevision;
+    this.#ownersRevision = this.#owners.revision;
+    for (const key of this.#addRenamedVersions([...keys])) {
+      const unit = this.#units.get(key);
       if (unit === undefined) continue;
       const before = unit.built;
-      unit.built = this.#buildUnit(unit, context);
+      unit.built = this.#buildUnit(key, unit, context);
       for (const { backend } of [...before.services, ...unit.built.services]) backends.add(backend.name);
       pool ||= !Bun.deepEquals(stripServers(before), stripServers(unit.built));
-      if (pool) this.#assembled = undefined;
-      else for (const service of unit.built.services) this.#updateServers(service);
-      if (unit.tasks.size === 0) this.#removeUnit(name, unit);
+      pool ||= before.services.some(({ backend }) => this.#tied.has(backend.name));
+      if (!pool) for (const service of unit.built.services) this.#updateServers(service);
+      if (unit.tasks.size === 0) this.#removeUnit(key, unit);
     }
+    if (pool) this.#assembled = undefined;
     return { backends, pool };
+  }
+
+  /** A version's backend names depend on whether it is the only version of its application. */
+  #addRenamedVersions(keys: readonly string[]): Set<string> {
+    const all = new Set(keys);
+    for (const key of keys) {
+      const unit = this.#units.get(key);
+      if (unit === undefined) continue;
+      const before = this.#versions.list(unit.family);
+      this.#versions[unit.tasks.size > 0 ? "add" : "delete"](unit.family, key);
+      const after = this.#versions.list(unit.family);
+      if (before.length > 1 !== after.length > 1) for (const other of after) all.add(other);
+    }
+    return all;
   }
 
   /** Updates the servers in the cached pool, unless the backend name belongs to another service. */
   #updateServers({ application, index, backend: { name, servers } }: Service): void {
-    const [owner, backend] = [this.#owners.get(name), this.#assembled?.backends.get(name)];
+    const [owner, backend] = [this.#serviceByBackend.get(name), this.#assembled?.backends.get(name)];
     if (backend === undefined || owner?.index !== index || !Bun.deepEquals(owner.application, application)) return;
     this.#assembled?.backends.set(name, { ...backend, servers });
   }
@@ -221,12 +266,13 @@ export class LabelTable {
   }
 
   /** An exception becomes a problem of this unit, so that other applications keep following their tasks. */
-  #buildUnit(unit: Unit, context: UnitContext): Services {
+  #buildUnit(key: string, unit: Unit, context: UnitContext): Services {
     let state: ApplicationState | undefined;
     try {
       state = buildUnitState(unit.tasks, context);
       if (state === undefined) return NO_SERVICES;
       if (unit.pod !== undefined) state = { ...state, backendId: unit.pod };
+      if (this.#versions.list(unit.family).length > 1) state = { ...state, version: Bun.hash.crc32(key).toString(16) };
       const built = buildServices(state, this.#options);
       unit.valid = { labels: state.labels, definition: state.definition };
       return built;
@@ -246,10 +292,10 @@ export class LabelTable {
   }
 }
 
-function toApplicationProblem(unit: string, { closes, problem, ...rest }: LabelProblem): ApplicationProblem {
+function toApplicationProblem(application: string, { closes, problem, ...rest }: LabelProblem): ApplicationProblem {
   const isBlocked = closes && RULE_LABEL.test(rest.label);
   return {
-    application: unit.slice(unit.indexOf("\n") + 1),
+    application,
     problem: closes ? `${problem}; the port is disabled to prevent unintended access` : problem,
     ...rest,
     ...(isBlocked && { isBlocked }),

@@ -1,11 +1,13 @@
 import { isReachable, prefer } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
+import { chooseAccessRules } from "./access-rules.ts";
 import { type AdmissionPolicy, admitTasks, type Candidate, isProven } from "./admission.ts";
-import { type Application, applicationOf, type Definition, estimateStartTime, podContainerOf } from "./application.ts";
+import { type Application, applicationOf, type Definition, estimateStartTime } from "./application.ts";
 import { mergeColors } from "./blue-green.ts";
-import { UNREADABLE } from "./port.ts";
+import { readTaskLabels } from "./port.ts";
 import type { Instance } from "./servers.ts";
 import type { ApplicationState } from "./service.ts";
+import { findColor, resolveBalancedApplication } from "./unit.ts";
 
 /** The tasks of one application, deployment group or pod container, by task key. */
 export type UnitTasks = ReadonlyMap<string, RegisteredTask>;
@@ -21,19 +23,20 @@ export interface UnitContext extends AdmissionPolicy {
 export function buildUnitState(tasks: UnitTasks, context: UnitContext): ApplicationState | undefined {
   const all = listCandidates(tasks, context);
   const current = prefer(all, ({ fact }) => isReachable(fact));
-  const [color, ...others] = [...Map.groupBy(current, ({ fact }) => applicationOf(fact.body).id).values()].map(
-    (members) => {
-      const definition = members[0]?.definition;
-      const labels = definition?.labels ?? selectNewestLabels(members.map(({ fact }) => fact));
-      return { labels, definition, tasks: members };
-    },
-  );
+  const [color, ...others] = [...Map.groupBy(current, ({ fact }) => findColor(fact)).values()].map((members) => {
+    const definition = members[0]?.definition;
+    const labels = definition?.labels ?? selectNewestLabels(members.map(({ fact }) => fact));
+    return { labels, definition, tasks: members };
+  });
   const [first] = current;
   if (color === undefined || first === undefined) return undefined;
-  const { labels, definition, drained } = mergeColors([color, ...others], (task) => isProven(task, context));
-  const candidates = all.map((candidate) =>
-    drained.has(candidate) ? { ...candidate, drain: "replaced in a blue-green deployment" } : candidate,
-  );
+  const isReady = (task: Candidate): boolean => isProven(task, context);
+  const { definition, drained, ...merged } = mergeColors([color, ...others], isReady);
+  const { labels, covers } = chooseAccessRules(merged.labels, all, (task) => !drained.has(task) && isReady(task));
+  const candidates = all.map((candidate) => {
+    if (drained.has(candidate)) return { ...candidate, drain: "replaced in a blue-green deployment" };
+    return covers(candidate) ? candidate : { ...candidate, drain: "its access labels differ from those in effect" };
+  });
   const admissions = admitTasks(candidates, definition?.checkId, context);
   const instances = candidates.flatMap(({ fact }, index): Instance[] => {
     const admission = admissions[index];
@@ -43,16 +46,6 @@ export function buildUnitState(tasks: UnitTasks, context: UnitContext): Applicat
     return [{ ...admission, fact, isOwn }];
   });
   return { application: resolveBalancedApplication(first.fact), labels, definition, instances };
-}
-
-/** Returns the task's deployment group if it has one, or else its pod container or application. */
-export function resolveBalancedApplication({ body }: Pick<RegisteredTask, "body">): Application {
-  const { framework, id } = applicationOf(body);
-  const group = body.l7?.values["HAPROXY_DEPLOYMENT_GROUP"]?.trim();
-  if (group) return { framework, id: `/${group.replace(/^\//, "")}` };
-  // The containers of a pod have different ports and labels.
-  const container = podContainerOf(body);
-  return container === undefined ? { framework, id } : { framework, id: `${id}/${container}`, pod: id };
 }
 
 function listCandidates(facts: UnitTasks, context: UnitContext): Candidate[] {
@@ -73,8 +66,7 @@ function selectNewestLabels(facts: readonly RegisteredTask[]): Readonly<Record<s
   const labelSets = new Map<string, { readonly labels: Readonly<Record<string, string>>; since: number }>();
   const running = facts.filter(({ body }) => body.state === "running");
   for (const { body } of running.length > 0 ? running : facts) {
-    const { values = {}, omitted = [] } = body.l7 ?? {};
-    const labels = { ...values, ...Object.fromEntries(omitted.map((name) => [name, UNREADABLE])) };
+    const labels = readTaskLabels(body.l7);
     const text = JSON.stringify(labels);
     const since = Math.min(labelSets.get(text)?.since ?? Number.POSITIVE_INFINITY, estimateStartTime(body));
     labelSets.set(text, { labels, since });

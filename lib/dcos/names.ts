@@ -1,5 +1,7 @@
 /** The DNS zone for named virtual IPs, inherited from DC/OS. */
 export const VIP_ZONE = "l4lb.thisdcos.directory";
+/** One of the three zones of task names. A binding in it also covers the other two. */
+export const TASK_ZONE = "containerip.dcos.thisdcos.directory";
 
 /**
  * The interface to which virtual IPs are routed in each namespace. It keeps its DC/OS name because network managers on

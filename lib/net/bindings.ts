@@ -10,15 +10,21 @@ import {
   tryParsePrefix,
 } from "../address.ts";
 import type { Cancel } from "../clock.ts";
-import { VIP_ZONE } from "../dcos/names.ts";
+import { TASK_ZONE, VIP_ZONE } from "../dcos/names.ts";
 import { NetError } from "../error.ts";
 
-/** An operator's decision that only the labels of these frameworks may use an address range or a hostname. */
+/** An operator's decision that only these groups may claim an address range, a name or a service port. */
 export interface Binding {
   /** In the canonical form of {@link parseBindingTarget}. */
   readonly target: string;
-  /** Exact framework names. */
+  /** Exact names of groups or frameworks. */
   readonly frameworks: readonly string[];
+}
+
+/** The names under which a binding can admit a task. They differ for a Compose project. */
+export interface BoundNames {
+  readonly group: string;
+  readonly framework: string;
 }
 
 export interface RangeBinding extends Binding {
@@ -31,7 +37,7 @@ export interface BindingSource {
   subscribe(onChange: () => void): Cancel;
 }
 
-/** An address or name that the labels of several frameworks use, and that no binding covers. */
+/** A hostname or a pool that several groups use in different ways, and that no binding covers. */
 export interface SharedClaim {
   /** The binding target that would decide the claim. */
   readonly target: string;
@@ -41,7 +47,7 @@ export interface SharedClaim {
 const HOSTNAME = /^(?:\*|(?:\*\.)?[a-z0-9_-]{1,63}(?:\.[a-z0-9_-]{1,63})*)$/;
 const MAX_HOSTNAME = 253;
 
-/** Returns the canonical form of an address, subnet, hostname or wildcard. Throws a NetError `invalid`. */
+/** Returns the canonical form of an address, subnet, hostname, wildcard or `:PORT`. Throws a NetError `invalid`. */
 export function parseBindingTarget(text: string): string {
   const tried = `use ${JSON.stringify(text.slice(0, 100))} in a binding`;
   const ip = tryParseIp(text);
@@ -51,13 +57,14 @@ export function parseBindingTarget(text: string): string {
     const remedy = `use ${formatPrefix(networkPrefix(range))}, or omit the prefix length to bind one address`;
     throw new NetError("invalid", { tried, said: "the subnet has host bits set", remedy });
   }
+  if (/^:[1-9]\d{0,4}$/.test(text) && Number(text.slice(1)) <= 65_535) return text;
   const name = text.toLowerCase().replace(/\.$/, "");
   // A numeric last label is a mistyped address, such as 10.1.2 or 10.1.2.300.
   if (name.length <= MAX_HOSTNAME && HOSTNAME.test(name) && !/(?:^|\.)[\d-]+$/.test(name)) return name;
   throw new NetError("invalid", {
     tried,
-    said: "the value is not an address, a subnet or an ASCII hostname",
-    remedy: "use a value such as 10.1.2.3, 10.1.2.0/24, shop.example.com or *.example.com",
+    said: "the value is not an address, a subnet, an ASCII hostname or a service port",
+    remedy: "use a value such as 10.1.2.3, 10.1.2.0/24, shop.example.com, *.example.com or :5432",
   });
 }
 
@@ -76,14 +83,22 @@ export class Bindings {
     this.#ranges.sort((a, b) => b.range.length - a.range.length);
   }
 
+  get isEmpty(): boolean {
+    return this.#ranges.length + this.#names.size === 0;
+  }
+
   findForAddress(ip: Ip): RangeBinding | undefined {
     return this.#ranges.find(({ range }) => contains(range, ip));
   }
 
-  /** `name` excludes the zone. Only bindings inside the zone apply, so that `*` does not capture all virtual IPs. */
-  findForVipName(name: string): Binding | undefined {
-    const binding = this.#names.size === 0 ? undefined : this.findForHostname(`${name}.${VIP_ZONE}`);
-    return binding !== undefined && isVipName(binding.target) ? binding : undefined;
+  findExact(target: string): Binding | undefined {
+    return this.#names.get(target);
+  }
+
+  /** Only bindings inside the name's zone apply, so that `*` does not capture all virtual IPs and task names. */
+  findForClusterName(name: string): Binding | undefined {
+    const binding = this.findForHostname(name);
+    return binding !== undefined && isClusterName(binding.target) ? binding : undefined;
   }
 
   /** `host` is lowercase and can be a wildcard. */
@@ -96,45 +111,46 @@ export class Bindings {
   }
 
   /**
-   * Returns the binding that forbids a framework to route a hostname. A wildcard receives the requests for every name
+   * Returns the binding that forbids a task to route a hostname. A wildcard receives the requests for every name
    * below it that has no route, so the bindings of those names apply too, unless the wildcard itself is bound.
    */
-  findHostnameViolation(host: string, framework: string): Binding | undefined {
+  findHostnameViolation(host: string, names: BoundNames): Binding | undefined {
     const binding = this.findForHostname(host);
-    if (excludes(binding, framework)) return binding;
+    if (excludes(binding, names)) return binding;
     if (!host.startsWith("*") || binding?.target === host) return undefined;
-    const isBelow = ({ target }: Binding): boolean => target.endsWith(host.slice(1)) && !isVipName(target);
-    return this.#names.values().find((each) => isBelow(each) && excludes(each, framework));
+    const isBelow = ({ target }: Binding): boolean =>
+      target.endsWith(host.slice(1)) && !isClusterName(target) && !target.startsWith(":");
+    return this.#names.values().find((each) => isBelow(each) && excludes(each, names));
   }
 }
 
 export const NO_BINDINGS = new Bindings();
 
-export function excludes(binding: Binding | undefined, framework: string): boolean {
-  return binding !== undefined && !binding.frameworks.includes(framework);
+export function excludes(binding: Binding | undefined, { group, framework }: BoundNames): boolean {
+  return binding !== undefined && !binding.frameworks.includes(group) && !binding.frameworks.includes(framework);
 }
 
-/** For example, `10.1.2.0/24 is bound to framework "red"`. */
+/** For example, `10.1.2.0/24 is bound to group "red"`. */
 export function describeBinding({ target, frameworks }: Binding): string {
-  return `${target} is bound to ${formatFrameworks(frameworks)}`;
+  return `${target} is bound to ${formatGroups(frameworks)}`;
 }
 
-const MAX_FRAMEWORKS_SHOWN = 4;
+const MAX_GROUPS_SHOWN = 4;
 
-/** Quotes the names, because two frameworks can differ only in case or punctuation. */
-export function formatFrameworks(frameworks: readonly string[]): string {
-  const shown = frameworks.slice(0, MAX_FRAMEWORKS_SHOWN).map((name) => JSON.stringify(name.slice(0, 100)));
-  const more = frameworks.length > shown.length ? ` and ${frameworks.length - shown.length} more` : "";
-  return `${frameworks.length === 1 ? "framework" : "frameworks"} ${shown.join(", ")}${more}`;
+/** Quotes the names, because two groups can differ only in case or punctuation. */
+export function formatGroups(groups: readonly string[]): string {
+  const shown = groups.slice(0, MAX_GROUPS_SHOWN).map((name) => JSON.stringify(name.slice(0, 100)));
+  const more = groups.length > shown.length ? ` and ${groups.length - shown.length} more` : "";
+  return `${groups.length === 1 ? "group" : "groups"} ${shown.join(", ")}${more}`;
 }
 
-/** Lists one user, such as a task, for each of the first few frameworks. */
-export function formatClaimants(userByFramework: ReadonlyMap<string, string>): string {
-  const all = [...userByFramework].sort(([a], [b]) => (a < b ? -1 : 1));
-  const shown = all.slice(0, MAX_FRAMEWORKS_SHOWN).map(([name, user]) => `${user} of ${formatFrameworks([name])}`);
-  return [...shown, ...(all.length > shown.length ? [`${all.length - shown.length} more frameworks`] : [])].join(", ");
+/** Lists one user, such as a task, for each of the first few groups. */
+export function formatClaimants(userByGroup: ReadonlyMap<string, string>): string {
+  const all = [...userByGroup].sort(([a], [b]) => (a < b ? -1 : 1));
+  const shown = all.slice(0, MAX_GROUPS_SHOWN).map(([name, user]) => `${user} of ${formatGroups([name])}`);
+  return [...shown, ...(all.length > shown.length ? [`${all.length - shown.length} more groups`] : [])].join(", ");
 }
 
-function isVipName(target: string): boolean {
-  return target.endsWith(`.${VIP_ZONE}`);
+function isClusterName(target: string): boolean {
+  return target.endsWith(`.${VIP_ZONE}`) || target.endsWith(`.${TASK_ZONE}`);
 }

@@ -118,7 +118,7 @@ function describeExecutors(
 ): Executors | undefined {
   if (config.mesos_agent_access === "open") return undefined;
   const agent = findMesosAgentPort(config);
-  const { tasks } = source.facts.view.snapshot();
+  const tasks = source.facts.view.snapshot().inventory.registrations;
   // The executor of the Docker containerizer runs on the host.
   const withExecutor = all.filter(({ workloadId }) => tasks.get(workloadId)?.body.runtime === "mesos");
   return {

@@ -122,9 +122,15 @@ function isSharedModel(path: string, target: string, typeOnly: boolean): boolean
   );
 }
 
-/** The wire format of containers. Only the code that publishes, stores or translates facts may read it. */
-const CONTAINER_TABLES =
-  /\b(?:snapshot(?:\(\))?|facts\(\)|delta|view)\.(?:endpoints|localEndpoints|attachments|hostPorts)\b|Snapshot\["(?:endpoints|localEndpoints|attachments|hostPorts)"\]/;
+const REPORT_TABLES = "(?:tasks|endpoints|localEndpoints|attachments|hostPorts|claims)";
+/** The wire format of workloads. Only the code that publishes, stores or translates facts may read it. */
+const CONTAINER_TABLES = new RegExp(
+  [
+    String.raw`\b(?:snapshot(?:\(\))?|facts\(\)|delta|view)\s*\.${REPORT_TABLES}\b`,
+    String.raw`Snapshot\["${REPORT_TABLES}"\]`,
+    String.raw`[{,] ${REPORT_TABLES}\b[\w, ]*\}(?:: (?:Snapshot|ViewDelta)\b| = [^;]*(?:snapshot|facts\(\))(?:\(\))?;)`,
+  ].join("|"),
+);
 
 export function checkInventoryReaders(files: readonly SourceFile[]): string[] {
   return files

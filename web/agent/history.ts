@@ -138,7 +138,8 @@ export class History {
     return { last, minutes, entries: found.slice(0, limit), total: found.length, omitted };
   }
 
-  #recordWorkloads(previous: Inventory, { inventory, tasks }: Snapshot): void {
+  #recordWorkloads(previous: Inventory, { inventory }: Snapshot): void {
+    const tasks = inventory.registrations;
     for (const id of inventory.since(previous)) {
       const before = previous.get(id);
       const started = before === undefined ? tasks.get(id) : undefined;
@@ -299,7 +300,8 @@ function isFragment({ legacy, runtime, node, addresses }: Workload, other: Inven
   return runtime !== "cni" || addresses.some(({ address }) => other.claimants(address).some(isReportedBetter));
 }
 
-function drainChange({ body: { target, id } }: DrainFact, text: string, { nodes, tasks }: Snapshot) {
+function drainChange({ body: { target, id } }: DrainFact, text: string, { nodes, inventory }: Snapshot) {
+  const tasks = inventory.registrations;
   const name = target === "node" ? nodes.get(id)?.fact.body.name : tasks.get(id)?.body.name;
   return { kind: "drain", object: name ?? id, text, link: buildLink(`${target}s`, id) } as const;
 }

@@ -68,7 +68,7 @@ export interface Applications {
 /** Joins the reports of all load balancers with the labels of all tasks. */
 export async function listApplications(state: ApiState, verdicts: Verdicts): Promise<Applications> {
   const balancers = await readBalancers(state);
-  const labeled = listLabeledApplications(state.facts().tasks);
+  const labeled = listLabeledApplications(state.facts().inventory.registrations);
   const byObject = Map.groupBy(balancers.problems, ({ object }) => object);
   const labelProblems = new Map<string, readonly SharedProblem[]>();
   const namesakes = Map.groupBy(labeled, ({ id }) => id);
@@ -180,7 +180,7 @@ function assessVariant(
   const { backend, nodes } = variant;
   const isLocal = nodes[0]?.id === state.self.id;
   const servers = backend.servers.map((entry): Server => {
-    const candidates = indexTasksById(state.facts().tasks).get(entry.task) ?? [];
+    const candidates = indexTasksById(state.facts().inventory.registrations).get(entry.task) ?? [];
     const fact =
       candidates.find(({ body }) => body.addresses.some(({ address }) => address === entry.ip)) ?? candidates[0];
     // Another node's requests do not take this node's path to the task.

@@ -115,9 +115,11 @@ const hasL7 = ({ fact }: NodeView): boolean => fact.body.l7 !== undefined;
 const isPool = ({ body }: RegisteredTask): boolean => isPoolTask(body);
 
 /** Older releases reveal their load balancer only by its task. The result is sorted by name. */
-function listBalancerNodes({ nodes, tasks }: Snapshot): BalancerNode[] {
+function listBalancerNodes({ nodes, inventory }: Snapshot): BalancerNode[] {
   const ids = new Set(
-    [...nodes.select(hasL7).map(({ fact }) => fact), ...tasks.select(isPool)].map(({ owner }) => owner),
+    [...nodes.select(hasL7).map(({ fact }) => fact), ...inventory.registrations.select(isPool)].map(
+      ({ owner }) => owner,
+    ),
   );
   return [...ids]
     .map((id) => ({ id, name: nodes.get(id)?.fact.body.name ?? id }))

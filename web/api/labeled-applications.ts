@@ -1,12 +1,12 @@
 import { memoByObject } from "../../agent/http/page.ts";
-import type { Snapshot } from "../../facts/view.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
+import type { Inventory } from "../../inventory/workload.ts";
 import { listTaskPorts } from "../../l7lb/marathon-lb/application.ts";
 import { planPorts } from "../../l7lb/marathon-lb/edge-labels.ts";
 import { addDefaultGroup, usesHostnameLabel } from "../../l7lb/marathon-lb/hostname-label.ts";
 import { readPort } from "../../l7lb/marathon-lb/port.ts";
 import { listGroups, selectsGroups } from "../../l7lb/marathon-lb/service.ts";
-import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit-state.ts";
+import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit.ts";
 import type { Balancers } from "./balancers.ts";
 import { type Assessment, assessAs } from "./verdicts.ts";
 
@@ -21,16 +21,19 @@ export interface LabeledApplication {
 const isLabeled = ({ body }: RegisteredTask): boolean => body.l7 !== undefined && body.state === "running";
 
 /** Reads only facts, so the result includes the applications that no load balancer reports. */
-export const listLabeledApplications = memoByObject((tasks: Snapshot["tasks"]): readonly LabeledApplication[] => {
-  const applications = new Map<string, LabeledApplication & { tasks: [RegisteredTask, ...RegisteredTask[]] }>();
-  for (const task of tasks.select(isLabeled)) {
-    const { framework, id } = resolveBalancedApplication(task);
-    const known = applications.get(`${framework}\n${id}`);
-    if (known === undefined) applications.set(`${framework}\n${id}`, { framework, id, tasks: [task] });
-    else known.tasks.push(task);
-  }
-  return [...applications.values()];
-});
+export const listLabeledApplications = memoByObject(
+  (tasks: Inventory["registrations"]): readonly LabeledApplication[] => {
+    const applications = new Map<string, LabeledApplication & { tasks: [RegisteredTask, ...RegisteredTask[]] }>();
+    for (const task of tasks.select(isLabeled)) {
+      const { name: id, claimant } = resolveBalancedApplication(task);
+      const framework = claimant.group;
+      const known = applications.get(`${framework}\n${id}`);
+      if (known === undefined) applications.set(`${framework}\n${id}`, { framework, id, tasks: [task] });
+      else known.tasks.push(task);
+    }
+    return [...applications.values()];
+  },
+);
 
 /** Lists the hostnames that a task's labels request. */
 export const listRequestedHosts = memoByObject(({ body }: RegisteredTask): readonly string[] => {

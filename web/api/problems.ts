@@ -13,7 +13,7 @@ const MAX_LINKS = 5;
 
 /** Task IDs are unique only within a framework. */
 export const indexTasksById = memoByObject(
-  (tasks: Snapshot["tasks"]): ReadonlyMap<string, readonly RegisteredTask[]> =>
+  (tasks: Snapshot["inventory"]["registrations"]): ReadonlyMap<string, readonly RegisteredTask[]> =>
     Map.groupBy(tasks.values(), ({ body }) => body.id),
 );
 
@@ -28,7 +28,8 @@ export function toProblems(findings: readonly Finding[], state: Pick<ApiState, "
 }
 
 function linkSubject({ type, id }: Subject, state: Pick<ApiState, "facts" | "now">): Link | undefined {
-  const { nodes, tasks } = state.facts();
+  const { nodes, inventory } = state.facts();
+  const tasks = inventory.registrations;
   switch (type) {
     case "node":
       return { text: `Node ${nodes.get(id)?.fact.body.name ?? id}`, link: buildLink("nodes", id) };

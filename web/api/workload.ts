@@ -25,7 +25,7 @@ export async function workloadView(state: ApiState, query: URLSearchParams): Pro
   const { key = "" } = readQuery(query, ["key"]);
   const history = HISTORY_STATE.get(state);
   const snapshot = state.facts();
-  const task = snapshot.tasks.get(key);
+  const task = snapshot.inventory.registrations.get(key);
   const workload = task === undefined ? snapshot.inventory.get(key) : snapshot.inventory.ofTask(task);
   const keys = workload === undefined ? [key] : [workload.id, ...workload.tasks.map((each) => each.key)];
   const links = new Set<string | undefined>(keys.map((each) => buildLink("tasks", each)));

@@ -8,7 +8,7 @@ export const frameworkNames = v.pipe(
   v.maxLength(LIMIT.boundFrameworks),
 );
 
-/** The frameworks whose labels may use an address range or a hostname. Key: the canonical range or hostname. */
+/** The groups or frameworks whose labels may claim a target. Key: the result of `parseBindingTarget`. */
 export const bindingKind: RecordKind<{ readonly frameworks: readonly string[] }> = {
   name: "binding",
   schema: v.object({ frameworks: frameworkNames }),

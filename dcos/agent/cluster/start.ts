@@ -130,7 +130,8 @@ export class Migration implements RunningFeature {
   #listCutOffHosts(): string[] {
     const { config, source } = this.#options;
     if (config.dcos_publisher === "on" || source.self.role !== "master") return [];
-    const { tasks, nodes } = source.facts.view.snapshot();
+    const { inventory, nodes } = source.facts.view.snapshot();
+    const tasks = inventory.registrations;
     const early = source.definition.list(earlyHostKind);
     const isCutOff = (id: string): boolean => !early.has(id) && !nodes.has(id);
     const hosts = new Set(listUnreachableTasks(tasks).flatMap(({ body }) => body.agent.addresses));

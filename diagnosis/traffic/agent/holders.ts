@@ -34,7 +34,9 @@ export class HolderFinder {
   readonly #self: string;
   readonly #now: () => number;
   #ended: { readonly workload: Workload; readonly at: number }[] = [];
-  #last: { readonly tasks: Snapshot["tasks"]; readonly search: PortSearch; readonly holders: Holders } | undefined;
+  #last:
+    | { readonly tasks: Snapshot["inventory"]["registrations"]; readonly search: PortSearch; readonly holders: Holders }
+    | undefined;
 
   constructor(view: Pick<FactView, "snapshot" | "subscribe">, self: string, now: () => number) {
     this.#view = view;
@@ -105,7 +107,8 @@ export class HolderFinder {
   }
 
   /** Host ports have no index, so the result is reused until a task changes or another port has traffic. */
-  *#findCurrentHostPorts(search: PortSearch, { tasks, inventory }: Snapshot): Generator<void, Holders> {
+  *#findCurrentHostPorts(search: PortSearch, { inventory }: Snapshot): Generator<void, Holders> {
+    const tasks = inventory.registrations;
     if (this.#last?.tasks === tasks && search.keys.isSubsetOf(this.#last.search.keys)) return this.#last.holders;
     const holders = yield* findHostPorts(tasks.values(), search, inventory);
     this.#last = { tasks, search, holders };

@@ -69,7 +69,7 @@ export class TrafficRecorder {
     this.#requests = new RequestSampler(() =>
       view
         .snapshot()
-        .tasks.values()
+        .inventory.registrations.values()
         .map(({ body }) => body),
     );
     this.#startedAt = now();

@@ -46,14 +46,14 @@ export class TrafficCounting implements RunningFeature {
   constructor(dependencies: Dependencies, feed: TrafficFeed) {
     this.#dependencies = dependencies;
     this.#feed = feed;
-    this.#tasks = new TaskCounts(dependencies.view.snapshot().tasks.values());
+    this.#tasks = new TaskCounts(dependencies.view.snapshot().inventory.registrations.values());
     feed.setStatus({ state: "on" });
     this.#cancels = [
       startTimer(dependencies.clock, "counters", [POLL_INTERVAL_MS, READING_INTERVAL_MS], ({ intervalMs }) =>
         this.#poll(intervalMs),
       ),
       // The first connections to a new virtual IP must not wait for a poll.
-      dependencies.view.subscribe(({ tasks }) => {
+      dependencies.view.subscribe(({ registrations: tasks }) => {
         this.#tasks.change(tasks);
         if (this.#overlay !== undefined && this.#input?.value.hostClients !== this.#chooseHostClients())
           this.#start(false);

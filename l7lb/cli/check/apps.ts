@@ -17,7 +17,7 @@ import { findUnservedPods } from "../../marathon-lb/pods.ts";
 import { parseGroups } from "../../marathon-lb/port.ts";
 import { listGroups, type Service, selectsGroups } from "../../marathon-lb/service.ts";
 import type { LabelTable } from "../../marathon-lb/table.ts";
-import { resolveBalancedApplication } from "../../marathon-lb/unit-state.ts";
+import { resolveBalancedApplication } from "../../marathon-lb/unit.ts";
 import type { Frontend, Pool } from "../../pool.ts";
 import { adaptSharedListeners } from "../../shared-listeners.ts";
 import type { Validation } from "../../validate.ts";
@@ -149,7 +149,7 @@ export function loadTable(apps: readonly JsonObject[], { config, certificateStor
   createPublishingSink(facts.publisher, () => {}).replace(tasks);
   const snapshot = facts.view.snapshot();
   const unitByApp = new Map(
-    [...snapshot.tasks.values()].map((fact) => [
+    [...snapshot.inventory.registrations.values()].map((fact) => [
       appByTask.get(fact.body.id) ?? "",
       resolveBalancedApplication(fact).id,
     ]),

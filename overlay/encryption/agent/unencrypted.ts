@@ -2,6 +2,7 @@ import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { listRanges } from "../../../cluster/networks/ranges.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import type { Task } from "../../../inventory/task.ts";
+import { formatService } from "../../../inventory/workload.ts";
 import { contains, formatIp, parseIp } from "../../../lib/address.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import { listUnderlayAddresses } from "../routing.ts";
@@ -9,15 +10,17 @@ import type { Unencrypted } from "../status.ts";
 
 const MAX_LISTED = 1000;
 
-export function listUnencrypted({ tasks, nodes }: Snapshot, cluster: Cluster): Unencrypted {
+export function listUnencrypted({ inventory, nodes }: Snapshot, cluster: Cluster): Unencrypted {
   const ranges = listRanges(cluster.overlays);
   const isOnOverlay = ({ addresses, mode }: Task): boolean =>
     mode !== "host" && addresses.some(({ address }) => ranges.some((range) => contains(range, parseIp(address))));
-  const exposed = [...tasks.values()].flatMap(({ body }) => (body.ports.length > 0 && !isOnOverlay(body) ? body : []));
-  const services = [...Map.groupBy(exposed, ({ name, framework }) => `${name}.${framework.name}`)]
+  const exposed = [...inventory.registrations.values()].filter(
+    ({ body }) => body.ports.length > 0 && !isOnOverlay(body),
+  );
+  const services = [...Map.groupBy(exposed, formatService)]
     .sort(([one], [other]) => compareText(one, other))
     .flatMap(([, [task, ...others]]) =>
-      task === undefined ? [] : { name: task.name, framework: task.framework.name, tasks: 1 + others.length },
+      task === undefined ? [] : { name: task.service, framework: task.group, tasks: 1 + others.length },
     );
   const addresses = cluster.nodes.flatMap((node) => {
     const body = nodes.get(node.name)?.fact.body;

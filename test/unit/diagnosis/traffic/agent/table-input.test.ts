@@ -11,7 +11,7 @@ describe("the task counts of the traffic counters", () => {
     await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const [view, counts] = [new FactView(), new TaskCounts([])];
-        view.subscribe(({ tasks }) => counts.change(tasks));
+        view.subscribe(({ registrations: tasks }) => counts.change(tasks));
         for (const [id, isPut, isHost, hasVip] of steps) {
           const ports = [{ protocol: "tcp" as const, container: 80, vips: hasVip ? ["/app:80"] : [] }];
           const fact = taskFact("n1", sampleTask({ id, mode: isHost ? "host" : "container", ports }));

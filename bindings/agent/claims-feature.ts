@@ -1,0 +1,62 @@
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { clusterFeature } from "../../agent/cluster/feature.ts";
+import { RELEASE_CLAIMS } from "../../agent/contracts/claims.ts";
+import type { Feature } from "../../agent/feature.ts";
+import { getJson } from "../../agent/http/route-builders.ts";
+import { StateSlot } from "../../agent/http/state-slot.ts";
+import { followBindings } from "../../cluster/definition/bindings.ts";
+import type { OwnershipReader } from "../../inventory/claims/ownership.ts";
+import { startController } from "../../lib/scheduling/controller.ts";
+import { REST_MS } from "../../lib/scheduling/rest.ts";
+import { listRefusedClaims } from "../api/claims.ts";
+import { createBidReader } from "../bids.ts";
+import { ClaimRecorder } from "../recorder.ts";
+import { CLAIM_RULES } from "./rules.ts";
+
+/** The maximum wait for this node's task sources. Until they respond, its tasks are those of the previous run. */
+const SOURCE_TIMEOUT_MS = 5000;
+const SYNC_POLL_MS = 500;
+
+const OWNERSHIP = new StateSlot<OwnershipReader>("claims");
+
+/** Gives each hostname, service port, virtual IP and task name to one group. DNS and the load balancers start later. */
+export const claimsFeature: Feature = {
+  name: "claims",
+  since: "0.6.0",
+  needs: [clusterFeature],
+  async start(context) {
+    const { clock, retries } = context;
+    const { source } = context.get(clusterFeature);
+    const { id, view, publisher } = source.facts;
+    const { ownership } = view;
+    const recorder = new ClaimRecorder({ ownership, publisher, clock, previous: view.ownedBy(id, "claim") });
+    const startedAt = clock.monotonic();
+    const isSynced = (): boolean =>
+      source.isSettled && (source.hasReadTasks || clock.monotonic() - startedAt >= SOURCE_TIMEOUT_MS);
+    const controller = startController(clock, {
+      name: "holdings",
+      run: () => isSynced() && recorder.pass(),
+      pace: () => (isSynced() ? REST_MS : SYNC_POLL_MS),
+      minGapMs: 20,
+      finding: { retries, operation: "record the owners of hostnames and virtual IPs" },
+    });
+    const bindings = followBindings(source.definition);
+    view.setBindings(bindings.current());
+    context.own(bindings.subscribe(() => view.setBindings(bindings.current())));
+    view.followClaims({
+      readBids: createBidReader(isDcosMode(context.config)),
+      isSynced,
+      onChange: (key) => recorder.notice(key) && controller.request(),
+    });
+    const release = (group: string): void => recorder.release(group);
+    return { state: { ...OWNERSHIP.provide(() => ownership), ...RELEASE_CLAIMS.provide(() => release) } };
+  },
+  routes: (state) => [getJson("/v1/claims/refused", () => listRefusedClaims(OWNERSHIP.get(state)))],
+  findings: {
+    rules: CLAIM_RULES,
+    observe(state) {
+      const ownership = OWNERSHIP.read(state);
+      return ownership === undefined ? {} : { refusedClaims: listRefusedClaims(ownership) };
+    },
+  },
+};
