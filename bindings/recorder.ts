@@ -34,7 +34,7 @@ export class ClaimRecorder {
   readonly #changed = new Set<string>();
   /** The keys of the claims that this node holds for a service without tasks. */
   readonly #reserved = new Set<string>();
-  /** Since when each of those services has had no task, in monotonic milliseconds. A restart extends the reservation. */
+  /** Since when each of those services has had no task, in monotonic time. A restart extends the reservation. */
   readonly #idleSince = new WeakMap<KnownBid, number>();
 
   constructor(options: RecorderOptions) {

@@ -31,8 +31,8 @@ export interface Refusal {
 const BINDING_HINT = "an operator can allow the address with `dcos-net binding add`";
 
 /**
- * Decides which addresses a VIP label may use, whoever owns it. The address indexes are built when the first label with a
- * literal address appears, so a cluster that uses only names does not pay for them.
+ * Decides which addresses a VIP label may use, whoever owns it. The address indexes are built when the first label
+ * with a literal address appears, so a cluster that uses only names does not pay for them.
  */
 export class LabelRules {
   readonly #options: LabelRulesOptions;

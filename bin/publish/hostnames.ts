@@ -50,7 +50,7 @@ export function listRequests(tasks: readonly Task[], config: Config): Request[] 
 
 function nameApplication(body: Task): string {
   const report = { kind: "task", key: "", owner: "", version: 0, observedAt: 0, body } as const;
-  return resolveBalancedApplication(register(report, report)).name;
+  return resolveBalancedApplication(register(report)).name;
 }
 
 function formatUrl(hostname: string, isTls: boolean, config: Config): string {

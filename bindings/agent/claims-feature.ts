@@ -1,14 +1,12 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { clusterFeature } from "../../agent/cluster/feature.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { RELEASE_CLAIMS } from "../../agent/contracts/claims.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
-import { StateSlot } from "../../agent/http/state-slot.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
-import type { OwnershipReader } from "../../inventory/claims/ownership.ts";
 import { startController } from "../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../lib/scheduling/rest.ts";
-import { listRefusedClaims } from "../api/claims.ts";
+import { listRefusedClaims, OWNERSHIP } from "../api/claims.ts";
 import { createBidReader } from "../bids.ts";
 import { ClaimRecorder } from "../recorder.ts";
 import { CLAIM_RULES } from "./rules.ts";
@@ -16,8 +14,6 @@ import { CLAIM_RULES } from "./rules.ts";
 /** The maximum wait for this node's task sources. Until they respond, its tasks are those of the previous run. */
 const SOURCE_TIMEOUT_MS = 5000;
 const SYNC_POLL_MS = 500;
-
-const OWNERSHIP = new StateSlot<OwnershipReader>("claims");
 
 /** Gives each hostname, service port, virtual IP and task name to one group. DNS and the load balancers start later. */
 export const claimsFeature: Feature = {

@@ -1,8 +1,11 @@
+import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { Claim } from "../../inventory/claims/claim.ts";
 import { explainRefusal, formatClaim, suggestRemedy } from "../../inventory/claims/explain.ts";
 import type { OwnershipReader } from "../../inventory/claims/ownership.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { compareText } from "../../lib/text/compare.ts";
+
+export const OWNERSHIP = new StateSlot<OwnershipReader>("claims");
 
 /** An entry of `GET /v1/claims/refused`: a service that gets no traffic for a claim, because another group owns it. */
 export interface RefusedClaim extends Claim {

@@ -249,12 +249,15 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [publishers], properties: { publishers: { enum: ["on", "off"] }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: As in GET /v1/migration. }, default: { $ref: "#/components/responses/Error" } } }
   /v1/bindings:
-    get: { operationId: bindings, tags: [Virtual IPs], summary: List the bindings of addresses and hostnames,
-      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `target` (a subnet, hostname or wildcard) and its `frameworks`." }, default: { $ref: "#/components/responses/Error" } } }
+    get: { operationId: bindings, tags: [Virtual IPs], summary: List the bindings,
+      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `target` and, in `frameworks`, the groups that may claim it." }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: changeBinding, tags: [Virtual IPs], summary: Add or remove a binding,
-      description: "`target` is a subnet, hostname or wildcard. `remove` without `frameworks` removes the whole binding.",
+      description: "`target` is a subnet, hostname, wildcard or `:PORT`, and `frameworks` lists groups. `remove` without `frameworks` removes the whole binding.",
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object", description: "`target`, `frameworks`, the frameworks `before` the change, and the nodes that did not respond (`pendingOn`) or lack the feature (`unsupportedOn`)." }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/claims/refused:
+    get: { operationId: refusedClaims, tags: [Virtual IPs], summary: List the claims that another group owns,
+      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has the `kind` and `name` of the claim, the refused `service`, the `owner`, and the `target` for `binding add`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
@@ -522,6 +525,8 @@ components:
         id: { type: string }
         framework: { type: object, required: [id, name] }
         name: { type: string }
+        group: { type: string }
+        service: { type: string }
         agent: { type: object, required: [id, addresses] }
         addresses: { type: array, items: { type: object, required: [address] } }
         mode: { enum: [host, bridge, container] }

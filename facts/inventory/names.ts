@@ -2,7 +2,7 @@ import { readComposeTaskName } from "../../inventory/adapters/mesos/task-ports.t
 import { findAllocationId, shortenAllocationId } from "../../inventory/adapters/nomad/ids.ts";
 import { findPodmanIdOfTask } from "../../inventory/adapters/podman/ids.ts";
 import type { ContainerReport } from "../../inventory/container.ts";
-import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity } from "../../inventory/identity.ts";
+import { COMPOSE_PROJECT, COMPOSE_SERVICE, type Identity, isSelectableWord } from "../../inventory/identity.ts";
 import { discoveryName, findSource, type RegisteredTask, type Task } from "../../inventory/task.ts";
 import { type LegacyIdentity, shortenId, type WorkloadNames } from "../../inventory/workload.ts";
 import type { AttachmentBody } from "../kinds/attachment.ts";
@@ -38,7 +38,7 @@ export function identifyTask(task: Task): Pick<Names, "runtime" | "group" | "ser
     runtime: containerId.startsWith(CNI_PREFIX) ? "podman" : "docker",
     // Copies of a project have the same labels, so no label can change its group.
     group: labels[COMPOSE_PROJECT] || framework,
-    service: labels["dcos.task"] || labels[COMPOSE_SERVICE] || name,
+    service: hasTaskLabel(task) ? name : labels[COMPOSE_SERVICE] || name,
   };
 }
 
@@ -52,9 +52,13 @@ export function nameTask(registered: RegisteredTask, container: ContainerReport 
   const containerId = findContainerId(task);
   if (containerId === undefined) return { runtime, group, service, instance: task.id, runtimeId: task.id, legacy };
   const runtimeId = runtime === "podman" ? containerId.slice(CNI_PREFIX.length) : task.id;
-  const isRenamed = task.identity?.labels?.["dcos.task"] !== undefined;
-  const instance = container?.name ?? (isRenamed ? shortenId(runtimeId) : name);
+  const instance = container?.name ?? (hasTaskLabel(task) ? shortenId(runtimeId) : name);
   return { runtime, group, service, instance, runtimeId, legacy };
+}
+
+/** A label value that policies cannot select is not in the identity, but no container has such a name either. */
+function hasTaskLabel({ identity, name }: Task): boolean {
+  return Boolean(identity?.labels?.["dcos.task"]) || !isSelectableWord(name);
 }
 
 export function nameContainer(container: ContainerReport): Names {

@@ -62,14 +62,14 @@ export class Registrations {
     let keys = this.#keys;
     const note = (report: TaskReport, isPresent: boolean): void => {
       const id = idOfTask(report);
-      if (id === report.key) return void updates.set(id, isPresent ? register(report, report) : undefined);
+      if (id === report.key) return void updates.set(id, isPresent ? register(report) : undefined);
       keys = keys[isPresent ? "with" : "without"](id, report.key);
       containers.add(id);
       if (!isPresent) updates.set(report.key, undefined);
     };
     for (const { value } of removed) note(value, false);
     for (const { before, after } of changed) {
-      if (idOfTask(before) !== idOfTask(after)) note(before, false);
+      note(before, false);
       note(after, true);
     }
     for (const { value } of added) note(value, true);
@@ -110,7 +110,7 @@ export function idOfTask({ key, owner, body }: TaskReport): string {
 }
 
 /** `first` is the task that names the workload. */
-export function register(report: TaskReport, first: TaskReport): RegisteredTask {
+export function register(report: TaskReport, first = report): RegisteredTask {
   const { kind, key, owner, version, observedAt, body, reachable } = report;
   const { runtime, group, service } = identifyTask(first.body);
   const namesService = report === first;

@@ -144,7 +144,8 @@ export class Ownership {
     for (const entry of before) if (entry.tasks === 0 && entry.holdings.length === 0) this.#entries.delete(key, entry);
     const isAlone = before.length === 1 && this.#bindings.isEmpty;
     const judge = isAlone ? undefined : decideClaim(claim, this.#entries.list(key), this.#bindings);
-    for (const entry of before) if (this.#setRefusal(entry, judge?.(entry.claimant))) changedGroups.add(entry.claimant.group);
+    for (const entry of before)
+      if (this.#setRefusal(entry, judge?.(entry.claimant))) changedGroups.add(entry.claimant.group);
     if (claim.scope !== undefined && before.length > 1) this.#revision += 1;
   }
 

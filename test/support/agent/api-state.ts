@@ -8,6 +8,7 @@ import type { ApiState } from "../../../agent/http/state.ts";
 import { LISTENER_STATE } from "../../../agent/listeners/feature.ts";
 import { FEATURES } from "../../../bin/features.ts";
 import { BINDINGS_STATE } from "../../../bindings/api/bindings.ts";
+import { OWNERSHIP } from "../../../bindings/api/claims.ts";
 import type { KnownMember } from "../../../cluster/membership/member.ts";
 import type { MasterReport } from "../../../cluster/source.ts";
 import type { SourceReport } from "../../../cluster/tasks/sources.ts";
@@ -25,6 +26,7 @@ import { type Fact, factName } from "../../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import { FactView } from "../../../facts/view.ts";
+import { Ownership } from "../../../inventory/claims/ownership.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { VipState } from "../../../l4lb/report.ts";
 import { L7_STATE, TLS_STATE } from "../../../l7lb/agent/state.ts";
@@ -136,6 +138,7 @@ export function sampleState(): SampleState {
         records: { change: async () => {} },
       })),
       ...DRAIN_STATE.provide(() => async () => ({ isComplete: true, connections: 0, nodes: [], unknown: [] })),
+      ...OWNERSHIP.provide(() => new Ownership(undefined)),
       ...BINDINGS_STATE.provide(() => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({

@@ -9,6 +9,7 @@ import type {
   TaskFact,
   VipFact,
 } from "../../../facts/fact.ts";
+import { register } from "../../../facts/inventory/registrations.ts";
 import { vipKey } from "../../../facts/vip-key.ts";
 import { keyOfTask, type Task } from "../../../inventory/task.ts";
 
@@ -38,6 +39,11 @@ export function taskMap(tasks: readonly Task[]): Map<string, Task> {
 
 export function taskFact(owner: string, body: Task, version = 1, observedAt = 1000): TaskFact {
   return { kind: "task", owner, key: keyOfTask(body), version, observedAt, body };
+}
+
+/** Returns a task as the inventory registers it. */
+export function registeredTask(body: Task) {
+  return register(taskFact("n1", body));
 }
 
 /** Returns the node fact of `owner`, with the given authority. */

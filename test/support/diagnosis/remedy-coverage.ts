@@ -39,7 +39,7 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["addresses-exhausted", "dcos-net ipam gc", "leaked leases fill the CNI addresses"],
   ["upstreams-dead", "dcos-net config set", "the only upstream answers SERVFAIL to every query"],
   ["upstream", "dcos-net config set", "one of two upstreams is down"],
-  ["label-shared", "dcos-net binding add", "two frameworks claim one virtual IP"],
+  ["claim-refused", "dcos-net binding add", "two frameworks claim one virtual IP"],
   ["node-missing", "dcos-net node forget", "a host was decommissioned"],
   ["no-master", "dcos-net node promote", "the only master is lost"],
 ];

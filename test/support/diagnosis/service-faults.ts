@@ -139,13 +139,13 @@ export const SERVICE_FAULTS: readonly Fault[] = [
   },
   {
     name: "two frameworks claim one virtual IP",
-    kind: "label-shared",
+    kind: "claim-refused",
     on: 2,
     breaks: async (lab) => {
       for (const framework of ["blue", "red"]) claim(lab, framework);
     },
-    cause: /^1\.2\.3\.4.*"blue"/,
-    fix: (_lab, _remedy, runPrinted) => runPrinted("dcos-net binding add", { "FRAMEWORK...": "blue red" }),
+    cause: /virtual IP 1\.2\.3\.4.* belongs to \S+\.(?:blue|red), whose group/,
+    fix: (_lab, _remedy, runPrinted) => runPrinted("dcos-net binding add"),
     cleanUp: async (lab) => {
       for (const framework of ["blue", "red"]) rmSync(lab.path(2, `tasks/${framework}.json`));
     },

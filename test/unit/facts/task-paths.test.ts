@@ -8,7 +8,7 @@ import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { parseIp } from "../../../lib/address.ts";
-import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
+import { assignmentFact, nodeFact, registeredTask, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 
 const OVERLAY = { address: "9.0.1.6", network: "dcos" };
 const BACK = { address: "9.1.1.6", network: "back" };
@@ -99,7 +99,7 @@ describe("the addresses of a port on another node", () => {
     const listProblems = (overrides: Partial<Task>) => {
       const { view, task } = setUp({ ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"] }], ...overrides });
       view.setReach({ assumesRouted: true, prefersOverlays: false });
-      return parseTaskVips(task(), false, new Set([4])).problems.join();
+      return parseTaskVips(registeredTask(task()), false, new Set([4])).problems.join();
     };
     expect(listProblems({ addresses: [BRIDGE] })).to.include("may lead to a local container");
     for (const safe of [{ addresses: [BRIDGE, OVERLAY] }, { addresses: [BRIDGE], ports }, { addresses: [ROUTED] }])
@@ -161,7 +161,7 @@ describe("an address on a network that its node reports as local", () => {
       expect(generateRecords({ kind: "task", task: task() }).filter(({ data }) => data.type === "PTR")).to.be.empty;
       expect(
         parseTaskVips(
-          { ...task(), ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"] }] },
+          registeredTask({ ...task(), ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"] }] }),
           false,
           new Set([4]),
         ).problems.join(),

@@ -2,19 +2,20 @@ import { expect } from "chai";
 import type { Task, TaskPort } from "../../../inventory/task.ts";
 import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
-import { sampleTask } from "../../support/cluster/facts.ts";
+import { registeredTask, sampleTask } from "../../support/cluster/facts.ts";
 
 const port = (overrides: Partial<TaskPort>): TaskPort => ({ protocol: "tcp", container: 80, vips: [], ...overrides });
 
 function declared(task: Partial<Task>, families: readonly (4 | 6)[] = [4, 6]) {
-  const { memberships, problems } = parseTaskVips(sampleTask(task), false, new Set(families));
+  const { memberships, problems } = parseTaskVips(registeredTask(sampleTask(task)), false, new Set(families));
   const vips = memberships.map(({ id, endpoints }) => `${id} → ${endpoints.map(backendName).join(" ")}`);
   return { vips, problems };
 }
 
 describe("task VIP labels", () => {
   it("reports a mistyped address, which stays in effect as a name", () => {
-    const parse = (vip: string) => parseTaskVips(sampleTask({ ports: [port({ vips: [vip] })] }), false, new Set([4]));
+    const parse = (vip: string) =>
+      parseTaskVips(registeredTask(sampleTask({ ports: [port({ vips: [vip] })] })), false, new Set([4]));
     for (const vip of ["10.200.1.999:80", "10.200.1:80", "[fd00::g]:80", "fd00:::1:80"]) {
       expect(parse(vip).memberships, vip).to.have.length(1);
       expect(parse(vip).problems.join(), vip).to.include("is not a valid address, so it declares the name");

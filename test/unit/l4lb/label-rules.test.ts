@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { selectReserved } from "../../../bindings/agent/reserved.ts";
+import { createBidReader } from "../../../bindings/bids.ts";
 import { listOverlayRanges } from "../../../cluster/allocation/network-ranges.ts";
 import { type Fact, factName, type NodeBody } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
@@ -10,7 +11,7 @@ import { formatVip } from "../../../l4lb/label.ts";
 import { LabelRules } from "../../../l4lb/label-rules.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
-import { Bindings, NO_BINDINGS } from "../../../lib/net/bindings.ts";
+import { Bindings } from "../../../lib/net/bindings.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 
 function node(id: string, fields: Partial<NodeBody>): Fact {
@@ -39,7 +40,7 @@ class Bench {
   readonly view = new FactView();
   readonly rules = new LabelRules({
     snapshot: () => this.view.snapshot(),
-    bindings: () => this.#bindings,
+    bindings: () => this.view.ownership.bindings,
     overlayRanges: () => listOverlayRanges({ facts: { view: this.view }, self: { id: "n1" } as never }),
   });
   readonly table = new VipTable({
@@ -50,10 +51,10 @@ class Bench {
     now: () => 1000,
     rules: this.rules,
   });
-  #bindings = NO_BINDINGS;
 
   constructor(...facts: readonly Fact[]) {
-    this.put(node("n1", {}), ...facts);
+    this.view.followClaims({ readBids: createBidReader(false) });
+    for (const fact of [node("n1", {}), ...facts]) this.put(fact);
     this.table.begin(this.view.snapshot());
     this.view.subscribe((delta) => {
       this.rules.change(delta);
@@ -70,16 +71,14 @@ class Bench {
   }
 
   bind(all: Record<string, string>): void {
-    this.#bindings = new Bindings(
-      Object.entries(all).map(([target, text]) => ({ target, frameworks: text.split(",") })),
-    );
+    const bindings = Object.entries(all).map(([target, text]) => ({ target, frameworks: text.split(",") }));
+    this.view.setBindings(new Bindings(bindings));
     this.table.tick();
   }
 
   served = () =>
     [...this.table.rows].map(({ vip, members }) => `${formatVip(vip)} ${members.map((m) => m.fact.body.id)}`);
   problems = () => [...this.table.problems()].join("\n");
-  shared = () => this.table.sharedClaims().map(({ target, cause }) => `${target}: ${cause}`);
 }
 
 describe("VIP label rules", () => {
@@ -98,7 +97,7 @@ describe("VIP label rules", () => {
     "fd01:d::c633:6401": "an address of the DNS server",
     "9.0.77.5": "in network dcos (9.0.0.0/8)",
     "44.128.0.9": "in the tunnel endpoint range (44.128.0.0/20)",
-    "100.64.0.5": "the address of task db of red",
+    "100.64.0.5": "the address of task db of app.red",
     "100.64.9.9": "the address of a host that runs tasks",
   })) {
     it(`refuse ${address} even if it is bound to the framework`, () => {
@@ -106,7 +105,7 @@ describe("VIP label rules", () => {
       bench.bind({ [`${address}/${address.includes(":") ? 128 : 32}`]: "blue" });
       expect(bench.served()).to.deep.equal(["tcp ok.blue:80 t"]);
       expect(bench.problems()).to.equal(
-        `task t of blue: VIP label "${address}:80" is refused: ${address} is ${reason}`,
+        `task t of app.blue: VIP label "${address}:80" is refused: ${address} is ${reason}`,
       );
     });
   }
@@ -124,7 +123,7 @@ describe("VIP label rules", () => {
       bench.bind({ [range]: "blue" });
       expect([bench.served().length, bench.problems()]).to.deep.equal([1, ""]);
       bench.bind({ [range]: "Blue" });
-      expect(bench.problems()).to.include(`${range} is bound to framework "Blue"`);
+      expect(bench.problems()).to.include(`${range} is bound to group "Blue"`);
       expect(bench.served()).to.deep.equal([]);
     });
   }
@@ -139,7 +138,7 @@ describe("VIP label rules", () => {
       return { ...node(id, { reserved }), version: ++version };
     }
     const outcome = (bench: Bench) =>
-      bench.served().length > 0 ? "served" : bench.rules.checkAddress(parseIp(ADDRESS), "blue")?.kind;
+      bench.served().length > 0 ? "served" : bench.rules.checkAddress(parseIp(ADDRESS))?.kind;
 
     it("wait for every live node", () => {
       const bench = new Bench(prober("n2", "unused"), prober("n3"), claimant);
@@ -216,51 +215,56 @@ describe("VIP label rules", () => {
   });
 
   const ZONE = "l4lb.thisdcos.directory";
-  for (const [first, firstLabel, second, secondLabel, object, target] of [
-    ["blue", "/db.prod:80", "prod.blue", "/db:80", `db.prod.blue.${ZONE}`, `*.blue.${ZONE}`],
-    ["Red", "/db:80", "red", "/db:80", `db.red.${ZONE}`, `db.red.${ZONE}`],
-    ["Red", "/db:80", "red", "/db:81", `db.red.${ZONE}`, `db.red.${ZONE}`],
-    ["blue", "1.2.3.4:80", "red", "1.2.3.4:80", "1.2.3.4", "1.2.3.0/24"],
-    ["blue", "[fd05::1]:80", "red", "fd05::1:80", "fd05::1", "fd05::/64"],
+  for (const [first, firstLabel, second, secondLabel, target] of [
+    ["blue", "/db.prod:80", "prod.blue", "/db:80", `db.prod.blue.${ZONE}`],
+    ["red", "/db:80", "Red", "/db:80", `db.red.${ZONE}`],
+    ["red", "1.2.3.4:80", "blue", "1.2.3.4:80", "1.2.3.0/24"],
+    ["red", "[fd05::1]:80", "blue", "fd05::1:80", "fd05::/64"],
   ] as const) {
-    it(`report ${firstLabel} of ${first} and ${secondLabel} of ${second} until a binding decides`, () => {
+    it(`refuse ${secondLabel} of ${second} after ${firstLabel} of ${first}, unless a binding decides`, () => {
       const bench = new Bench(task("a", first, [firstLabel]), task("b", second, [secondLabel]));
-      expect(bench.shared()).to.have.length(1);
-      expect(bench.shared()[0])
-        .to.include(`${object}: several frameworks use `)
-        .and.include(`task a of framework "${first}", task b of framework "${second}"`);
+      const members = () => bench.served().map((row) => row.split(" ").at(-1)?.split(",").sort().join());
+      expect(members()).to.deep.equal(["a"]);
+      expect(bench.problems())
+        .to.include(`task b of app.${second}: VIP label "${secondLabel}" is refused: the virtual IP `)
+        .and.include(`belongs to app.${first}`);
       bench.bind({ [target]: `${first},${second}` });
-      expect([bench.shared(), bench.problems()]).to.deep.equal([[], ""]);
-      bench.bind({ [target]: first });
-      expect([bench.shared(), bench.served().map((row) => row.split(" ").at(-1))]).to.deep.equal([[], ["a"]]);
-      expect(bench.problems()).to.include(`task b of ${second}: VIP label "${secondLabel}" is refused`);
+      expect([members(), bench.problems()]).to.deep.equal([["a,b"], ""]);
+      bench.bind({ [target]: second });
+      expect(members()).to.deep.equal(["b"]);
+      expect(bench.problems()).to.include(`task a of app.${first}: VIP label "${firstLabel}" is refused`);
       bench.bind({});
-      expect(bench.shared()).to.have.length(1);
+      expect(members()).to.deep.equal(["a"]);
     });
   }
 
-  it("do not report separate names or separate ports of a literal address", () => {
-    const bench = new Bench(task("a", "red", ["/db:80", "1.2.3.4:80"]), task("b", "blue", ["/db:80", "1.2.3.4:81"]));
-    expect(bench.shared()).to.deep.equal([]);
+  it("do not share a name among the groups that a wildcard lists", () => {
+    const bench = new Bench(task("a", "red", ["/db:80"]), task("b", "Red", ["/db:80"]));
+    bench.bind({ [`*.red.${ZONE}`]: "red,Red" });
+    expect(bench.served()).to.deep.equal(["tcp db.red:80 a"]);
   });
 
-  it("report a literal label on the address of another framework's name", () => {
+  it("accept separate names, and separate ports of a literal address", () => {
+    const bench = new Bench(task("a", "red", ["/db:80", "1.2.3.4:80"]), task("b", "blue", ["/db:80", "1.2.3.4:81"]));
+    expect([bench.served().length, bench.problems()]).to.deep.equal([4, ""]);
+  });
+
+  it("keep the address of a name from another group's literal label", () => {
     const bench = new Bench(task("a", "red", ["/db:80"]));
     const ip = bench.table.assignment({ name: "db.red", family: 4 })?.address ?? parseIp("0.0.0.0");
     const body = { name: "db.red", address: formatIp(ip), since: 1 };
     bench.put({ kind: "vip", owner: "n1", key: "4/db.red", version: 1, observedAt: 1, body });
-    bench.put(task("b", "blue", [`${formatIp(ip)}:81`]));
-    expect(bench.shared().join()).to.include(
-      'the address of the virtual IP db.red: task b of framework "blue", task a',
-    );
+    bench.put(task("b", "blue", [`${formatIp(ip)}:80`]));
+    expect(bench.served()).to.deep.equal(["tcp db.red:80 a"]);
+    expect(bench.problems()).to.include("is not served: tcp db.red:80 has the same address");
   });
 
   it("tell a pool from a task that uses the framework name of pools", () => {
-    const pool = task("pool", "", ["/edge:80"], { framework: { id: "balancer.n1.dcos-net", name: "dcos-net" } });
-    const bench = new Bench(pool, task("b", "dcos-net", ["/edge:80"]));
-    expect(bench.shared()).to.have.length(1);
+    const framework = { id: `balancer.${sampleTask().agent.id}.dcos-net`, name: "dcos-net" };
+    const bench = new Bench(task("pool", "", ["/edge:80"], { framework }), task("b", "dcos-net", ["/edge:80"]));
+    expect(bench.served()).to.deep.equal(["tcp edge.dcos-net:80 pool"]);
     bench.bind({ [`edge.dcos-net.${ZONE}`]: "sales" });
-    expect([bench.shared(), bench.served()]).to.deep.equal([[], ["tcp edge.dcos-net:80 pool"]]);
+    expect(bench.served()).to.deep.equal(["tcp edge.dcos-net:80 pool"]);
   });
 
   it("name an idle literal virtual IP by its address, once for all of its rows", () => {

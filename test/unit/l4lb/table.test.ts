@@ -263,7 +263,7 @@ describe("VipTable", () => {
     ]);
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 rr 60s → 9.0.0.1:80*1 9.0.0.2:80*1`]);
     expect(bench.problems()).to.deep.equal([
-      'task app.2 of marathon: VIP label "oh no" is not <name or address>:<port>, such as /app:80',
+      'task app.2 of app.marathon: VIP label "oh no" is not <name or address>:<port>, such as /app:80',
       `tcp ${APP}:80: tasks have conflicting L4LB_SCHEDULER values: rr, sh; using rr`,
     ]);
   });

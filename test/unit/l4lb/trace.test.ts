@@ -46,12 +46,12 @@ function trace(scenario: Scenario, query: Partial<VipTraceQuery> = {}): readonly
   table.begin(view.snapshot());
   const services = new Map([...table.rows].map(({ service }) => [serviceName(service), service]));
   scenario.damage?.(services);
-  const { tasks, nodes } = view.snapshot();
+  const { inventory, nodes } = view.snapshot();
   return traceVip(
     { name: "app.marathon", port: undefined, protocol: undefined, ...query },
     {
       table,
-      tasks: [...tasks.values()],
+      tasks: [...inventory.registrations.values()],
       nodeOf: (id) => nodes.get(id),
       formatTask: ({ body }) => body.id,
       kernel: { problem: undefined, missing: [], services, ...scenario.kernel },
@@ -111,22 +111,22 @@ describe("traceVip", () => {
     [
       "a label without a port",
       { facts: [task(1, { ports: [port({ vips: ["/app"] })] })] },
-      'label: task app.1 of marathon: VIP label "/app" is not <name or address>:<port>, such as /app:80',
+      'label: task app.1 of app.marathon: VIP label "/app" is not <name or address>:<port>, such as /app:80',
     ],
     [
       "a label on an SCTP port",
       { facts: [task(1, { ports: [port({ protocol: "sctp" })] })] },
-      "label: task app.1 of marathon has that VIP label on an SCTP port; virtual IPs support only TCP and UDP",
+      "label: task app.1 of app.marathon has that VIP label on an SCTP port; virtual IPs support only TCP and UDP",
     ],
     [
       "a task that has not started",
       { facts: [task(1, { state: "preparing" })] },
-      "task: task app.1 of marathon is preparing, reported by node n2.example 60 s ago",
+      "task: task app.1 of app.marathon is preparing, reported by node n2.example 60 s ago",
     ],
     [
       "a task that has ended",
       { facts: [task(1, { state: "terminal" })] },
-      "task: task app.1 of marathon is terminal, reported by node n2.example 60 s ago",
+      "task: task app.1 of app.marathon is terminal, reported by node n2.example 60 s ago",
     ],
     [
       "a task that is stopping",

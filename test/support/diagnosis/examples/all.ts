@@ -25,6 +25,7 @@ import type { PolicyObservations } from "../../../../policy/agent/rules/policy.t
 import type { PolicyLabelObservations } from "../../../../policy/agent/rules/policy-labels.ts";
 import type { PathObservation } from "../../../../reachability/observation.ts";
 import { CANARY_EXAMPLES } from "./canary.ts";
+import { CLAIM_EXAMPLES } from "./claims.ts";
 import { COMPOSE_EXAMPLES } from "./compose.ts";
 import { DEFINITION_EXAMPLES } from "./definition.ts";
 import { DOCKER_EXAMPLES, type EngineObservations } from "./docker.ts";
@@ -393,12 +394,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
   "vip-closed": [{ vips: { labels: [], idle: [], isBlockedByClosedNetworks: true } }],
+  ...CLAIM_EXAMPLES,
   "label-shared": [
     {
       sharedClaims: [
         {
           target: "shop.example.com",
-          cause: 'several frameworks route this hostname: /blog of framework "marketing", /shop of framework "sales"',
+          cause: 'several groups route this hostname: api.orders of group "orders", web.shop of group "shop"',
         },
       ],
     },

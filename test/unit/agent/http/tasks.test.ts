@@ -25,7 +25,9 @@ describe("GET /v1/tasks", () => {
       framework: { id: "F-0001", name: "kafka" },
       agent: { id: "S2", addresses: ["10.0.0.2"] },
     });
-    expect(tasks).to.deep.equal([{ ...task, owner: "n2", observedAt: "1970-01-01T00:00:01.000Z" }]);
+    expect(tasks).to.deep.equal([
+      { ...task, group: "kafka", service: "app", owner: "n2", observedAt: "1970-01-01T00:00:01.000Z" },
+    ]);
   });
 
   it("lists unreachable tasks only on request", () => {

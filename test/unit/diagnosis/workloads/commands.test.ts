@@ -41,7 +41,10 @@ describe("dcos-net inspect", () => {
     );
     sample().learn(drainFact("m1", "node", "n2"));
     const [api] = await inspect("api.shop");
-    expect(api?.vips.map(({ vip }) => vip)).to.deep.equal(["api.docker.l4lb.thisdcos.directory:80"]);
+    expect(api?.vips.map(({ vip }) => vip)).to.deep.equal([
+      "api.shop.l4lb.thisdcos.directory:80",
+      "api.docker.l4lb.thisdcos.directory:80",
+    ]);
     expect(api).to.deep.include({
       routes: [{ pool: "labels", backend: "api", reachedBy: ["api.example"], port: 80, isInService: true }],
       l7Labels: { HAPROXY_0_VHOST: "api.example", HAPROXY_0_AUTH: "(hidden)" },

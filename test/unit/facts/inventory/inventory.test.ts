@@ -85,8 +85,8 @@ describe("the inventory", () => {
     ["a Compose container with a task", [COMPOSE, LABELED], `docker db.hello hello-db-1@host1 ${FIRST}`],
     [
       "a container that a label names",
-      [COMPOSE, { ...LABELED, body: { ...LABELED.body, name: "api" } }],
-      `docker api.hello hello-db-1@host1 ${FIRST}`,
+      [COMPOSE, { ...LABELED, body: { ...LABELED.body, name: "my api" } }],
+      `docker my api.hello hello-db-1@host1 ${FIRST}`,
     ],
     ["a Podman container with an alias", PODMAN, `podman shop_db.podman shop_db@host1 ${FIRST}`],
     [

@@ -3,14 +3,13 @@ import { compile, NODE_INDEPENDENT_OPTIONS } from "../../../../l7lb/edge-lb/comp
 import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
 import { POOL_FIELDS } from "../../../../l7lb/edge-lb/fields.ts";
 import { reviewDefinition } from "../../../../l7lb/edge-lb/review.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { registeredTask, sampleTask } from "../../../support/cluster/facts.ts";
 import { samplePool } from "../../../support/l7lb/l7-pool-documents.ts";
 
 /** A definition's parts without and with a field, for a field that changes the pool. */
 type Case = readonly [without: object, applied: object];
 
-const POD = taskFact(
-  "n1",
+const POD = registeredTask(
   sampleTask({
     id: "shop.instance-00001000-7d0c-11ee-9a52-7f1d3c2b6a90.web",
     ports: [

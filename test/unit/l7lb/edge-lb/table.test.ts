@@ -46,7 +46,7 @@ describe("DocumentTable", () => {
       table.rematch();
       return [listTasks(table), [...table.sharedServices()].length, [...table.refusals()]];
     };
-    const refusal = 'backend shop refuses task b of framework "blue", because p is bound to framework "marathon"';
+    const refusal = 'backend shop refuses task b of shop.blue, because p is bound to group "marathon"';
     expect(observe(["marathon"])).to.deep.equal([["a"], 0, [refusal]]);
     expect(observe(["blue", "marathon"])).to.deep.equal([["a", "b"], 0, []]);
     expect(observe(undefined)).to.deep.equal([["a", "b"], 1, []]);
@@ -56,17 +56,20 @@ describe("DocumentTable", () => {
     const [a, b] = [task("a"), task("b", { addresses: [{ address: "9.0.2.6" }] })];
     const table = createTable({}, {}, [a, b]);
     const none = { added: [], changed: [], removed: [] };
-    const change = (changes: object) => table.change({ tasks: none, drains: none, nodes: none, ...changes } as never);
+    const change = (changes: object) =>
+      table.change({ registrations: none, drains: none, nodes: none, ...changes } as never);
     const lose = (before: typeof a) =>
-      change({ tasks: { ...none, changed: [{ key: before.key, before, after: { ...before, reachable: false } }] } });
+      change({
+        registrations: { ...none, changed: [{ key: before.key, before, after: { ...before, reachable: false } }] },
+      });
     expect([...lose(a)]).to.deep.equal(["shop"]);
     expect(listTasks(table)).to.deep.equal(["b"]);
     const stopping = { ...b, body: { ...b.body, state: "killing" } };
-    change({ tasks: { ...none, changed: [{ key: b.key, before: b, after: stopping }] } });
+    change({ registrations: { ...none, changed: [{ key: b.key, before: b, after: stopping }] } });
     expect(listTasks(table)).to.have.members(["a", "b"]);
     lose(b);
     expect(listTasks(table)).to.deep.equal(["a", "b"]);
-    change({ tasks: { ...none, removed: [a, b].map((value) => ({ key: value.key, value })) } });
+    change({ registrations: { ...none, removed: [a, b].map((value) => ({ key: value.key, value })) } });
     expect(listTasks(table)).to.deep.equal([]);
   });
 

@@ -4,7 +4,7 @@ import type { Task } from "../../../../inventory/task.ts";
 import type { Labels } from "../../../../l7lb/marathon-lb/port.ts";
 import { buildServices, type ServiceOptions } from "../../../../l7lb/marathon-lb/service.ts";
 import { buildUnitState } from "../../../../l7lb/marathon-lb/unit-state.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { registeredTask, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 const LABEL = "HAPROXY_0_VHOST";
 const SHOP = { [LABEL]: "shop.example" };
@@ -16,7 +16,7 @@ function tcp(...numbers: number[]): Task["ports"] {
 
 function build(labels: Labels, changes: Partial<Task> = {}, options: Partial<ServiceOptions> = {}) {
   const l7 = extractL7Labels(Object.entries(labels));
-  const fact = taskFact("n1", sampleTask({ ...DOCKER, ports: tcp(80), ...(l7 && { l7 }), ...changes }));
+  const fact = registeredTask(sampleTask({ ...DOCKER, ports: tcp(80), ...(l7 && { l7 }), ...changes }));
   const state = buildUnitState(new Map([[fact.key, fact]]), {
     addresses: [],
     definitionOf: () => undefined,

@@ -32,7 +32,9 @@ describe("bindings", () => {
       "a.b:80",
       "é.b",
     ])
-      expect(() => parseBindingTarget(text), text).to.throw("is not an address, a subnet or an ASCII hostname");
+      expect(() => parseBindingTarget(text), text).to.throw(
+        "is not an address, a subnet, an ASCII hostname or a service port",
+      );
   });
 
   it("select the most specific match", () => {
@@ -45,15 +47,15 @@ describe("bindings", () => {
 
   it("apply to a virtual IP name only from inside its zone", () => {
     const all = bind({ "*": "a", "*.thisdcos.directory": "a", "*.red.l4lb.thisdcos.directory": "red" });
-    expect([all.findForVipName("db.red")?.frameworks, all.findForVipName("db.blue")]).to.deep.equal([
-      ["red"],
-      undefined,
-    ]);
+    expect(
+      ["red", "blue"].map((group) => all.findForClusterName(`db.${group}.l4lb.thisdcos.directory`)?.frameworks),
+    ).to.deep.equal([["red"], undefined]);
   });
 
   it("forbid a wildcard above another framework's name, unless the wildcard itself is bound", () => {
-    const violation = (all: Bindings, host: string) => all.findHostnameViolation(host, "blog")?.target;
-    const names = { "shop.example": "sales", "db.red.l4lb.thisdcos.directory": "red" };
+    const violation = (all: Bindings, host: string) =>
+      all.findHostnameViolation(host, { group: "blog", framework: "docker" })?.target;
+    const names = { "shop.example": "sales", "db.red.l4lb.thisdcos.directory": "red", ":5432": "red" };
     expect(["*", "*.example", "*.other", "blog.example"].map((host) => violation(bind(names), host))).to.deep.equal([
       "shop.example",
       "shop.example",
