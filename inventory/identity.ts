@@ -1,4 +1,4 @@
-import { integer, maybe, object, type Parser, text, textRecord, textSet } from "../lib/formats/shape.ts";
+import { flag, integer, maybe, object, type Parser, text, textRecord, textSet } from "../lib/formats/shape.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { LIMIT } from "./limit.ts";
 
@@ -9,10 +9,25 @@ export interface Identity {
   readonly groups?: readonly string[];
   /** The number of labels and groups that exceeded the limits. */
   readonly omitted?: number;
+  readonly ignored?: IgnoredLabels;
+  /** Set for a container of `compose run`. It is no task, but has the `framework` and `name` that its task would have. */
+  readonly isOneOff?: boolean;
+}
+
+/** The labels that only a container's image supplies, if dcos-net or a selector could have used them. */
+export interface IgnoredLabels {
+  /** The selectable labels. They can make a policy restrict the container, but never admit it. */
+  readonly labels?: Readonly<Record<string, string>>;
+  /** The names of the others, sorted. Their values stay on the container's node. */
+  readonly names?: readonly string[];
+  /** The number of labels that exceeded the limits. */
+  readonly omitted?: number;
 }
 
 export const COMPOSE_PROJECT = "com.docker.compose.project";
 export const COMPOSE_SERVICE = "com.docker.compose.service";
+/** Lists the labels that are the container's own even if its image has the same values, separated by commas. */
+export const OWN_LABELS = "dcos.labels";
 
 const WORD = /^[\w./:@+-]*$/;
 const WORD_RULE = `up to ${LIMIT.identityWord} letters, digits and the characters _ . / : @ + -`;
@@ -23,7 +38,7 @@ const BULK = [
   /^(?:org\.opencontainers|org\.label-schema|io\.buildah|io\.openshift|com\.redhat|desktop\.docker)\./,
   /^com\.docker\.compose\.(?!project$|service$)/,
   /^DCOS_PACKAGE_(?!NAME$|FRAMEWORK_NAME$)/,
-  /^(?:maintainer|build-date|vcs-ref|vcs-type)$/,
+  /^(?:maintainer|build-date|vcs-ref|vcs-type|dcos\.labels)$/,
 ];
 const CREDENTIAL_KEY =
   /pass(?:word|wd|phrase)|secret|token|credential|authorization|(?:api|access|private)key|[._-](?:key|auth|pass|pwd)$/i;
@@ -74,15 +89,29 @@ export function extractIdentity(
   );
 }
 
+export function listIgnoredNames({ labels = {}, names = [] }: IgnoredLabels): string[] {
+  return [...Object.keys(labels), ...names].sort();
+}
+
 /** The labels that name a service are kept first. Short names follow, because people rather than tools choose them. */
 function rank(key: string): number {
   return /^(?:dcos\.(?:framework|task)$|com\.docker\.compose\.)/.test(key) ? 0 : key.length;
 }
 
+const labelsField = maybe(textRecord(text(LIMIT.identityWord, 0), LIMIT.identityLabels));
+const omittedField = maybe(integer(1, Number.MAX_SAFE_INTEGER));
 const parseIdentity = object<Identity>({
-  labels: maybe(textRecord(text(LIMIT.identityWord, 0), LIMIT.identityLabels)),
+  labels: labelsField,
   groups: maybe(textSet(text(LIMIT.identityWord), LIMIT.identityGroups)),
-  omitted: maybe(integer(1, Number.MAX_SAFE_INTEGER)),
+  omitted: omittedField,
+  ignored: maybe(
+    object<IgnoredLabels>({
+      labels: labelsField,
+      names: maybe(textSet(text(LIMIT.identityWord), LIMIT.ignoredNames)),
+      omitted: omittedField,
+    }),
+  ),
+  isOneOff: maybe(flag),
 });
 
 /** The identities in use, by hash. The replicas of a service arrive from different nodes, in any order. */

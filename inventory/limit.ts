@@ -31,4 +31,6 @@ export const LIMIT = {
   identityCharacters: 2048,
   identityGroups: 16,
   identityWord: 128,
+  /** Names of an image's ignored labels that an identity lists without their values. */
+  ignoredNames: 32,
 } as const;

@@ -1,5 +1,6 @@
 import type { TrieMap } from "../lib/collections/trie.ts";
 import type { ContainerReport } from "./container.ts";
+import type { IgnoredLabels } from "./identity.ts";
 import type { Flagged } from "./reachable.ts";
 import type { Health, RegisteredTask, TaskPort, TaskState } from "./task.ts";
 
@@ -31,6 +32,8 @@ export interface Workload extends Flagged {
   readonly networkGroups: readonly string[];
   /** The number of labels and network groups that exceeded the limits. */
   readonly omittedLabels: number;
+  /** The labels that only the container's image supplies. */
+  readonly ignored: IgnoredLabels | undefined;
   readonly state: TaskState;
   readonly health: Health;
   /** When the state began or was observed, as Unix time in milliseconds. */

@@ -1,6 +1,7 @@
-import { type Fact, factName } from "../../facts/fact.ts";
+import { CONTAINER_KINDS, type Fact, factName } from "../../facts/fact.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import type { NodeState, SavedLog } from "../../gossip/state.ts";
+import type { PreviousReports } from "../../inventory/adapters/docker/labels.ts";
 import type { TaskEnd } from "../../inventory/adapters/source.ts";
 import { taskRef } from "../../inventory/task.ts";
 import type { Log } from "../../lib/log.ts";
@@ -12,6 +13,8 @@ export interface PreviousBoot {
   /** The host's addresses during the previous boot. */
   readonly addresses: readonly string[];
   readonly mesosTasks: readonly TaskEnd[];
+  /** The discarded reports. A container that starts again has the same labels, but its image may be gone. */
+  readonly reports: PreviousReports;
 }
 
 export interface RestoredState {
@@ -39,14 +42,12 @@ export function discardPreviousBootTasks(
   const ended = decodeFacts(ownLog, "task")
     .filter((fact) => fact.kind === "task")
     .filter(({ body }) => body.observer === "node" || body.agent.addresses.some((each) => addresses.includes(each)));
+  const containers = CONTAINER_KINDS.flatMap((kind) => decodeFacts(ownLog, kind)).filter(
+    (fact) => fact.kind === "endpoint" || fact.kind === "local-endpoint",
+  );
+  const reports = { tasks: ended.map(({ body }) => body), containers: containers.map(({ body }) => body) };
   const names = new Set(
-    [
-      ...ended,
-      ...decodeFacts(ownLog, "endpoint"),
-      ...decodeFacts(ownLog, "local-endpoint"),
-      ...decodeFacts(ownLog, "attachment"),
-      ...decodeFacts(ownLog, "host-ports"),
-    ].map(factName),
+    [...ended, ...containers, ...decodeFacts(ownLog, "attachment"), ...decodeFacts(ownLog, "host-ports")].map(factName),
   );
   const entries = ownLog.entries.filter(({ key }) => !names.has(key));
   const lastSeenAt = state.savedAt * 1000;
@@ -56,7 +57,7 @@ export function discardPreviousBootTasks(
   if (ended.length > 0) log.info("tasks of the previous boot discarded", { tasks: ended.length });
   return {
     state: { ...state, logs: state.logs.map((each) => (each === ownLog ? { ...ownLog, entries } : each)) },
-    previousBoot: { lastSeenAt, addresses, mesosTasks },
+    previousBoot: { lastSeenAt, addresses, mesosTasks, reports },
   };
 }
 

@@ -1,6 +1,7 @@
 import { CONTAINER_KINDS } from "../../facts/fact.ts";
 import { CniSource } from "../../inventory/adapters/cni/source.ts";
 import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
+import type { PreviousReports } from "../../inventory/adapters/docker/labels.ts";
 import { DockerSource } from "../../inventory/adapters/docker/source.ts";
 import { FileSource } from "../../inventory/adapters/file/source.ts";
 import { NomadSource } from "../../inventory/adapters/nomad/source.ts";
@@ -18,7 +19,7 @@ import { type SourceOptions, TaskSources, type TaskSourcesOptions } from "./sour
 const DOCKER_TIMEOUT_MS = 10_000;
 
 /** The CNI source passes records to the Nomad source, and the Docker source reads its allocations. */
-type FactoryOptions = SourceOptions & { readonly nomad: NomadSource };
+type FactoryOptions = SourceOptions & { readonly nomad: NomadSource; readonly reported: PreviousReports };
 
 /** Task source factories. Each returns undefined if its source is disabled. */
 const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
@@ -26,10 +27,10 @@ const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
     config.task_dir === ""
       ? undefined
       : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, overlays, findLocalPorts, clock, random, hasMasterStream, nomad }) =>
+  ({ config, agent, overlays, findLocalPorts, clock, random, hasMasterStream, nomad, reported }) =>
     config.docker_tasks === "on"
       ? new DockerSource({
-          engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
+          engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS, reported),
           isInstalled: createDockerDetector(config.docker_socket),
           agent,
           overlays,
@@ -71,14 +72,18 @@ export function createTaskSources(
   const listPrevious = () => (previousBoot ? [] : member.view.ownedBy(member.id, "task").map(({ body }) => body));
   const nomad = new NomadSource({ ...options, listPrevious });
   if (options.config.migration_mode === "dcos") nomad.setRecords([]);
-  const sources = SOURCES.flatMap((make) => make({ ...options, hasMasterStream, nomad }) ?? []);
+  const containers = CONTAINER_KINDS.flatMap((kind) => member.view.ownedBy(member.id, kind)).map(({ body }) => body);
+  const reported = {
+    tasks: [...listPrevious(), ...(previousBoot?.reports.tasks ?? [])],
+    containers: [...containers, ...(previousBoot?.reports.containers ?? [])],
+  };
+  const sources = SOURCES.flatMap((make) => make({ ...options, hasMasterStream, nomad, reported }) ?? []);
   const { config } = options;
   if (config.docker_tasks === "off" || config.migration_mode === "dcos")
     return new TaskSources({ ...options, sources });
-  const containers = CONTAINER_KINDS.flatMap((kind) => member.view.ownedBy(member.id, kind)).map(({ body }) => body);
   const podman = new PodmanSource({
     ...options,
-    engine: createDockerEngine(config.podman_socket, DOCKER_TIMEOUT_MS),
+    engine: createDockerEngine(config.podman_socket, DOCKER_TIMEOUT_MS, reported),
     socket: describePodmanSocket(config.podman_socket, config.docker_socket),
     previous: { tasks: listPrevious(), containers: previousBoot ? [] : containers },
   });

@@ -2,6 +2,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { buildServicePage, type FoundWorkload, type WorkloadPage } from "../../agent/http/workloads.ts";
 import { listWorkloadNames } from "../../dns/workload-names.ts";
 import { indexDrains } from "../../facts/drained.ts";
+import { listIgnoredNames } from "../../inventory/identity.ts";
 import type { Task } from "../../inventory/task.ts";
 import { redactTask } from "../../inventory/task-shape.ts";
 import type { Workload } from "../../inventory/workload.ts";
@@ -24,6 +25,10 @@ export interface WorkloadDetails extends FoundWorkload {
   readonly networkGroups: readonly string[];
   /** The number of labels and network groups that exceeded the limits. */
   readonly omittedLabels: number;
+  /** The names of the labels that have no effect, because only the container's image supplies them. */
+  readonly ignoredLabels: readonly string[];
+  /** The number of further ignored labels, if their names exceeded the limits. */
+  readonly moreIgnoredLabels?: number;
   /** When an operator drained the workload or its node (RFC 3339, UTC). */
   readonly drainedSince?: string;
   readonly policies: readonly SelectingPolicy[];
@@ -53,7 +58,7 @@ export function inspectService(state: ApiState, query: URLSearchParams): Workloa
   const findVips = indexVips(state);
   const findRoutes = indexRoutes(state);
   return buildServicePage(state, query, (found, workload) => {
-    const { tasks, networkGroups, omittedLabels } = workload;
+    const { tasks, networkGroups, omittedLabels, ignored = {} } = workload;
     const drainTimes = tasks.flatMap((task) => drained.since(task.key, task) ?? []);
     return {
       ...found,
@@ -63,6 +68,8 @@ export function inspectService(state: ApiState, query: URLSearchParams): Workloa
       l7Labels: Object.fromEntries(tasks.flatMap(({ body }) => Object.entries(redactTask(body).l7?.values ?? {}))),
       networkGroups,
       omittedLabels,
+      ignoredLabels: listIgnoredNames(ignored),
+      ...(ignored.omitted !== undefined && { moreIgnoredLabels: ignored.omitted }),
       ...(drainTimes.length > 0 && { drainedSince: new Date(Math.min(...drainTimes)).toISOString() }),
       policies: listSelectingPolicies(state, workload),
     };

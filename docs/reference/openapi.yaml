@@ -307,7 +307,7 @@ paths:
     get: { operationId: inspectWorkloads, tags: [Tasks and drains], summary: Describe the replicas of one service,
       description: "Virtual IPs and routes are those of this node's load balancers. Credentials are hidden.",
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
-      responses: { "200": { $ref: "#/components/responses/Workloads", description: "The fields of GET /v1/workloads/find, and `dnsNames`, `vips`, `routes`, `l7Labels`, `networkGroups`, `omittedLabels`, `policies` and any `drainedSince`." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Workloads", description: "The fields of GET /v1/workloads/find, and `dnsNames`, `vips`, `routes`, `l7Labels`, `networkGroups`, `omittedLabels`, `ignoredLabels` (the names of the labels that only the image supplies), `policies` and any `moreIgnoredLabels` and `drainedSince`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policies:
     get: { operationId: policies, tags: [Network policies], summary: List the network policies,
       responses: { "200": { $ref: "#/components/responses/Object", description: "`policies`, each with its `document` and the number of attachments that it has `selected`, and the fields of GET /v1/policy/nodes." }, default: { $ref: "#/components/responses/Error" } } }

@@ -25,7 +25,7 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
   const [task] = reports.tasks;
   const container = mergeContainers(reports);
   const { names, fact } = selectIdentity(reports, container);
-  const { labels = NO_LABELS, groups = NONE, omitted = 0 } = fact.body.identity ?? {};
+  const { labels = NO_LABELS, groups = NONE, omitted = 0, ignored } = fact.body.identity ?? {};
   const node = task === undefined ? fact.owner : findNode(task, site);
   const addresses = listAddresses(reports, container, site);
   const ranges = addresses.flatMap(({ address }) => findHostPorts(node, address) ?? NONE);
@@ -47,6 +47,7 @@ export function translate(id: string, reports: Reports, site: Site, findHostPort
     labels,
     networkGroups: groups,
     omittedLabels: omitted,
+    ignored,
     state: task?.body.state ?? "running",
     health: task?.body.health ?? container?.health ?? "unknown",
     since: task?.body.at ? task.body.at / 1000 : fact.observedAt,
@@ -84,7 +85,15 @@ function selectIdentity({ tasks, containers, attachments }: Reports, container: 
   if (attachment !== undefined && (container === undefined || container.runtime === "mesos"))
     return select(attachment, nameAttachment(attachment.body));
   if (reported === undefined) throw new Error("a workload has no report");
-  return select(reported, nameContainer(reported.body));
+  return select(reported, addOneOffNames(nameContainer(reported.body), reported.body));
+}
+
+/** The selector keys `framework` and `name` match a one-off container as they match the task of its service. */
+function addOneOffNames(names: Names, { identity }: ContainerReport): Names {
+  const { legacy } = names;
+  if (legacy === undefined || identity?.isOneOff !== true) return names;
+  const { "dcos.framework": framework, "dcos.task": name } = identity.labels ?? {};
+  return { ...names, legacy: { ...legacy, framework: framework || legacy.framework, name: name || legacy.name } };
 }
 
 function mergeContainers({ containers }: Reports): ContainerReport | undefined {

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { createDockerEngine } from "../../inventory/adapters/docker/engine.ts";
+import type { PreviousReports } from "../../inventory/adapters/docker/labels.ts";
 import { DockerSource } from "../../inventory/adapters/docker/source.ts";
 import type { Source } from "../../inventory/adapters/source.ts";
 import type { Task } from "../../inventory/task.ts";
@@ -9,6 +10,7 @@ import { RecordingSink } from "../support/cluster/facts-sink.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describeDocker } from "../support/machine/docker-engines.ts";
 import { DockerMachine } from "../support/machine/docker-machine.ts";
+import { ROOTFS_TAR } from "../support/machine/image.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { REPLY_MS, retry } from "../support/wait.ts";
@@ -37,8 +39,8 @@ describeDocker("the Docker task source with a real engine", [], () => {
     await machine.clear();
   });
 
-  function start(): void {
-    const engine = createDockerEngine(machine.socket, REPLY_MS);
+  function start(previous?: PreviousReports): void {
+    const engine = createDockerEngine(machine.socket, REPLY_MS, previous);
     // The poll interval is so long that only events can reveal changes.
     const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
     source = new DockerSource({ ...options, overlays: new FakeOverlays({ "10.78.": "red" }), maxRetryMs: 500 });
@@ -91,6 +93,34 @@ describeDocker("the Docker task source with a real engine", [], () => {
     const task = await engine.inspect(await machine.run("task", "--env", "MESOS_SANDBOX=/mnt/mesos/sandbox"));
     expect([executor?.isMesosExecutor, task?.isMesosExecutor]).to.deep.equal([true, undefined]);
     expect(JSON.stringify(executor)).not.to.include("slave(1)");
+  });
+
+  it("ignores the labels of an image, also after its removal and a restart", async () => {
+    const label = "LABEL dcos.task=taken VIP_0=/taken:80 com.docker.compose.project=shop";
+    await machine.docker("import", "--change", label, ROOTFS_TAR, "labeled");
+    const run = (name: string, ...options: string[]) =>
+      machine.docker("run", "--detach", "--name", name, ...options, "labeled", "sleep", "1000");
+    await run("plain");
+    await run("listed", "--label", "dcos.labels=VIP_0");
+    await run("one-off", "--label", "dcos.task=job", "--label", "com.docker.compose.oneoff=True");
+    const expectReports = async (): Promise<void> => {
+      await names("listed");
+      const plain = [...sink.endpoints.values()].find(({ name }) => name === "plain");
+      const labels = { "com.docker.compose.project": "shop", "dcos.task": "taken" };
+      expect(plain?.identity).to.deep.equal({ ignored: { labels, names: ["VIP_0"] } });
+    };
+    start();
+    await expectReports();
+    await source?.stop();
+    const previous = { tasks: [...sink.tasks.values()], containers: [...sink.endpoints.values()] };
+    // Docker removes an image by force only while its containers are stopped.
+    await machine.docker("kill", "plain", "listed", "one-off");
+    await machine.docker("rmi", "--force", "labeled");
+    expect(await machine.docker("images", "--all", "--quiet")).not.to.contain("\n");
+    await machine.docker("start", "plain", "listed", "one-off");
+    sink = new RecordingSink();
+    start(previous);
+    await expectReports();
   });
 
   it("detects containers that start and stop", async () => {

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
+import { ROOTFS_TAR } from "../support/machine/image.ts";
 import { PODMAN_4, PODMAN_5 } from "../support/machine/named-runtimes.ts";
 import { describePeer } from "../support/machine/needs.ts";
 import { installSystemctl } from "../support/manual/hosts.ts";
@@ -90,6 +91,22 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
         await expectAnswer("early", "vault", "vault");
         await expectAnswer("other", "early.podman.l4lb.thisdcos.directory", "early");
         expect(await fetch("other", "vault", PROBE_SECONDS)).to.equal("");
+      }
+    });
+
+    it("have no effect if only the image supplies them, even after its tag has moved", async () => {
+      const image = "localhost/labeled:1";
+      await host.must(
+        `podman import --quiet --change 'LABEL tier=front' --change 'LABEL dcos.task=taken' ${ROOTFS_TAR} ${image}`,
+      );
+      await host.must(`podman run --detach --stop-signal SIGKILL --name tool --network dcos \
+        --cgroup-parent /${host.machine.cgroup} ${image} sleep 1000`);
+      for (const restarts of [false, true]) {
+        if (restarts) await host.must(`podman import --quiet ${ROOTFS_TAR} ${image}; systemctl restart dcos-net-agent`);
+        await expectAnswer("tool", "early", "early");
+        expect(await fetch("tool", "vault", PROBE_SECONDS)).to.equal("");
+        const { workloads } = JSON.parse(await host.must("dcos-net inspect tool.podman --json"));
+        expect(workloads[0].ignoredLabels).to.deep.equal(["dcos.task", "tier"]);
       }
     });
 

@@ -17,6 +17,7 @@ export interface ContainerInspection {
   };
   readonly Config: {
     readonly Hostname?: string | undefined;
+    /** The container's own labels. */
     readonly Labels?: Readonly<Record<string, string>> | null | undefined;
     readonly ExposedPorts?: Readonly<Record<string, unknown>> | null | undefined;
     /** A signal name or number. Podman reports a number as a JSON number. */
@@ -31,6 +32,8 @@ export interface ContainerInspection {
     readonly Ports?: PortMap | null;
     readonly Networks?: Readonly<Record<string, NetworkInspection | undefined>> | null;
   };
+  /** The labels that only the image supplies. They configure nothing. */
+  readonly imageLabels?: Readonly<Record<string, string>>;
   /** Set if `HostConfig` and `NetworkSettings` come from another container, whose network this container shares. */
   readonly sharesNetwork?: true;
   /** Set if the container can write to a volume or directory that exists only on this host. */
@@ -66,6 +69,11 @@ export function containerHealth({ State: { Status, Health: check } }: ContainerI
   if (Status === "paused") return "unhealthy";
   if (check === undefined || check.Status === "none" || check.Status === "") return "unknown";
   return check.Status === "healthy" ? "healthy" : "unhealthy";
+}
+
+/** `compose run` copies the labels of a service to a container that runs another command. */
+export function isOneOff({ Config }: ContainerInspection): boolean {
+  return Config.Labels?.["com.docker.compose.oneoff"] === "True";
 }
 
 /** The Mesos sources report the containers that Mesos started. */

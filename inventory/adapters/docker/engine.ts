@@ -5,6 +5,7 @@ import { readMember, readString } from "../../../lib/formats/lenient-json.ts";
 import { isHostPath } from "../../../lib/host/path.ts";
 import { COMPOSE_SERVICE } from "../../identity.ts";
 import type { ContainerInspection } from "./container.ts";
+import { listInherited, type PreviousReports, recallInherited, separateLabels } from "./labels.ts";
 
 /** A container event. */
 export interface EngineEvent {
@@ -30,7 +31,7 @@ export interface DockerEngine {
   listStopped?(): Promise<readonly string[]>;
   /**
    * Returns undefined if the container does not exist. A container that shares another container's network inherits its
-   * addresses and ports.
+   * addresses and ports. The labels of its image are separated from its own.
    */
   inspect(id: string): Promise<ContainerInspection | undefined>;
   /**
@@ -51,13 +52,22 @@ const DCOS_DRIVER = "dcos";
 const BUILT_IN_NETWORKS: ReadonlySet<string> = new Set(["bridge", "host", "none"]);
 /** Maximum event size. */
 const MAX_EVENT_BYTES = 1024 * 1024;
+export const MAX_CACHED_IMAGES = 1024;
+
+type Labels = Readonly<Record<string, string>>;
+/** `Image` is the image's ID. */
+type RawInspection = ContainerInspection & { readonly Image: string | undefined };
 
 /**
  * Connects to Docker on a Unix socket. The client library loads on first use because of its memory cost. `timeoutMs`
- * applies to each request.
+ * applies to each request. `previous` identifies the labels of the images that no longer exist.
  */
-export function createDockerEngine(socketPath: string, timeoutMs: number): PodmanEngine {
-  return new SocketEngine(socketPath, timeoutMs);
+export function createDockerEngine(
+  socketPath: string,
+  timeoutMs: number,
+  previous: PreviousReports = { tasks: [], containers: [] },
+): PodmanEngine {
+  return new SocketEngine(socketPath, timeoutMs, previous);
 }
 
 class SocketEngine implements PodmanEngine {
@@ -65,9 +75,13 @@ class SocketEngine implements PodmanEngine {
   readonly #timeoutMs: number;
   /** Driver names by network ID. A network never changes its driver. */
   #drivers: ReadonlyMap<string, string> = new Map();
+  readonly #previous: PreviousReports;
+  /** Labels by image ID, least recently used first. An entry outlives its image while a container is inspected. */
+  readonly #images = new Map<string, Promise<Labels | undefined>>();
   #client: Promise<Docker> | undefined;
 
-  constructor(socketPath: string, timeoutMs: number) {
+  constructor(socketPath: string, timeoutMs: number, previous: PreviousReports) {
+    this.#previous = previous;
     this.#socketPath = socketPath;
     this.#timeoutMs = timeoutMs;
   }
@@ -89,13 +103,9 @@ class SocketEngine implements PodmanEngine {
 
   /** Podman's own list is cheaper than the compatible one. Neither can filter by the state `stopping`. */
   async listRunning(): Promise<readonly string[]> {
-    const path = "/v4.0.0/libpod/containers/json";
-    const containers = await this.#request("list running containers", (docker, abortSignal) => {
-      const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-      const request = { path, method: "GET", abortSignal, statusCodes: { 200: true, 500: "server error" } };
-      docker.modem.dial(request, (error, body) => (error ? reject(error) : resolve(body)));
-      return promise;
-    });
+    const containers = await this.#request("list running containers", (docker, abortSignal) =>
+      get(docker, "/v4.0.0/libpod/containers/json", abortSignal),
+    );
     const running = [containers].flat().filter((container) => readString(container, "State") === "running");
     return running.flatMap((container) => readString(container, "Id") ?? []);
   }
@@ -111,9 +121,11 @@ class SocketEngine implements PodmanEngine {
   }
 
   async inspect(id: string): Promise<ContainerInspection | undefined> {
-    const container = await this.#inspectOne(id);
-    const [, networkOwnerId] = /^container:(.+)$/.exec(container?.HostConfig.NetworkMode ?? "") ?? [];
-    if (container === undefined || networkOwnerId === undefined) return container && this.#markNetworks(container);
+    const raw = await this.#inspectOne(id);
+    if (raw === undefined) return undefined;
+    const container = await this.#separateLabels(raw);
+    const [, networkOwnerId] = /^container:(.+)$/.exec(container.HostConfig.NetworkMode ?? "") ?? [];
+    if (networkOwnerId === undefined) return this.#markNetworks(container);
     const networkOwner = await this.#inspectOne(networkOwnerId);
     if (networkOwner === undefined) return container;
     const { NetworkSettings, HostConfig } = networkOwner;
@@ -144,6 +156,45 @@ class SocketEngine implements PodmanEngine {
     };
   }
 
+  async #separateLabels({ Image = "", ...container }: RawInspection): Promise<ContainerInspection> {
+    const labels = container.Config.Labels ?? {};
+    // Podman can run a directory instead of an image.
+    if (Object.keys(labels).length === 0 || Image === "" || Image === "sha256:") return container;
+    const ofImage = await this.#findImageLabels(Image);
+    const inherited = ofImage ? listInherited(labels, ofImage) : recallInherited(container.Id, labels, this.#previous);
+    return separateLabels(container, inherited);
+  }
+
+  /** Concurrent calls share one request. Only a success is cached. */
+  async #findImageLabels(id: string): Promise<Labels | undefined> {
+    const pending = this.#images.get(id) ?? this.#inspectImage(id);
+    this.#images.delete(id);
+    this.#images.set(id, pending);
+    let labels: Labels | undefined;
+    try {
+      labels = await pending;
+      return labels;
+    } finally {
+      if (labels === undefined) this.#images.delete(id);
+      else if (this.#images.size > MAX_CACHED_IMAGES) this.#images.delete(this.#images.keys().next().value ?? id);
+    }
+  }
+
+  /**
+   * Returns undefined if the engine cannot read the image. The containerd image store deletes the image of a running
+   * container when its tag moves, and one damaged image must not stop the reports of all containers.
+   */
+  #inspectImage(id: string): Promise<Labels | undefined> {
+    return this.#request(`inspect image ${id}`, async (docker, abortSignal) => {
+      try {
+        return (await get<Docker.ImageInspectInfo>(docker, `/images/${id}/json`, abortSignal)).Config?.Labels ?? {};
+      } catch (error) {
+        if (readMember(error, "statusCode") === undefined) throw error;
+        return undefined;
+      }
+    });
+  }
+
   /** The inspection of a container does not include the drivers of its networks. */
   async #markNetworks(container: ContainerInspection): Promise<ContainerInspection> {
     const Networks = { ...container.NetworkSettings.Networks };
@@ -165,10 +216,10 @@ class SocketEngine implements PodmanEngine {
     return this.#drivers.get(id);
   }
 
-  async #inspectOne(id: string): Promise<ContainerInspection | undefined> {
+  async #inspectOne(id: string): Promise<RawInspection | undefined> {
     try {
       return await this.#request(`inspect container ${id.slice(0, 12)}`, async (docker, abortSignal) => {
-        const { Id, Name, State, Config, HostConfig, NetworkSettings, Mounts } = await docker
+        const { Id, Name, Image, State, Config, HostConfig, NetworkSettings, Mounts } = await docker
           .getContainer(id)
           .inspect({ abortSignal });
         const { NetworkMode, PortBindings, PublishAllPorts } = HostConfig;
@@ -178,6 +229,7 @@ class SocketEngine implements PodmanEngine {
         return {
           Id,
           Name,
+          Image,
           ...(Config.Env?.some((entry) => entry.startsWith("MESOS_SLAVE_PID=")) && { isMesosExecutor: true as const }),
           ...(Mounts?.some(holdsLocalData) && { hasLocalData: true as const }),
           State: {
@@ -228,6 +280,14 @@ class SocketEngine implements PodmanEngine {
     const remedy = "start Docker or correct the socket path; tasks keep their last known state";
     return new NetError("unavailable", { tried: operation, said: messageOf(error), remedy, cause: error });
   }
+}
+
+/** For the requests that the library lacks, or cannot abort. */
+function get<T = unknown>(docker: Docker, path: string, abortSignal: AbortSignal): Promise<T> {
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const request = { path, method: "GET", abortSignal, statusCodes: { 200: true, 500: "server error" } };
+  docker.modem.dial(request, (error, body) => (error ? reject(error) : resolve(body as T)));
+  return promise;
 }
 
 /** A volume plugin can provide the same data on every host. */

@@ -1,5 +1,4 @@
 import type { ContainerLink, ContainerNetwork, ContainerReport } from "../../container.ts";
-import { extractIdentity } from "../../identity.ts";
 import { LIMIT } from "../../limit.ts";
 import { comparePorts, tryParsePortName } from "../../port-labels.ts";
 import type { Task } from "../../task.ts";
@@ -13,6 +12,7 @@ import {
   isRunning,
   runsMesosTask,
 } from "./container.ts";
+import { hasIgnoredSettings, identifyContainer } from "./labels.ts";
 
 const SHORT_ID_LENGTH = 12;
 
@@ -31,7 +31,7 @@ export function reportContainer(
   const reportsLocalNetworks = !isMesosTask && overlays.isLoading !== true;
   const networks = listNetworks(container, overlays, reportsLocalNetworks);
   if (networks.length === 0) return undefined;
-  const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
+  const identity = identifyContainer(container);
   const health = containerHealth(container);
   const exposed = Object.keys(container.Config.ExposedPorts ?? {}).flatMap((name) => tryParsePortName(name) ?? []);
   const ports = exposed.sort(comparePorts).slice(0, LIMIT.declaredPorts);
@@ -46,11 +46,15 @@ export function reportContainer(
   };
 }
 
-/** Reports only the name of a task's container, which the label `dcos.task` has replaced in the task. */
+/**
+ * Reports a container without its networks, if the label `dcos.task` has replaced its name in `task`, or if `inspect`
+ * must be able to show that its image's labels have no effect.
+ */
 export function reportName(container: ContainerInspection, task: Task | undefined): ContainerReport | undefined {
   const name = containerName(container);
-  if (task === undefined || task.name === name) return undefined;
-  const { identity } = task;
+  const isIgnored = isRunning(container) && !isMesosContainer(container) && hasIgnoredSettings(container);
+  if (task === undefined ? !isIgnored : task.name === name) return undefined;
+  const identity = identifyContainer(container);
   return { id: container.Id.slice(0, SHORT_ID_LENGTH), name, networks: [], ...(identity && { identity }) };
 }
 

@@ -222,15 +222,11 @@ export class DockerSource implements Source {
 
   /** Reports the differences to the container's previous state. */
   #update(id: string, container: ContainerInspection | undefined): void {
-    const { overlays, hasEndpoints = true } = this.#options;
     const before = this.#containers.get(id);
     if (this.#signaledStarts.has(id) && this.#signaledStarts.get(id) !== container?.State.StartedAt)
       this.#forgetSignals(id);
     const task = this.#toTask(id, container);
-    const endpoint =
-      container && hasEndpoints && findSharedAllocation(container) === undefined
-        ? (reportContainer(container, overlays, this.#options.followsMesos?.()) ?? reportName(container, task))
-        : undefined;
+    const endpoint = container && this.#toEndpoint(container, task);
     if (container !== undefined && isRetained(container)) this.#containers.set(id, { container, task, endpoint });
     else this.#containers.delete(id);
     this.#listed = undefined;
@@ -242,6 +238,14 @@ export class DockerSource implements Source {
     if (!this.#hasReported) return;
     const delta = diffTasks(toTaskMap(before?.task), toTaskMap(task));
     if (!isEmptyDelta(delta)) this.#sink?.change(delta);
+  }
+
+  #toEndpoint(container: ContainerInspection, task: Task | undefined): ContainerReport | undefined {
+    const { overlays, hasEndpoints = true, followsMesos } = this.#options;
+    if (!hasEndpoints) return undefined;
+    // The networks and the task of such a container belong to its allocation.
+    if (findSharedAllocation(container) !== undefined) return reportName(container, undefined);
+    return reportContainer(container, overlays, followsMesos?.()) ?? reportName(container, task);
   }
 
   /** Records a problem, and returns undefined, if the container has an invalid label or an unknown allocation. */

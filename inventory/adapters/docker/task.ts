@@ -1,5 +1,4 @@
 import { canonicalizeIp } from "../../../lib/address.ts";
-import { extractIdentity } from "../../identity.ts";
 import { DEFAULT_GROUP, extractL7Labels, hasHostnameWithoutGroup } from "../../l7-labels.ts";
 import { applyPortLabels, isVipLabel } from "../../port-labels.ts";
 import type { NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../../task.ts";
@@ -12,14 +11,16 @@ import {
   containerHealth,
   containerName,
   isMesosContainer,
+  isOneOff,
   isRunning,
 } from "./container.ts";
+import { identifyContainer } from "./labels.ts";
 import { containerPorts, type FindLocalPorts } from "./ports.ts";
 
 /**
- * Converts a container to a task. Returns undefined if the container has no dcos-net labels, is not running, or is a
- * Mesos task, which the Mesos sources report. `stopping` is true if the container has received a stop signal. Throws a
- * ShapeError for an invalid label.
+ * Converts a container to a task. Returns undefined if the container has no dcos-net labels, is not running, is a
+ * one-off container, or is a Mesos task, which the Mesos sources report. `stopping` is true if the container has
+ * received a stop signal. Throws a ShapeError for an invalid label.
  */
 export function containerToTask(
   inspected: ContainerInspection,
@@ -31,13 +32,14 @@ export function containerToTask(
   const container = addLocalPorts(omitGatewayPorts(inspected, overlays), overlays, findLocalPorts);
   const labels = container.Config.Labels ?? {};
   const state = containerState(container, stopping);
-  if (state === undefined || isMesosContainer(container) || !shouldRegister(labels)) return undefined;
+  if (state === undefined || isMesosContainer(container) || isOneOff(container) || !shouldRegister(labels))
+    return undefined;
   const mode = containerNetworkMode(container);
   const labeled = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const ports = mode === "container" ? labeled.map((port) => shareIfPublished(port, container, agent)) : labeled;
   const framework = labels["dcos.framework"] || "docker";
   const l7 = extractL7Labels(Object.entries({ ...defaultL7Labels(container, overlays), ...labels }));
-  const identity = extractIdentity(Object.entries(labels));
+  const identity = identifyContainer(container);
   const task: Task = {
     id: container.Id,
     framework: { id: localFrameworkId("docker", agent, framework), name: framework },

@@ -120,6 +120,8 @@ export class LabeledSource implements Source {
     for (const [key, task] of this.#tasks) {
       const labeling = this.#labels.find(findPodmanIdOfTask(task) ?? "");
       if (labeling === undefined || (labeling.task && keyOfTask(labeling.task) === key)) continue;
+      // The plugin registers every container, because it does not know the labels.
+      if (labeling.identity?.isOneOff) continue;
       // Older releases may take the identity from any of the container's tasks.
       tasks.set(key, addIdentity(task, labeling));
     }

@@ -5,14 +5,13 @@ import { type Controller, startController } from "../../../lib/scheduling/contro
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { Subscribers } from "../../../lib/scheduling/subscribers.ts";
 import type { Services } from "../../../lib/services.ts";
-import type { ContainerReport } from "../../container.ts";
-import { extractIdentity } from "../../identity.ts";
-import { keyOfTask, type Task } from "../../task.ts";
+import { keyOfTask } from "../../task.ts";
 import { shortenId } from "../../workload.ts";
 import type { LocalAgent } from "../agent.ts";
 import { type ContainerInspection, containerName } from "../docker/container.ts";
 import type { PodmanEngine } from "../docker/engine.ts";
 import { KeyedQueue } from "../docker/keyed-queue.ts";
+import { identifyContainer, type PreviousReports } from "../docker/labels.ts";
 import { IRRELEVANT_EVENT } from "../docker/source.ts";
 import { PODMAN_FRAMEWORK } from "../file/podman-files.ts";
 import type { WatchDirectory } from "../file/source.ts";
@@ -41,7 +40,7 @@ export interface PodmanSourceOptions extends Pick<Services, "clock" | "files" | 
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
   /** This node's reports from earlier in this boot. They apply until Podman responds. */
-  readonly previous: { readonly tasks: readonly Task[]; readonly containers: readonly ContainerReport[] };
+  readonly previous: PreviousReports;
 }
 
 interface Entry {
@@ -296,7 +295,7 @@ export class PodmanSource implements Source, PodmanLabels {
   #label(id: string, entry: Entry): void {
     const { inspection } = entry;
     if (inspection === undefined) return;
-    const identity = extractIdentity(Object.entries(inspection.Config.Labels ?? {}));
+    const identity = identifyContainer(inspection);
     entry.labeling = { identity };
     // The plugin's name is the one that resolves without labels. In a pod, the API has only the infra container's name.
     const [Name = inspection.Name] = [...this.#attached.values()].flatMap((each) => each.get(id)?.name ?? []);

@@ -154,6 +154,12 @@ describe("the Podman source", () => {
     [{ ...VIP, "dcos.task": "store", "dcos.framework": "shop" }, "store.shop", "store.shop", ["store", "web", "www"]],
     [{ ...VIP, "dcos.task": "store" }, "store.podman", "store.podman", ["store", "web", "www"]],
     [
+      { ...VIP, "dcos.task": "store", "dcos.framework": "shop", "com.docker.compose.oneoff": "True" },
+      "store.shop",
+      "store.shop",
+      [],
+    ],
+    [
       { "com.docker.compose.project": "blog", "com.docker.compose.service": "ui", tier: "front" },
       "ui.blog",
       "web.podman",
