@@ -1,6 +1,7 @@
 import { contains, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Connection, ConnectionEnd, Decision, Direction, Peer, Policy, PortRule, Rule, Verdict } from "./model.ts";
-import { selects } from "./selector.ts";
+import { findSelection, listDeciding } from "./selection.ts";
+import { matchesPeer } from "./selector.ts";
 
 /** The default addresses of every node's DNS server. */
 export const DNS_ADDRESSES: readonly string[] = [1, 2, 3].flatMap((n) => [`198.51.100.${n}`, `fd01:d::c633:640${n}`]);
@@ -30,21 +31,13 @@ export function asEnforced(policies: readonly Policy[]): Policy[] {
   return policies.map((policy) => (policy.mode === "audit" ? { ...policy, mode: "enforce" } : policy));
 }
 
-/** Returns the policies that decide in one direction, among those that select a workload. All have the same mode. */
-export function listDeciding(selecting: readonly Policy[], direction: Direction): Policy[] {
-  const affecting = selecting.filter((policy) => policy[direction] !== undefined);
-  // Rules only add up. If an enforced policy selects the workload, an audit policy could therefore only open more.
-  const enforced = affecting.filter(({ mode }) => mode === "enforce");
-  return enforced.length > 0 ? enforced : affecting;
-}
-
 function decide(policies: readonly Policy[], direction: Direction, connection: Connection): Decision {
   const { client, server } = connection;
   const [subject, peer] = direction === "egress" ? [client, server] : [server, client];
   if (subject.kind !== "workload") return { outcome: "open" };
   const { workload } = subject;
-  const selecting = policies.filter(({ tasks }) => selects(tasks, workload));
-  const deciding = listDeciding(selecting, direction);
+  const selections = policies.flatMap((policy) => findSelection(policy, workload) ?? []);
+  const deciding = listDeciding(selections, direction);
   if (deciding.length === 0) return { outcome: "open" };
   if (direction === "ingress" && peer.kind === "node" && peer.node === workload.node) {
     return { outcome: "exempt", reason: "own-node" };
@@ -77,7 +70,7 @@ export function ruleMatches(
 }
 
 function peerMatches(peer: Peer, end: ConnectionEnd): boolean {
-  if (peer.kind === "tasks") return end.kind === "workload" && selects(peer.selector, end.workload);
+  if (peer.kind === "tasks") return end.kind === "workload" && matchesPeer(peer.selector, end.workload);
   if (peer.kind === "nodes") return end.kind === "node";
   if (end.address === undefined) return false;
   const ip = parseIp(end.address);

@@ -75,6 +75,21 @@ export interface Identity {
   readonly labels: Readonly<Record<string, string>>;
 }
 
+/** The identity of a running workload. */
+export interface Selectable extends Identity {
+  /** Set only for a Docker or Podman container that labels have renamed, or whose image has selectable labels. */
+  readonly origin?: Origin;
+}
+
+/** The parts of a container's identity that `ps` does not show. See variants.ts. */
+export interface Origin {
+  /** The `framework` and the `name` without labels. */
+  readonly runtime: string;
+  readonly name: string;
+  /** The selectable labels that only the image supplies. */
+  readonly imageLabels?: Readonly<Record<string, string>>;
+}
+
 export interface SubjectPort {
   readonly protocol: PolicyProtocol;
   readonly container: number;
@@ -87,7 +102,7 @@ export interface SubjectPort {
  * One workload on one network, so a container on two networks is two subjects. A host-mode task is not a
  * subject, because its traffic cannot be distinguished from its node's.
  */
-export interface Subject extends Identity {
+export interface Subject extends Selectable {
   /** Unique in the cluster, and stable while the workload is on the network. */
   readonly id: string;
   /** The ID of the workload's node. */

@@ -1,36 +1,111 @@
 import { UNKNOWN_RUNTIME } from "../inventory/container.ts";
 import { formatService } from "../inventory/workload.ts";
+import { memoWeak } from "../lib/collections/memo.ts";
 import { formatInline } from "./format.ts";
-import type { Identity, Match, Selector } from "./model.ts";
-import { formatServiceValue, matchesService, parseService } from "./service-selector.ts";
+import type { Identity, Match, Selectable, Selector } from "./model.ts";
+import { formatServiceValue, isWholeGroup, matchesService, parseService } from "./service-selector.ts";
+import { findVariants, type Variants } from "./variants.ts";
 
 const MAX_EXAMPLES = 64;
 
-export function selects(selector: Selector, identity: Identity): boolean {
-  const { service, framework, name, network, group, labels } = selector;
-  if (service !== undefined && service.values.some((each) => matchesService(each, identity)) === service.negated) {
-    return false;
+/**
+ * How a policy's `tasks` select a workload. Every rank but `firm` is a *fallback*: it restricts a container that would
+ * otherwise be open, but adds no rules to the policies of a lower rank. Thus no label lifts a protection, and no
+ * image gains rights.
+ */
+export const RANK = {
+  firm: 0,
+  /** A negation would have exempted the container if its image's labels counted. */
+  unexempted: 1,
+  /** Only the label `dcos.framework` keeps the container out of a selector that does not single it out. */
+  unlabeled: 2,
+  image: 3,
+} as const;
+export type Rank = (typeof RANK)[keyof typeof RANK];
+
+/** One key of a selector, or one of its labels. */
+interface Condition {
+  readonly negated: boolean;
+  /** Returns true if a plain identity has one of the values. */
+  readonly isListed: (identity: Identity) => boolean;
+}
+
+/** Returns true if a policy with these `tasks` selects the workload, possibly as a fallback. */
+export function selects(tasks: Selector, identity: Selectable): boolean {
+  return rankSelector(tasks, identity) !== undefined;
+}
+
+/** Returns undefined unless a policy with these `tasks` selects the workload. */
+export function rankSelector(tasks: Selector, identity: Selectable): Rank | undefined {
+  const variants = findVariants(identity);
+  if (variants === undefined) return matchesPlain(tasks, identity) ? RANK.firm : undefined;
+  let worst: Rank = RANK.firm;
+  for (const condition of listConditions(tasks)) {
+    const rank = condition.negated
+      ? rankNegation(condition, identity, variants)
+      : rankValues(condition, tasks, variants);
+    if (rank === undefined) return undefined;
+    if (rank > worst) worst = rank;
   }
-  const isCni = identity.wasCni === true && framework?.values.includes(UNKNOWN_RUNTIME) === true;
-  if (!matches(framework, isCni ? UNKNOWN_RUNTIME : identity.framework) || !matches(name, identity.name)) return false;
-  if (!matches(network, identity.network)) return false;
-  if (group !== undefined && identity.groups.some((each) => group.values.includes(each)) === group.negated) {
-    return false;
-  }
-  for (const key in labels) {
-    // A label may be named like a property of every object, such as `constructor`.
-    if (!matches(labels[key], Object.hasOwn(identity.labels, key) ? identity.labels[key] : undefined)) return false;
-  }
+  return worst;
+}
+
+/** A peer grants access, so only current names and own labels satisfy it. The image's can violate a negation. */
+export function matchesPeer(peer: Selector, identity: Selectable): boolean {
+  const variants = findVariants(identity);
+  if (variants === undefined) return matchesPlain(peer, identity);
+  const { current, merged } = variants;
+  return listConditions(peer).every(({ isListed, negated }) =>
+    negated ? !current.some(isListed) && !isListed(merged) : current.some(isListed),
+  );
+}
+
+function matchesPlain(selector: Selector, identity: Identity): boolean {
+  for (const { isListed, negated } of listConditions(selector)) if (isListed(identity) === negated) return false;
   return true;
 }
 
-/** Returns true unless the selector excludes every workload on an overlay. */
-export function couldSelectOn({ network }: Selector, overlay: string): boolean {
-  return matches(network, overlay);
+function rankValues({ isListed }: Condition, tasks: Selector, { current, unlabeled, all }: Variants): Rank | undefined {
+  if (current.some(isListed)) return RANK.firm;
+  if (unlabeled.some(isListed)) return namesOneOf(tasks, unlabeled) ? RANK.firm : RANK.unlabeled;
+  return all.some(isListed) ? RANK.image : undefined;
 }
 
-function matches(match: Match | undefined, value: string | undefined): boolean {
-  return match === undefined || (value !== undefined && match.values.includes(value)) !== match.negated;
+function rankNegation({ isListed }: Condition, identity: Identity, { labeled, merged }: Variants): Rank | undefined {
+  if (!isListed(labeled)) return isListed(merged) ? RANK.unexempted : RANK.firm;
+  if (!isListed(identity)) return RANK.unlabeled;
+  return isListed(merged) ? undefined : RANK.image;
+}
+
+/** Returns true if the selector singles out the container or its service, rather than its whole runtime. */
+function namesOneOf({ name, service }: Selector, identities: readonly Identity[]): boolean {
+  const services = service?.negated === false ? service.values.filter((value) => !isWholeGroup(value)) : [];
+  return name?.negated === false || services.some((value) => identities.some((each) => matchesService(value, each)));
+}
+
+const listConditions = memoWeak(({ service, framework, name, network, group, labels = {} }: Selector): Condition[] => {
+  const define = (match: Match | undefined, has: (identity: Identity, value: string) => boolean): Condition[] =>
+    match === undefined
+      ? []
+      : [{ negated: match.negated, isListed: (identity) => match.values.some((value) => has(identity, value)) }];
+  return [
+    ...define(service, (identity, value) => matchesService(value, identity)),
+    ...define(
+      framework,
+      (identity, value) => value === identity.framework || (value === UNKNOWN_RUNTIME && identity.wasCni === true),
+    ),
+    ...define(name, (identity, value) => value === identity.name),
+    ...define(network, (identity, value) => value === identity.network),
+    ...define(group, (identity, value) => identity.groups.includes(value)),
+    ...Object.entries(labels).flatMap(([key, match]) =>
+      define(match, (identity, value) => value === identity.labels[key]),
+    ),
+  ];
+});
+
+/** Returns true unless the selector excludes every workload on an overlay. */
+export function couldSelectOn({ network }: Selector, overlay: string): boolean {
+  return network === undefined || network.values.includes(overlay) !== network.negated;
 }
 
 /**

@@ -41,6 +41,6 @@ export function usesServiceKey(policy: Policy): boolean {
   return [policy.tasks, ...selectors].some(({ service }) => service !== undefined);
 }
 
-function isWholeGroup(value: string): boolean {
+export function isWholeGroup(value: string): boolean {
   return value.startsWith(`${WILDCARD}.`);
 }

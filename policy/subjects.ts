@@ -2,7 +2,7 @@ import { listPodMembers } from "../inventory/holder.ts";
 import type { TaskPort } from "../inventory/task.ts";
 import type { Inventory, LegacyIdentity, Workload, WorkloadAddress } from "../inventory/workload.ts";
 import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
-import type { Subject, SubjectPort } from "./model.ts";
+import type { Origin, Subject, SubjectPort } from "./model.ts";
 
 /** A subject that stands for a running workload. */
 export interface IndexedSubject extends Subject {
@@ -51,6 +51,7 @@ export function findSubjects(inventory: Inventory, workload: Workload): IndexedS
 /** Returns a subject without a network or addresses, which stands for a task in host mode. */
 export function describeWorkload(workload: Workload): IndexedSubject {
   const { id, node, service, group, legacy, labels, networkGroups, omittedLabels } = workload;
+  const origin = findOrigin(workload);
   return {
     id,
     workloadId: id,
@@ -63,10 +64,20 @@ export function describeWorkload(workload: Workload): IndexedSubject {
     node,
     groups: networkGroups,
     labels,
+    ...(origin && { origin }),
     omittedLabels,
     addresses: NONE,
     ports: selectContainerPorts(listDeclaredPorts([workload])),
   };
+}
+
+/** The same labels on a Mesos task or in a task file rename nothing. */
+function findOrigin({ runtime, legacy, labels, ignored, container }: Workload): Origin | undefined {
+  if ((runtime !== "docker" && runtime !== "podman") || legacy === undefined) return undefined;
+  const name = container?.name ?? legacy.name;
+  if (ignored?.labels !== undefined) return { runtime, name, imageLabels: ignored.labels };
+  const isRenamed = legacy.name !== name || legacy.framework !== runtime;
+  return isRenamed || labels["dcos.task"] || labels["dcos.framework"] ? { runtime, name } : undefined;
 }
 
 /** Describes the containers that are no subjects although `ps` lists them, so that a warning can name them. */

@@ -4,11 +4,13 @@ import { findClosestMatch } from "../lib/text/nearest.ts";
 import { evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
 import type { Path } from "./fields.ts";
-import { formatSelector, PEER_KEY } from "./format.ts";
-import { type ConnectionEnd, DIRECTIONS, type Policy, type PolicyTest, type Selector, type Subject } from "./model.ts";
+import { formatSelector } from "./format.ts";
+import type { ConnectionEnd, Policy, PolicyTest, Selector, Subject } from "./model.ts";
+import { listPeerSelectors } from "./peer-selectors.ts";
 import { formatPortRule, readProbedPort, resolvePort } from "./port.ts";
-import { formatSubject, selects } from "./selector.ts";
+import { formatSubject, matchesPeer, RANK, rankSelector, selects } from "./selector.ts";
 import { listPoliciesForTests } from "./tests.ts";
+import { findVariants } from "./variants.ts";
 
 const MAX_NAMES_SHOWN = 5;
 /** The number of different running tasks per end with which a test is repeated. */
@@ -45,7 +47,8 @@ export interface Executors {
 
 /** The running tasks, prepared for many lookups. */
 interface TaskFinder extends Omit<RunningTasks, "workloads"> {
-  select(selector: Selector): readonly Subject[];
+  /** By default, matches as the `tasks` of a policy do. */
+  select(selector: Selector, matches?: typeof selects): readonly Subject[];
   readonly names: ReadonlySet<string>;
   /** Each `SERVICE.GROUP`, with its service. */
   readonly services: ReadonlyMap<string, string | undefined>;
@@ -102,12 +105,17 @@ function* compareWithTasks(
 function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder {
   const workloads = withoutReplicas(all);
   const [byName, byFramework] = (["name", "framework"] as const).map((key) => {
-    const groups = Map.groupBy(workloads, (workload) => workload[key]);
+    const groups = new Map<string | undefined, Set<Subject>>();
+    for (const workload of workloads)
+      for (const variant of findVariants(workload)?.all ?? [workload])
+        groups.getOrInsertComputed(variant[key], () => new Set()).add(workload);
     return ({ [key]: match }: Selector) =>
-      match === undefined || match.negated ? undefined : match.values.flatMap((value) => groups.get(value) ?? []);
+      match === undefined || match.negated
+        ? undefined
+        : [...new Set(match.values.flatMap((value) => [...(groups.get(value) ?? [])]))];
   });
-  const select = (selector: Selector): Subject[] =>
-    (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => selects(selector, workload));
+  const select = (selector: Selector, matches = selects): Subject[] =>
+    (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => matches(selector, workload));
   const services = new Map(workloads.map((workload) => [formatSubject(workload), workload.service]));
   return { ...rest, select, services, names: new Set(workloads.flatMap(({ name }) => name ?? [])) };
 }
@@ -115,21 +123,11 @@ function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder
 /** Keeps one of the workloads that no selector or port name can distinguish. */
 function withoutReplicas(workloads: readonly Subject[]): Subject[] {
   const keyOf = (subject: Subject): string => {
-    const { framework, name, network, groups, labels } = subject;
+    const { framework, name, network, groups, labels, origin } = subject;
     const ports = subject.ports.map(({ host: _, ...port }) => port);
-    return JSON.stringify([formatSubject(subject), framework, name, network, groups, labels, ports]);
+    return JSON.stringify([formatSubject(subject), framework, name, network, groups, labels, origin, ports]);
   };
   return [...new Map(workloads.map((workload) => [keyOf(workload), workload])).values()];
-}
-
-function listPeerSelectors(policy: Policy): { path: Path; selector: Selector }[] {
-  return DIRECTIONS.flatMap((direction) =>
-    (policy[direction] ?? []).flatMap(({ peers = [] }, rule) =>
-      peers.flatMap((peer, index) =>
-        peer.kind === "tasks" ? { path: [direction, rule, PEER_KEY[direction], index], selector: peer.selector } : [],
-      ),
-    ),
-  );
 }
 
 function* reviewSubject(selector: Selector, tasks: TaskFinder): Generator<string> {
@@ -140,6 +138,10 @@ function* reviewSubject(selector: Selector, tasks: TaskFinder): Generator<string
   if (selected.length + onHost.length === 0) yield describeUnmatched(selector, tasks);
   if (onHost.length > 0) yield `the policy has no effect on tasks in host mode: ${listNames(onHost)}`;
   if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
+  const fallbacks = selected.filter((subject) => rankSelector(selector, subject) !== RANK.firm);
+  if (fallbacks.length > 0) {
+    yield `because of image labels or dcos.framework, the policy is only a fallback, which other policies replace, for: ${listNames(fallbacks)}`;
+  }
 }
 
 function reviewPortNames({ tasks, ingress = [] }: Policy, { select }: TaskFinder) {
@@ -196,11 +198,11 @@ function reviewLabels(selector: Selector): string | undefined {
 function reviewPeer(selector: Selector, tasks: TaskFinder): string | undefined {
   const { select, hostMode } = tasks;
   const isEveryTask = Object.keys(selector).length === 0;
-  const onHost = isEveryTask ? [] : hostMode.filter((task) => selects(selector, task));
+  const onHost = isEveryTask ? [] : hostMode.filter((task) => matchesPeer(selector, task));
   if (onHost.length > 0) {
     return `tasks in host mode count as their node, so only the peer "nodes" matches them: ${listNames(onHost)}`;
   }
-  if (isEveryTask || select(selector).length > 0) return undefined;
+  if (isEveryTask || select(selector, matchesPeer).length > 0) return undefined;
   return describeUnmatched(selector, tasks);
 }
 
@@ -230,7 +232,7 @@ function* reviewTest(
   const [clients = [], servers = []] = [test.from, test.to].map((end): ConnectionEnd[] => {
     if (end?.kind === "address") return [{ kind: "external", address: end.address }];
     if (end?.kind === "nodes") return [];
-    return select(end?.selector ?? owner.tasks)
+    return (end === undefined ? select(owner.tasks) : select(end.selector, matchesPeer))
       .slice(0, MAX_TESTED_WORKLOADS)
       .map((workload) => ({ kind: "workload", workload, address: workload.addresses[0] ?? "" }));
   });

@@ -3,6 +3,7 @@ import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
 import { type Line, show } from "../../agent/cli/output.ts";
 import { fetchWorkloads, formatWorkload } from "../../agent/cli/workloads.ts";
 import type { App, Examples } from "../../agent/feature.ts";
+import { OWN_LABELS } from "../../inventory/identity.ts";
 import type { WorkloadDetails, WorkloadRoute } from "./inspect.ts";
 
 export const EXAMPLES: Examples = {
@@ -27,9 +28,13 @@ export function addCommands(program: Command, app: App): void {
 
 function formatDetails(workload: WorkloadDetails): Line[] {
   const { dnsNames, vips, routes, l7Labels, networkGroups, omittedLabels, drainedSince, policies } = workload;
-  const selecting = policies.map(({ name, mode, directions }) => `${name} (${[mode, ...directions].join(", ")})`);
+  const selecting = policies.map(
+    ({ name, mode, directions, isFallback }) =>
+      `${name} (${[mode, ...directions, ...(isFallback ? ["fallback"] : [])].join(", ")})`,
+  );
   return formatWorkload(workload, {
     omitted: omittedLabels === 0 ? undefined : `${omittedLabels} labels and groups exceed the limits`,
+    ignored: formatIgnored(workload),
     groups: networkGroups.join(" "),
     "DNS names": dnsNames,
     "virtual IPs": vips.map(({ vip, protocol, address }) => `${vip}/${protocol} at ${address}`),
@@ -38,6 +43,13 @@ function formatDetails(workload: WorkloadDetails): Line[] {
     drained: drainedSince && `since ${drainedSince}`,
     policies: selecting.length === 0 ? "none" : selecting,
   });
+}
+
+/** The command can be newer than the agent, which then lists no such labels. */
+function formatIgnored({ ignoredLabels = [], moreIgnoredLabels }: WorkloadDetails): string[] {
+  const names = [...ignoredLabels, ...(moreIgnoredLabels ? [`and ${moreIgnoredLabels} more`] : [])];
+  const hint = `these are the image's labels; to use one, give the container the label ${OWN_LABELS}=NAME,NAME`;
+  return names.length === 0 ? [] : [names.join(" "), hint];
 }
 
 function formatRoute({ pool, backend, reachedBy, port, isInService }: WorkloadRoute): string {

@@ -1,9 +1,11 @@
 import { SERVER } from "../../kernel/packet-path/rules/agent-fields.ts";
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Policy } from "../model.ts";
+import type { Selection } from "../selection.ts";
+import { RANK } from "../selector.ts";
 import { listRequiredServices } from "../service-selector.ts";
 import type { Chain, Statement, TableRule } from "./objects.ts";
-import { defineSelectorSets, KNOWN, NOT_REMOTE } from "./sets.ts";
+import { defineSubjectSets, KNOWN, NOT_REMOTE } from "./sets.ts";
 import { accept, goto, inSet, jump, notInSet } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
 
@@ -25,6 +27,11 @@ export function isBroad({ tasks }: Policy): boolean {
   const { name, labels = {} } = tasks;
   if (listRequiredServices(tasks) !== undefined) return false;
   return name?.negated !== false && Object.values(labels).every(({ negated }) => negated);
+}
+
+/** Returns true if the broad chains apply the policy to the workload. They omit fallbacks, which have ranks. */
+export function isInBroadChains({ policy, rank }: Selection): boolean {
+  return rank === RANK.firm && isBroad(policy);
 }
 
 export function admitsAddresses({ ingress = [] }: Policy): boolean {
@@ -80,7 +87,7 @@ function buildRules(
   return policies.flatMap((policy) =>
     FAMILIES.flatMap((family) => {
       const verdict = chooseVerdict(policy, family);
-      return verdict ? [[inSet([SERVER[family]], defineSelectorSets(policy.tasks)[family]), verdict]] : [];
+      return verdict ? [[inSet([SERVER[family]], defineSubjectSets(policy.tasks)[family]), verdict]] : [];
     }),
   );
 }

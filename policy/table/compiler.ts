@@ -1,11 +1,12 @@
 import { FAMILIES, type Family } from "../../lib/address.ts";
 import { IndexedKeys } from "../../lib/collections/indexed-keys.ts";
-import { memoByItems, memoWeak } from "../../lib/collections/memo.ts";
+import { memoByItems, memoWeak, sameItems } from "../../lib/collections/memo.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { DIRECTIONS, type Direction, type Policy, type Subject } from "../model.ts";
-import { couldSelectOn, selects } from "../selector.ts";
+import { findSelection, type Selection } from "../selection.ts";
+import { couldSelectOn } from "../selector.ts";
 import { buildBaseChains } from "./base-chains.ts";
-import { buildBroadChains, isBroad } from "./broad-chains.ts";
+import { buildBroadChains, isBroad, isInBroadChains } from "./broad-chains.ts";
 import { TableContents } from "./contents.ts";
 import { addressKey, linkKey } from "./keys.ts";
 import { hasOtherNetwork, type Member, resolveMember } from "./member.ts";
@@ -34,7 +35,7 @@ interface CompiledSubject {
    * The policies that affect the workload, sorted by name. For a remote workload, a policy can be an older version that
    * leads to the same elements.
    */
-  policies: readonly Policy[];
+  selections: readonly Selection[];
   entries: readonly Entry[];
 }
 
@@ -50,7 +51,7 @@ export class TableCompiler {
   /** The current policies by the terms of their selectors. */
   readonly #policies = new IndexedKeys<Policy>();
   /** Returns one object for equal lists, so that each list is compiled once. */
-  readonly #share = memoByItems(MAX_SHARED_LISTS, (policies: readonly Policy[]) => policies);
+  readonly #share = memoByItems(MAX_SHARED_LISTS, (selections: readonly Selection[]) => selections);
   #site: Site;
   #fixedChains: readonly Chain[] = [];
   /** The broad policies that affect other nodes, sorted by name. */
@@ -73,10 +74,11 @@ export class TableCompiler {
     const isNewSite = site !== this.#site;
     this.#input = input;
     this.#site = site;
-    const broadBefore = this.#broad;
-    if (input.policies !== before.policies) this.#broad = this.#share(listBroad(input.policies));
+    const broad = input.policies === before.policies ? this.#broad : listBroad(input.policies);
+    const hasBroadChange = !sameItems(broad, this.#broad);
+    this.#broad = broad;
     const hasProxyChange = hasProxiedPorts(input) !== hasProxiedPorts(before);
-    if (isNewSite || this.#broad !== broadBefore || hasProxyChange) this.#updateFixedChains();
+    if (isNewSite || hasBroadChange || hasProxyChange) this.#updateFixedChains();
     if (isNewSite || input.policies !== before.policies) this.#updateSiteEntries();
     const movedNodes = input.nodes === before.nodes ? new Set<string>() : this.#updateNodes(before.nodes, input.nodes);
     const hasWorkloadChanges = input.workloads !== before.workloads || movedNodes.size > 0 || isNewSite;
@@ -97,9 +99,9 @@ export class TableCompiler {
   /** Lists the local workloads that an enforced policy selects, but that are not on an overlay. */
   listUnenforced(): Subject[] {
     const unenforced: Subject[] = [];
-    for (const { member, policies } of this.#workloads.values()) {
+    for (const { member, selections } of this.#workloads.values()) {
       if (!member.isLocal || member.network !== undefined) continue;
-      if (policies.some(({ mode }) => mode === "enforce")) unenforced.push(member.workload);
+      if (selections.some(({ policy }) => policy.mode === "enforce")) unenforced.push(member.workload);
     }
     return unenforced;
   }
@@ -162,7 +164,7 @@ export class TableCompiler {
     for (const workload of workloads) {
       if (this.#workloads.has(workload)) continue;
       const member = resolveMember(this.#site, workload, nodes.get(workload.node));
-      const compiled: CompiledSubject = { member, policies: this.#listSelecting(member), entries: [] };
+      const compiled: CompiledSubject = { member, selections: this.#listSelections(member), entries: [] };
       this.#workloads.set(workload, compiled);
       this.#contents.addMember(member);
       this.#compile(compiled);
@@ -180,12 +182,14 @@ export class TableCompiler {
       const isAdded = current.has(policy);
       const other = versions.get(policy.name)?.find((version) => version !== policy);
       const isLocalChange = !affectsOtherNodes(policy) || (other !== undefined && areEqualForOtherNodes(policy, other));
-      const updateList = memoWeak((policies: readonly Policy[]) => this.#updateList(policies, policy, isAdded));
+      const updateLists = memoWeak((selection: Selection) =>
+        memoWeak((list: readonly Selection[]) => this.#updateList(list, selection, isAdded)),
+      );
       for (const term of listSelectorTerms(policy.tasks)) this.#policies[isAdded ? "add" : "delete"](term, policy);
-      for (const compiled of this.#listSelected(policy, isLocalChange)) {
-        const { policies, hasSameRemoteChains } = updateList(compiled.policies);
+      for (const [compiled, selection] of this.#listSelected(policy, isLocalChange)) {
+        const { selections, hasSameRemoteChains } = updateLists(selection)(compiled.selections);
         const { isLocal, hostPorts } = compiled.member;
-        compiled.policies = policies;
+        compiled.selections = selections;
         if (isLocal || hostPorts.length > 0 || !hasSameRemoteChains) affected.add(compiled);
       }
       yield;
@@ -196,38 +200,46 @@ export class TableCompiler {
     }
   }
 
-  #updateList(before: readonly Policy[], policy: Policy, isAdded: boolean) {
-    const others = before.filter(({ name }) => name !== policy.name);
-    const policies = this.#share(isAdded ? sortByName([...others, policy]) : others);
-    const hasSameRemoteChains = FAMILIES.every((family) => this.#entries[family].hasSameRemoteChain(before, policies));
-    return { policies, hasSameRemoteChains };
+  #updateList(before: readonly Selection[], selection: Selection, isAdded: boolean) {
+    const others = before.filter(({ policy }) => policy.name !== selection.policy.name);
+    const selections = this.#share(isAdded ? sortByName([...others, selection]) : others);
+    const hasSameRemoteChains = FAMILIES.every((family) =>
+      this.#entries[family].hasSameRemoteChain(before, selections),
+    );
+    return { selections, hasSameRemoteChains };
   }
 
-  #listSelected(policy: Policy, isLocalOnly: boolean): CompiledSubject[] {
-    const { tasks } = policy;
-    const needsHostPort = isBroad(policy);
-    const selected: CompiledSubject[] = [];
-    for (const term of listSelectorTerms(tasks)) {
-      for (const { isLocal, workload, hostPorts } of this.#contents.listMembers(term)) {
-        if (!isLocal && (isLocalOnly || (needsHostPort && hostPorts.length === 0))) continue;
-        const compiled = selects(tasks, workload) && this.#workloads.get(workload);
-        if (compiled) selected.push(compiled);
+  #listSelected(policy: Policy, isLocalOnly: boolean): Map<CompiledSubject, Selection> {
+    const skipsPlainRemote = isBroad(policy);
+    const selected = new Map<CompiledSubject, Selection>();
+    for (const term of listSelectorTerms(policy.tasks)) {
+      for (const member of this.#contents.listMembers(term)) {
+        const { isLocal, workload, hostPorts } = member;
+        // This saves the evaluation for most of the cluster. Only a workload with an origin can have a fallback.
+        const isPlain = hostPorts.length === 0 && workload.origin === undefined;
+        if (!isLocal && (isLocalOnly || (skipsPlainRemote && isPlain))) continue;
+        const selection = findOwnSelection(policy, member);
+        const compiled = selection && this.#workloads.get(workload);
+        if (selection && compiled) selected.set(compiled, selection);
       }
     }
     return selected;
   }
 
-  #listSelecting(member: Member): readonly Policy[] {
-    const selecting: Policy[] = [];
+  #listSelections(member: Member): readonly Selection[] {
+    const selections = new Set<Selection>();
     for (const term of member.terms) {
-      for (const policy of this.#policies.at(term)) if (affects(policy, member)) selecting.push(policy);
+      for (const policy of this.#policies.at(term)) {
+        const selection = findOwnSelection(policy, member);
+        if (selection !== undefined) selections.add(selection);
+      }
     }
-    return this.#share(sortByName(selecting));
+    return this.#share(sortByName([...selections]));
   }
 
   #compile(compiled: CompiledSubject): void {
-    const { member, policies } = compiled;
-    const entries = this.#entries[4].compile(member, policies).concat(this.#entries[6].compile(member, policies));
+    const { member, selections } = compiled;
+    const entries = this.#entries[4].compile(member, selections).concat(this.#entries[6].compile(member, selections));
     this.#contents.replaceEntries(compiled.entries, entries);
     compiled.entries = entries;
   }
@@ -237,18 +249,23 @@ function hasProxiedPorts({ proxiedPorts = [] }: CompilerInput): boolean {
   return proxiedPorts.length > 0;
 }
 
-function sortByName(policies: readonly Policy[]): Policy[] {
-  return policies.toSorted((a, b) => compareText(a.name, b.name));
+function sortByName(selections: readonly Selection[]): Selection[] {
+  return selections.toSorted((a, b) => compareText(a.policy.name, b.policy.name));
 }
 
 function listBroad(policies: readonly Policy[]): Policy[] {
-  return sortByName(policies.filter((policy) => isBroad(policy) && affectsOtherNodes(policy)));
+  const broad = policies.filter((policy) => isBroad(policy) && affectsOtherNodes(policy));
+  return broad.sort((a, b) => compareText(a.name, b.name));
 }
 
-/** Returns true if the policy contributes to the member's own elements. */
-function affects(policy: Policy, { isLocal, workload, hostPorts }: Member): boolean {
-  if (!selects(policy.tasks, workload)) return false;
-  return isLocal || (affectsOtherNodes(policy) && (hostPorts.length > 0 || !isBroad(policy)));
+/**
+ * Returns undefined unless the policy contributes to the member's own elements. A policy that does not affect other
+ * nodes can outrank a fallback that does, but then the member's node refuses every masqueraded client anyway.
+ */
+function findOwnSelection(policy: Policy, { isLocal, workload, hostPorts }: Member): Selection | undefined {
+  const selection = findSelection(policy, workload);
+  if (selection === undefined || isLocal) return selection;
+  return affectsOtherNodes(policy) && (hostPorts.length > 0 || !isInBroadChains(selection)) ? selection : undefined;
 }
 
 function buildVerdicts(site: Site): Record<Direction, VerdictChains> {

@@ -4,8 +4,8 @@ import { hasDirection } from "../../kernel/packet-path/rules/agent-statements.ts
 import { DESTINATION, INPUT_LINK, PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
 import { is } from "../../kernel/packet-path/rules/statements.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
-import { listDeciding } from "../evaluate.ts";
-import type { Policy, PolicyProtocol } from "../model.ts";
+import type { PolicyProtocol } from "../model.ts";
+import { listDeciding, type Selection } from "../selection.ts";
 import { buildServiceRules, hooked } from "./base-chains.ts";
 import { PROTOCOLS, protocolPortKey, rangeOf, serviceKey } from "./keys.ts";
 import type { Member } from "./member.ts";
@@ -33,7 +33,7 @@ export interface ProxiedPort {
 /** The workload behind a port, and the policies that select it. */
 export interface ProxiedWorkload {
   readonly member: Member;
-  readonly policies: readonly Policy[];
+  readonly selections: readonly Selection[];
 }
 
 const PORTS: TableSet = { name: "proxied_ports", key: ["inet_proto", "inet_service"], data: "verdict" };
@@ -55,11 +55,11 @@ export function buildProxyChain(): Chain {
 /** Returns the element that refuses the clients that the workload's ingress rules do not allow. */
 export function buildProxyEntry(
   { protocol, hostPort, hostIp = "::", containerPort, address }: ProxiedPort,
-  { member, policies }: ProxiedWorkload,
+  { member, selections }: ProxiedWorkload,
   rules: RuleChains,
   verdicts: VerdictChains,
 ): Entry {
-  const deciding = listDeciding(policies, "ingress");
+  const deciding = listDeciding(selections, "ingress");
   const target = { protocol, container: containerPort, address };
   const allowing = deciding.map((policy) => rules.proxiedIngress(policy, member, target));
   const otherwise =

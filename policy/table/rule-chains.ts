@@ -7,7 +7,7 @@ import { buildServiceRules } from "./base-chains.ts";
 import { rangeOf, subtractRange } from "./keys.ts";
 import type { HostPort, Member } from "./member.ts";
 import { type Chain, nameByContent, sharedChain, type TableRule } from "./objects.ts";
-import { defineHostPortSets, defineNamedPortSets, defineSelectorSets, NODES } from "./sets.ts";
+import { defineHostPortSets, defineNamedPortSets, definePeerSets, NODES } from "./sets.ts";
 import { accept, between, inRange, inSet, isProtocol, jump } from "./statements.ts";
 import { PEER } from "./verdict-chains.ts";
 
@@ -94,7 +94,7 @@ export class RuleChains {
   #compilePeer(peer: Peer, direction: Direction): TableRule[] {
     const { family } = this;
     if (peer.kind !== "addresses") {
-      const sets = peer.kind === "nodes" ? NODES : defineSelectorSets(peer.selector);
+      const sets = peer.kind === "nodes" ? NODES : definePeerSets(peer.selector);
       return [[inSet([PEER[direction][family]], sets[family])]];
     }
     const toRanges = (texts: readonly string[]) =>

@@ -1,8 +1,8 @@
 import { ADDRESS_TYPE, type DirectType } from "../../kernel/packet-path/rules/sets.ts";
 import type { Family } from "../../lib/address.ts";
 import { READY_SET } from "../../lib/net/network-guard.ts";
-import type { Direction, PolicyProtocol, Selector } from "../model.ts";
-import { selects } from "../selector.ts";
+import type { Direction, PolicyProtocol, Selectable, Selector } from "../model.ts";
+import { matchesPeer, RANK, rankSelector } from "../selector.ts";
 import { portKey } from "./keys.ts";
 import type { HostPort, Member } from "./member.ts";
 import { nameByContent, type TableSet } from "./objects.ts";
@@ -77,11 +77,20 @@ export const LOCAL = perDirection((direction) => defineSets(`local_${direction}`
 export const REMOTE = defineSets("remote_ingress", VERDICTS);
 export const REMOTE_HOST_PORTS = defineSets("remote_host_ports", { key: SERVICE, data: "verdict" });
 
-export function defineSelectorSets(selector: Selector): FamilySets {
+export function definePeerSets(peer: Selector): FamilySets {
+  return defineSelectorSets("tasks", peer, (identity) => matchesPeer(peer, identity));
+}
+
+/** The sets omit the workloads that the policy selects only as a fallback. */
+export function defineSubjectSets(tasks: Selector): FamilySets {
+  return defineSelectorSets("selected", tasks, (identity) => rankSelector(tasks, identity) === RANK.firm);
+}
+
+function defineSelectorSets(kind: string, selector: Selector, includes: (identity: Selectable) => boolean): FamilySets {
   if (Object.keys(selector).length === 0) return KNOWN;
-  const name = `${nameByContent("tasks", JSON.stringify(selector))}_`;
+  const name = `${nameByContent(kind, JSON.stringify(selector))}_`;
   const sets = defineSets(name, ADDRESSES, ({ keys, workload }, family) =>
-    selects(selector, workload) ? keys[family] : NO_KEYS,
+    includes(workload) ? keys[family] : NO_KEYS,
   );
   return restrictToTerms(sets, listSelectorTerms(selector));
 }

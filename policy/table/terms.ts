@@ -1,9 +1,10 @@
 import { UNKNOWN_RUNTIME } from "../../inventory/container.ts";
-import type { Identity, Match, Selector } from "../model.ts";
+import type { Identity, Match, Selectable, Selector } from "../model.ts";
 import { listRequiredServices } from "../service-selector.ts";
+import { findVariants } from "../variants.ts";
 
 // Terms index workloads and selectors, so that the compiler does not compare each selector with each workload. A
-// selector can match a workload only if they share a term, and they never share more than one.
+// selector can match a workload only if they share a term. A container with several names can share several.
 
 /** The term of every workload, and of the selectors that require no specific value. */
 export const ANY_TERM = "";
@@ -11,7 +12,12 @@ export const ANY_TERM = "";
 /** The term of the workloads that have a host port on another node. */
 export const HOST_PORT_TERM = "host port";
 
-export function listIdentityTerms({ service = "", name, framework, labels }: Identity): string[] {
+export function listIdentityTerms(identity: Selectable): string[] {
+  const variants = findVariants(identity);
+  return variants === undefined ? listPlainTerms(identity) : [...new Set(variants.all.flatMap(listPlainTerms))];
+}
+
+function listPlainTerms({ service = "", name, framework, labels }: Identity): string[] {
   const labelTerms = Object.entries(labels).map(([key, value]) => `${JSON.stringify(key)}=${value}`);
   return [ANY_TERM, toServiceTerm(service), `name=${name}`, `framework=${framework}`, ...labelTerms];
 }

@@ -1,10 +1,11 @@
 import { SERVER } from "../../kernel/packet-path/rules/agent-fields.ts";
 import type { Family } from "../../lib/address.ts";
 import { memoByItems, memoWeak } from "../../lib/collections/memo.ts";
-import { listDeciding } from "../evaluate.ts";
 import { DIRECTIONS, type Direction, type Policy } from "../model.ts";
+import { listDeciding, narrowToDeciding, type Selection } from "../selection.ts";
+import { RANK } from "../selector.ts";
 import { buildServiceRules } from "./base-chains.ts";
-import { admitsAddresses, isBroad, jumpToBroad } from "./broad-chains.ts";
+import { admitsAddresses, isInBroadChains, jumpToBroad } from "./broad-chains.ts";
 import { linkKey } from "./keys.ts";
 import type { Member } from "./member.ts";
 import { type Chain, type Entry, formatRules, type Statement, sharedChain, type TableRule } from "./objects.ts";
@@ -42,7 +43,7 @@ export class WorkloadEntries {
     ingress: memoByItems(MAX_CACHED_CHAINS, (policies: readonly Policy[]) => this.#buildLocal("ingress", policies)),
     egress: memoByItems(MAX_CACHED_CHAINS, (policies: readonly Policy[]) => this.#buildLocal("egress", policies)),
   };
-  readonly #remote = memoWeak((policies: readonly Policy[]) => ({ chain: this.#buildRemote(policies) }));
+  readonly #remote = memoWeak((selections: readonly Selection[]) => ({ chain: this.#buildRemote(selections) }));
   /** Caches the chains of remote workloads by their rules, which saves a digest for each workload. */
   readonly #remoteChains = new Map<string, Chain>();
 
@@ -53,19 +54,19 @@ export class WorkloadEntries {
     this.rules = new RuleChains(family);
   }
 
-  /** `policies` select the workload, and are sorted by name. Equal lists should be the same object. */
-  compile(member: Member, policies: readonly Policy[]): Entry[] {
+  /** `selections` are sorted by the names of their policies. Equal lists should be the same object. */
+  compile(member: Member, selections: readonly Selection[]): Entry[] {
     const keys = member.keys[this.family];
     if (member.network === undefined || keys.length === 0) return [];
-    if (!member.isLocal) return this.#compileRemote(member, policies);
+    if (!member.isLocal) return this.#compileRemote(member, selections);
     return [
       ...keys.map((key) => ({ set: SELF[this.family], key: key + key })),
-      ...DIRECTIONS.flatMap((direction) => this.#compileLocal(member, direction, listDeciding(policies, direction))),
+      ...DIRECTIONS.flatMap((direction) => this.#compileLocal(member, direction, listDeciding(selections, direction))),
     ];
   }
 
   /** Returns true if both lists lead to the same elements for a remote workload without host ports. */
-  hasSameRemoteChain(one: readonly Policy[], other: readonly Policy[]): boolean {
+  hasSameRemoteChain(one: readonly Selection[], other: readonly Selection[]): boolean {
     return this.#remote(one).chain?.name === this.#remote(other).chain?.name;
   }
 
@@ -102,23 +103,30 @@ export class WorkloadEntries {
   }
 
   /** Returns undefined if only broad policies apply, which need no element. */
-  #buildRemote(policies: readonly Policy[]): Chain | undefined {
-    const narrow = policies.filter((policy) => !isBroad(policy));
-    const deciding = listDeciding(narrow, "ingress");
-    const mode = deciding[0]?.mode;
-    if (mode === undefined) return undefined;
+  #buildRemote(selections: readonly Selection[]): Chain | undefined {
+    const narrow = narrowToDeciding(
+      selections.filter((each) => !isInBroadChains(each)),
+      "ingress",
+    );
+    if (narrow[0] === undefined) return undefined;
+    const deciding = narrow.map(({ policy }) => policy);
+    const [{ mode }, isFallback] = [narrow[0].policy, narrow[0].rank !== RANK.firm];
     // A packet that an enforced broad policy allows does not reach this chain.
-    const overriding = mode === "audit" ? [jumpToBroad("decide", "enforce"), jumpToBroad("allow", "audit")] : [];
+    const overriding = [
+      ...(mode === "audit" || isFallback ? [jumpToBroad("decide", "enforce")] : []),
+      ...(mode === "audit" ? [jumpToBroad("allow", "audit")] : []),
+      ...(mode === "audit" && isFallback ? [jumpToBroad("decide", "audit")] : []),
+    ];
     // If no rule admits nodes or addresses, the server's node reaches the right verdict.
     const last = deciding.some(admitsAddresses) ? [this.#deny(mode)] : [jumpToBroad("decide", mode), accept];
     return this.#combineRemote([...overriding, ...listJumps(deciding.map(this.rules.masqueradedIngress)), ...last]);
   }
 
-  #compileRemote(member: Member, policies: readonly Policy[]): Entry[] {
+  #compileRemote(member: Member, selections: readonly Selection[]): Entry[] {
     const { family } = this;
-    const { chain } = this.#remote(policies);
+    const { chain } = this.#remote(selections);
     const entries: Entry[] = chain ? member.keys[family].map((key) => ({ set: REMOTE[family], key, chain })) : [];
-    const deciding = member.hostPorts.length > 0 ? listDeciding(policies, "ingress") : [];
+    const deciding = member.hostPorts.length > 0 ? listDeciding(selections, "ingress") : [];
     const mode = deciding.find(admitsAddresses)?.mode;
     if (mode === undefined) return entries;
     for (const port of member.hostPorts) {

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { parsePolicy } from "../../policy/document.ts";
 import { evaluate } from "../../policy/evaluate.ts";
 import { type ConnectionEnd, DIRECTIONS, type Policy, type Subject } from "../../policy/model.ts";
 import { PROTOCOL_NUMBER } from "../../policy/table/keys.ts";
@@ -6,8 +7,14 @@ import type { NamespaceLab } from "../support/kernel/namespace-lab.ts";
 import { byLevel } from "../support/level.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay/network.ts";
-import { addServingMachine, getNode, waitForContainers } from "../support/overlay/tenant-network.ts";
+import {
+  addServingBridgeContainer,
+  addServingMachine,
+  getNode,
+  waitForContainers,
+} from "../support/overlay/tenant-network.ts";
 import type { DenialCount } from "../support/policy/denial-sets.ts";
+import { identifyDockerContainer } from "../support/policy/docker-identity.ts";
 import {
   applyPolicies,
   clearDenials,
@@ -108,7 +115,7 @@ describe("policy in the kernel and in the evaluator", () => {
     for (let round = 0; round < ROUNDS; round++) {
       for (const at of [generator.pick([0, 1]), generator.pick([2, 3])]) policies[at] = generator.policy(`p${at}`);
       const changed = generator.pick([...workloads.keys()]);
-      workloads[changed] = { ...(workloads[changed] as Subject), ...generator.identity() };
+      workloads[changed] = { ...(tasks[changed] as TestTask).workload, ...generator.identity() };
       await applyPolicies(network, [...policies], [...workloads]);
 
       const judged = paths.flatMap((path) => judge(policies, path));
@@ -122,6 +129,36 @@ describe("policy in the kernel and in the evaluator", () => {
       for (const { verdict } of judged) for (const each of DIRECTIONS) outcomes.add(`${each} ${verdict[each].outcome}`);
     }
     expect([...outcomes]).to.include.members(DIRECTIONS.flatMap((each) => [`${each} allowed`, `${each} refused`]));
+  });
+
+  it("agree on fallbacks for a masqueraded container", async () => {
+    const [db, bridged] = [tasks[0] as TestTask, addServingBridgeContainer(network, 2)];
+    const server = identifyDockerContainer({ name: "db", own: { "dcos.framework": "shop" }, image: { role: "db" } });
+    const workload = { ...db.workload, ...server };
+    // Two narrow and two broad selectors, of which one each is a fallback.
+    const selectors = [{ name: "db" }, { labels: { role: "db" } }, {}, { framework: "docker" }];
+    const kinds = ["172.17.0.0/24", "192.0.2.0/24"].flatMap((addresses) =>
+      ["enforce", "audit"].map((mode) => ({ mode, ingress: [{ from: ["nodes", { addresses }] }] })),
+    );
+    const [address = ""] = db.addresses;
+    const connection = {
+      client: { kind: "external", address: bridged.addresses[0] ?? "" },
+      server: { kind: "workload", workload, address },
+      protocol: "udp",
+      port: 80,
+    } as const;
+    const random = seededRandom(SEED);
+    for (let round = 0; round < ROUNDS; round++) {
+      const documents = selectors.flatMap((selector) => {
+        const kind = kinds[Math.floor(random() * (kinds.length + 2))];
+        return kind === undefined ? [] : { tasks: selector, ...kind };
+      });
+      const policies = documents.map((document, at) => parsePolicy({ name: `p${at}`, ...document }));
+      await applyPolicies(network, policies, [workload]);
+      const expected = evaluate(policies, connection).allowed ? "passes" : "dropped";
+      const attempt = { from: bridged, address, protocol: "udp", port: 80, expected } as const;
+      await getTraffic(network).expect([attempt], JSON.stringify(documents));
+    }
   });
 });
 

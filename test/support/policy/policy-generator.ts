@@ -1,5 +1,7 @@
+import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { parsePolicy } from "../../../policy/document.ts";
-import type { Identity, Policy, SubjectPort } from "../../../policy/model.ts";
+import type { Policy, Selectable, SubjectPort } from "../../../policy/model.ts";
+import { identifyDockerContainer, type LabeledContainer } from "./docker-identity.ts";
 
 /** The ports that generated policies refer to. */
 export const GENERATED_PORTS = [80, 81, 90] as const;
@@ -16,7 +18,7 @@ const PORT_RULES = [
   "udp/web",
   "tcp/db",
 ];
-const FRAMEWORKS = ["shop", "blog"];
+const FRAMEWORKS = ["shop", "docker"];
 const NAMES = ["web", "db", "cache"];
 const SERVICES = ["db", ...FRAMEWORKS.flatMap((group) => [`db.${group}`, `*.${group}`])];
 const ROLES = ["front", "back"];
@@ -35,9 +37,11 @@ export class PolicyGenerator {
     return values[Math.floor(this.random() * values.length)] as T;
   }
 
-  identity(): Omit<Identity, "network"> & { readonly ports: SubjectPort[] } {
+  identity(): Omit<Selectable, "network"> & { readonly ports: SubjectPort[] } {
     const named = (protocol: "tcp" | "udp", name: string) =>
       this.random() < 0.6 ? [{ protocol, name, container: this.pick(GENERATED_PORTS) }] : [];
+    const ports = [...named("tcp", "web"), ...named("udp", "web"), ...named("tcp", "db")];
+    if (this.random() < 0.6) return { ...identifyDockerContainer(this.container()), ports };
     return {
       service: this.pick(NAMES),
       serviceGroup: this.pick(FRAMEWORKS),
@@ -45,8 +49,21 @@ export class PolicyGenerator {
       name: this.pick(NAMES),
       groups: GROUPS.filter(() => this.random() < 0.4),
       labels: this.#maybe(0.7, { role: this.pick(ROLES) }) as Record<string, string>,
-      ports: [...named("tcp", "web"), ...named("udp", "web"), ...named("tcp", "db")],
+      ports,
     };
+  }
+
+  container(): LabeledContainer {
+    const labels = () =>
+      ({
+        ...this.#maybe(0.3, { "dcos.task": this.pick(NAMES) }),
+        ...this.#maybe(0.4, { "dcos.framework": this.pick(["shop", "blog"]) }),
+        ...this.#maybe(0.3, { [COMPOSE_PROJECT]: this.pick(["shop", "blog"]), [COMPOSE_SERVICE]: this.pick(NAMES) }),
+        ...this.#maybe(0.5, { role: this.pick(ROLES) }),
+      }) as Record<string, string>;
+    const own = labels();
+    const image = Object.entries(this.random() < 0.7 ? labels() : {}).filter(([key]) => !(key in own));
+    return { name: this.pick(NAMES), own, image: Object.fromEntries(image) };
   }
 
   policy(name: string): Policy {

@@ -26,6 +26,7 @@ const RUNNING = {
     task("db", 2, { ports: [{ protocol: "tcp", name: "sql", container: 5432 }] }),
     task("web", 3, { labels: { role: "web" } }),
     task("legacy", 4, { network: "bridge" }),
+    task("cache", 7, { origin: { runtime: "docker", name: "redis", imageLabels: { role: "cache" } } }),
   ],
   hostMode: [task("proxy", 5)],
   singleHost: [task("lonely", 6, { network: "back" })],
@@ -42,6 +43,7 @@ describe("policy warnings", () => {
   it("are absent for a policy that does what it seems to", async () => {
     const ingress = [{ from: [{ framework: "shop", labels: { role: "web" } }, {}, "nodes"], ports: ["tcp/sql"] }];
     expect(await review({ ingress })).to.deep.equal([]);
+    expect(await review({ tasks: { name: "redis" } })).to.deep.equal([]);
   });
 
   it("name the Mesos tasks whose executors cannot reach their agent", async () => {
@@ -70,6 +72,9 @@ describe("policy warnings", () => {
     ["a service in host mode", { tasks: { service: "proxy" } }, "in host mode: proxy.shop"],
     ["a peer without tasks", { egress: [{ to: [{ name: "x" }] }] }, "egress[0].to[0]: { name: x } matches no"],
     ["a peer chosen by labels", { ingress: [{ from: [{ labels: { role: "web" } }] }] }, "any task can give itself"],
+    ["a subject that only its image labels", { tasks: { labels: { role: "cache" } } }, "only a fallback"],
+    ["a subject that has left its runtime", { tasks: { framework: "docker" } }, "replace, for: cache.shop"],
+    ["a peer by a replaced name", { egress: [{ to: [{ name: "redis" }] }] }, "{ name: redis } matches no"],
     ["a subject in host mode", { tasks: { name: "proxy" } }, "no effect on tasks in host mode: proxy.shop"],
     ["a peer in host mode", { ingress: [{ from: [{ name: "proxy" }] }] }, "count as their node"],
     ["a subject outside the overlays", { tasks: { name: "legacy" } }, "outside overlay networks: legacy.shop"],
