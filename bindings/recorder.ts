@@ -1,7 +1,7 @@
 import type { ClaimFact } from "../facts/fact.ts";
 import { claims } from "../facts/kinds/claim.ts";
 import type { Publisher } from "../facts/publisher.ts";
-import { type Holding, isSameOwner } from "../inventory/claims/claim.ts";
+import { type Holding, isSameOwner, keyOfClaim } from "../inventory/claims/claim.ts";
 import type { KnownBid, OwnershipReader } from "../inventory/claims/ownership.ts";
 import type { Clock } from "../lib/clock.ts";
 
@@ -39,7 +39,10 @@ export class ClaimRecorder {
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    for (const { body } of options.previous) this.#put(body);
+    for (const { body } of options.previous) {
+      this.#put(body);
+      this.#changed.add(keyOfClaim(body.claim));
+    }
     options.publisher.flush();
   }
 

@@ -4,7 +4,7 @@ import type { Task } from "../../../../inventory/task.ts";
 import type { Labels } from "../../../../l7lb/marathon-lb/port.ts";
 import { buildServices, type ServiceOptions } from "../../../../l7lb/marathon-lb/service.ts";
 import { buildUnitState } from "../../../../l7lb/marathon-lb/unit-state.ts";
-import { registeredTask, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { registeredTask, sampleTask } from "../../../support/cluster/facts.ts";
 
 const LABEL = "HAPROXY_0_VHOST";
 const SHOP = { [LABEL]: "shop.example" };

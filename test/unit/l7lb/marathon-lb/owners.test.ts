@@ -1,79 +1,128 @@
 import { expect } from "chai";
-import { FactView } from "../../../../facts/view.ts";
-import { LabelTable } from "../../../../l7lb/marathon-lb/table.ts";
-import { Bindings } from "../../../../lib/net/bindings.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import type { Task } from "../../../../inventory/task.ts";
+import { sampleTask } from "../../../support/cluster/facts.ts";
+import { TableCluster } from "../../../support/services/cluster.ts";
+import { composeTask, type Labels } from "../../../support/services/tasks.ts";
 
-type Labels = Readonly<Record<string, string>>;
+const [SALES, MARKETING] = ["9.0.1.1", "9.0.1.2"];
+const VHOST = { HAPROXY_0_VHOST: "shop.example" };
 
-/** Builds a table in which `sales` routes shop.example, and `marketing` has the given labels. */
-function evaluate(labels: Labels, bound: Labels = {}, own: Labels = { HAPROXY_0_VHOST: "shop.example" }) {
-  const bindings = new Bindings(
-    Object.entries(bound).map(([target, text]) => ({ target, frameworks: text.split(",") })),
-  );
-  const table = new LabelTable({
-    groups: ["external"],
-    strict: false,
-    addresses: [],
-    definitionOf: () => undefined,
-    shared: () => ({ http: 80, https: 0, application: 0, reservedPorts: [], tls: undefined }),
-    certificate: () => undefined,
-    bindings: () => bindings,
-  });
-  const view = new FactView();
-  for (const [name, values] of Object.entries({ sales: own, marketing: labels })) {
-    const l7 = { values: { HAPROXY_GROUP: "external", ...values } };
-    view.apply([{ type: "put", fact: taskFact("n1", sampleTask({ name, framework: { id: name, name }, l7 })) }]);
-  }
-  table.begin(view.snapshot());
-  const { routes, frontends } = table.assembled().pool;
-  return {
-    routes: routes.flatMap(({ host, backend }) => (backend.startsWith("marketing") ? host : [])),
-    fallback: frontends.find(({ name }) => name === "http")?.fallback,
-    shared: table.sharedClaims().map(({ target }) => target),
-    refusals: [...table.problems()].flatMap(({ label, problem, isNote }) => (isNote ? [] : `${label} ${problem}`)),
-  };
+const inProject = (project: string, address: string, labels: Labels): Task =>
+  composeTask(project, "web", { HAPROXY_GROUP: "external", ...labels }, { address });
+
+/** Starts the project `sales`, and then the project `marketing` on another node. */
+function start(later: Labels, first: Labels = VHOST, groups?: readonly string[]) {
+  const cluster = new TableCluster(2, groups);
+  cluster.start(0, inProject("sales", SALES, first));
+  cluster.start(1, inProject("marketing", MARKETING, later));
+  const { labels } = cluster.first;
+  const listRefusals = () =>
+    [...labels.problems()].flatMap(({ application, problem, isNote }) => (isNote ? [] : `${application} ${problem}`));
+  const listShared = () => labels.sharedClaims().map(({ target }) => target);
+  return { cluster, node: cluster.first, listRefusals, listShared };
 }
 
-describe("hostnames of several frameworks", () => {
-  const vhost = { HAPROXY_0_VHOST: "Shop.Example" };
+describe("hostnames and service ports of several groups", () => {
   for (const [title, labels] of Object.entries({
-    "the same hostname": vhost,
-    "a higher weight": { ...vhost, HAPROXY_0_BACKEND_WEIGHT: "9" },
-    "a path": { ...vhost, HAPROXY_0_PATH: "/login" },
-    "an auto pool rule": { "edgelb.expose": "true", "edgelb.web.frontend.rules": "hostEq:shop.example|pathBeg:/login" },
-    "a wildcard above the hostname": { HAPROXY_0_VHOST: "*.example" },
+    "the same hostname": { HAPROXY_0_VHOST: "Shop.Example" },
+    "a higher weight": { ...VHOST, HAPROXY_0_BACKEND_WEIGHT: "9" },
+    "an auto pool rule": { "edgelb.expose": "true", "edgelb.web.frontend.rules": "hostEq:shop.example" },
   })) {
-    it(`reports ${title}, and refuses it once the hostname is bound`, () => {
-      expect(evaluate(labels)).to.deep.include({ shared: ["shop.example"], refusals: [] });
-      const allowed = evaluate(labels, { "shop.example": "marketing,sales" });
-      expect([allowed.shared, allowed.refusals, allowed.routes.length]).to.deep.equal([[], [], 1]);
-      const refused = evaluate(labels, { "shop.example": "sales" });
-      expect(refused).to.deep.include({ shared: [], routes: [] });
-      expect(refused.refusals.join()).to.include('because shop.example is bound to framework "sales"');
+    it(`refuses ${title}, until a binding transfers the hostname`, () => {
+      const { cluster, node, listRefusals } = start(labels);
+      expect(node.route("shop.example")).to.deep.equal([SALES]);
+      expect(listRefusals()).to.deep.equal([
+        "web.marketing is refused: the hostname shop.example belongs to web.sales, whose group claimed it first",
+      ]);
+      cluster.bind("shop.example", "marketing");
+      expect(node.route("shop.example")).to.deep.equal([MARKETING]);
+      expect(listRefusals()).to.deep.equal(['web.sales is refused: shop.example is bound to group "marketing"']);
     });
   }
 
+  for (const path of ["/API", "/%61pi"]) {
+    it(`refuses ${path} beside another group's /api`, () => {
+      const { listRefusals } = start({ ...VHOST, HAPROXY_0_PATH: path }, { ...VHOST, HAPROXY_0_PATH: "/api" });
+      expect(listRefusals().join()).to.match(/^web\.marketing is refused: the hostname shop\.example\/api belongs/);
+    });
+  }
+
+  for (const [title, labels] of Object.entries({
+    "another path": { ...VHOST, HAPROXY_0_PATH: "/login" },
+    "a wildcard above the hostname": { HAPROXY_0_VHOST: "*.example" },
+  })) {
+    it(`reports ${title}, and refuses it once the hostname is bound`, () => {
+      const { cluster, listRefusals, listShared } = start(labels);
+      expect([listShared(), listRefusals()]).to.deep.equal([["shop.example"], []]);
+      cluster.bind("shop.example", "marketing", "sales");
+      expect([listShared(), listRefusals()]).to.deep.equal([[], []]);
+      cluster.bind("shop.example", "sales");
+      expect(listRefusals()).to.deep.equal(['web.marketing is refused: shop.example is bound to group "sales"']);
+    });
+  }
+
+  it("does not let a weight hide another group's longer path", () => {
+    const { node } = start({ ...VHOST, HAPROXY_0_BACKEND_WEIGHT: "99" }, { ...VHOST, HAPROXY_0_PATH: "/api" });
+    const { routes } = node.labels.assembled().pool;
+    const byWeight = routes.toSorted((a, b) => b.weight - a.weight).map(({ path }) => path);
+    expect(byWeight).to.deep.equal(["/api", "/"]);
+  });
+
   it("keeps the other hostnames of a refused label", () => {
-    const { routes, refusals } = evaluate(
-      { HAPROXY_0_VHOST: "a.shop.example,blog.example" },
-      { "*.shop.example": "sales" },
-    );
-    expect(routes).to.deep.equal(["blog.example"]);
-    expect(refusals).to.deep.equal([
-      'HAPROXY_0_VHOST is refused: framework "marketing" may not route a.shop.example, ' +
-        'because *.shop.example is bound to framework "sales"',
-    ]);
+    const { node } = start({ HAPROXY_0_VHOST: "shop.example,blog.example" });
+    expect([node.route("shop.example"), node.route("blog.example")]).to.deep.equal([[SALES], [MARKETING]]);
+  });
+
+  it("keeps a hostname while its owner has an invalid label", () => {
+    const { node } = start(VHOST, { ...VHOST, HAPROXY_0_AUTH: "invalid" });
+    expect(node.route("shop.example")).to.deep.equal([]);
+  });
+
+  it("gives a service port to the first group", () => {
+    const port = { HAPROXY_0_PORT: "10001" };
+    const { cluster, node } = start(port, port);
+    expect(node.connect(10001)).to.deep.equal([SALES]);
+    cluster.bind(":10001", "marketing");
+    expect(node.connect(10001)).to.deep.equal([MARKETING]);
   });
 
   it("treats the default backend like the wildcard *", () => {
-    const labels = { HAPROXY_0_PORT: "80", HAPROXY_0_MODE: "http" };
-    expect(evaluate(labels).fallback).to.match(/^marketing/);
-    expect(evaluate(labels, { "shop.example": "sales" }).fallback).to.equal(undefined);
-    expect(evaluate(labels, { "shop.example": "sales", "*": "marketing" }).fallback).to.match(/^marketing/);
+    const { cluster, node } = start({ HAPROXY_0_PORT: "80", HAPROXY_0_MODE: "http" });
+    expect(node.connect(80)).to.deep.equal([MARKETING]);
+    cluster.bind("shop.example", "sales");
+    expect(node.connect(80)).to.deep.equal([]);
+    cluster.bind("*", "marketing");
+    expect(node.connect(80)).to.deep.equal([MARKETING]);
+  });
+
+  it("lets each load balancer group have its own owner, unless one load balancer serves both", () => {
+    const internal = { ...VHOST, HAPROXY_GROUP: "internal" };
+    expect(start(internal, VHOST, ["internal"]).node.route("shop.example")).to.deep.equal([MARKETING]);
+    const { node, listRefusals } = start(internal, VHOST, ["external", "internal"]);
+    expect([node.route("shop.example"), listRefusals().length]).to.deep.equal([[SALES], 1]);
   });
 
   it("does not report different hostnames or the wildcard *", () => {
-    expect(evaluate({ HAPROXY_0_VHOST: "blog.example,*" }).shared).to.deep.equal([]);
+    expect(start({ HAPROXY_0_VHOST: "blog.example,*" }).listShared()).to.deep.equal([]);
+  });
+
+  it("keeps marathon-lb's precedence among Mesos applications, but not over a project", () => {
+    const cluster = new TableCluster(1);
+    const application = (name: string, weight: string): Task =>
+      sampleTask({
+        id: `${name}.instance-1`,
+        name,
+        framework: { id: name, name },
+        l7: { values: { HAPROXY_GROUP: "external", ...VHOST, HAPROXY_0_BACKEND_WEIGHT: weight } },
+      });
+    const listBackends = () =>
+      cluster.first.labels
+        .assembled()
+        .pool.routes.toSorted((a, b) => b.weight - a.weight)
+        .map(({ backend }) => backend.split(/[._:]/)[0]);
+    for (const task of [application("old", "1"), application("new", "2")]) cluster.start(0, task);
+    cluster.start(0, inProject("sales", SALES, { ...VHOST, HAPROXY_0_BACKEND_WEIGHT: "3" }));
+    expect(listBackends()[0]).to.equal("new");
+    expect(listBackends()).to.not.include("web");
   });
 });
