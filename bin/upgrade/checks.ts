@@ -1,4 +1,5 @@
 import type { UpgradeCheck } from "./check.ts";
+import { CONTAINER_CHECKS } from "./containers.ts";
 import { ISOLATION_CHECKS } from "./isolation.ts";
 import { l7ApplicationPortCheck, l7LabelCheck, l7PortCheck, l7TemplateCheck } from "./l7-ports.ts";
 import { poolReaderCheck } from "./pool-readers.ts";
@@ -24,4 +25,5 @@ export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [
   ...RESOLVED_CHECKS,
   ...ISOLATION_CHECKS,
   ...SERVICE_CHECKS,
+  ...CONTAINER_CHECKS,
 ];

@@ -12,16 +12,14 @@ export interface RankedBid extends Bid {
 }
 
 /**
- * Orders bids by age. Holdings give every node the same order. The other criteria matter only in the moment before the
- * first bid is recorded.
+ * Orders bids by age. Holdings give every node the same order. Arrival and weight can differ between nodes, so they
+ * count only in the moment before a bid is recorded.
  */
 export function compareBids(a: RankedBid, b: RankedBid): number {
   if (a.since !== b.since) return a.since < b.since ? -1 : 1;
+  const unrecorded = Number.isFinite(a.since) ? 0 : a.arrival - b.arrival || (b.weight ?? 0) - (a.weight ?? 0);
   return (
-    a.arrival - b.arrival ||
-    (b.weight ?? 0) - (a.weight ?? 0) ||
-    compareText(a.claimant.group, b.claimant.group) ||
-    compareText(a.claimant.service, b.claimant.service)
+    unrecorded || compareText(a.claimant.group, b.claimant.group) || compareText(a.claimant.service, b.claimant.service)
   );
 }
 

@@ -9,6 +9,7 @@ import { ROOT } from "./root.ts";
 const KEYWORDS: Readonly<Record<string, string>> = {
   agent: "api defaults faults settings sample-feature service stability",
   bin: "cli interrupted working-directory lifecycle operations presets provisioning unattended",
+  bindings: "services",
   cluster: "sim/ backup changes engines etcd failover join leave masters nat promotion secrets leader",
   cni: "bridge cleanup concurrency containerd crash cri-o dhcp differential flannel plugins podman podman5 mtu",
   "cnm-driver": "docker-calls docker-driver docker-networks static-addresses full-disk",

@@ -10,15 +10,15 @@ import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/machine/needs.ts";
 import { busyboxScript, REDIS_COMMAND, REDIS_FILES } from "../support/manual/hosts.ts";
 import { JOIN_TOKEN, matchesOutput, type Step } from "../support/manual/manual.ts";
-import { TUTORIAL, walkSteps } from "../support/manual/walks.ts";
+import { REPLICAS_GUIDE, TUTORIAL, walkSteps } from "../support/manual/walks.ts";
 import { retry } from "../support/wait.ts";
 import { usePair } from "./cluster.ts";
 
 const MAX_COMMANDS = 10;
 const PROGRAMS = ["dpkg-deb", "debootstrap", "zstd", "pebble", "redis-server", "redis-cli"];
 
-const listSteps = (from: string, until?: string): Step[] =>
-  walkSteps({ page: TUTORIAL, on: [], from, ...(until && { until }) }, true);
+const listSteps = (from: string, until?: string, page = TUTORIAL): Step[] =>
+  walkSteps({ page, on: [], from, ...(until && { until }) }, true);
 
 restAtFullLevel();
 
@@ -47,7 +47,7 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
       rmSync(directory, { recursive: true });
     }
     authority = await startAuthority(lan, master);
-    await authority.addHostname("hello.example.com");
+    for (const name of ["hello", "staging"]) await authority.addHostname(`${name}.example.com`);
   });
   after("stop the CA", () => authority?.stop());
 
@@ -56,7 +56,7 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
     const { master, worker } = getPair();
     const hosts: SystemdHost[] = name === undefined ? [master, worker] : [name === "node-a" ? master : worker];
     const typed = command
-      .replace("docker compose", "docker-compose")
+      .replaceAll("docker compose", "docker-compose")
       .replace(JOIN_TOKEN, token)
       .replace(/^dcos-net publish --email .*/, `$& ${authority.options}`);
     for (const host of hosts) {
@@ -97,6 +97,24 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
           "published   hello.example.com",
         ]);
       });
+  });
+
+  it("balances two replicas, and keeps the hostname from a staging copy", async () => {
+    const { master, worker } = getPair();
+    const guide = listSteps("## Add a replica", "## Clean up", REPLICAS_GUIDE);
+    const conflict = guide.findIndex(({ command }) => command === "dcos-net status");
+    for (const step of guide.slice(0, conflict)) await run(step);
+    await retry(async () => expect(await master.must("! dcos-net status")).to.include("belongs to web.hello"));
+    const replicas = "$(docker ps --quiet --filter label=com.docker.compose.service=web)";
+    await worker.must(`for id in ${replicas}; do docker exec $id sh -c 'echo $HOSTNAME >/name'; done`);
+    await retry(async () => {
+      const names = await worker.must("for n in $(seq 8); do curl --silent https://hello.example.com/name; done");
+      expect([...new Set(names.trim().split("\n"))]).to.have.members((await worker.must(`echo ${replicas}`)).split(/\s/, 2));
+    });
+    // The copy's database shows that the copy has received no request.
+    await worker.must("for n in $(seq 8); do curl --silent --fail https://hello.example.com/; done");
+    for (const step of guide.slice(conflict + 1)) await retry(() => run(step));
+    for (const step of listSteps("## Clean up", undefined, REPLICAS_GUIDE)) await run(step);
   });
 
   it("cleans up", async () => {

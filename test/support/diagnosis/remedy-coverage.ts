@@ -73,6 +73,10 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["compose-divided", "dcos-net compose prepare"],
     ["compose-local-bridge", "dcos-net compose prepare"],
   ],
+  "test/docker/services.test.ts": [
+    ["label-shared", "dcos-net binding add"],
+    ["name-taken", "dcos-net binding add"],
+  ],
   "test/systemd/remedies.test.ts": [
     ["agent-absent", "dcos-net init"],
     ["agent-absent", "dcos-net join"],

@@ -60,6 +60,7 @@ const hasSetting = (key: string, value: string): string => `dcos-net config show
 const not = (command: string): string => `if ${command}; then false; fi`;
 
 export const TUTORIAL = "docs/start/getting-started.md";
+export const REPLICAS_GUIDE = "docs/guides/replicas.md";
 
 /** The hosts have Compose 1. */
 const COMPOSE_1 = {
@@ -193,6 +194,17 @@ const GUIDES: readonly Walk[] = [
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
       "dcos-net trace l7": { prints: /10\.240\.1\.\d+:8080/ },
       "rm shop.crt": { verify: `${not("dcos-net l7 ls | grep shop")}; ${REQUEST_HELLO}` },
+    },
+  },
+  {
+    ...ON_TUTORIAL_HOSTS,
+    page: REPLICAS_GUIDE,
+    steps: {
+      "dcos-net ps": { prints: /hello_web_1.*hello_web_2/s },
+      "dcos-net l7 ls": { prints: /web\.hello.* 2\/2/ },
+      "dcos-net status": { status: 1, prints: /belongs to web\.hello.*binding add hello\.example\.com staging/s },
+      curl: { prints: GREETING, verify: "dcos-net status" },
+      "docker compose up --detach --scale web=1": { verify: REQUEST_HELLO },
     },
   },
   {

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { pick } from "../random.ts";
 
-// The manual's rules for services and their claims. test/sim/services.test.ts compares them with the agents' tables, and
-// test/docker/services.test.ts with real traffic.
+// The manual's rules for services and their claims. test/sim/services.test.ts compares them with the agents' tables,
+// and test/docker/services.test.ts with real traffic.
 
 export const RUNTIMES = ["compose", "run", "podman", "nomad"] as const;
 export type Runtime = (typeof RUNTIMES)[number];
@@ -13,8 +13,6 @@ export type Password = (typeof PASSWORDS)[number] | undefined;
 export const PROJECTS = ["shop", "staging"] as const;
 export const SERVICES = ["web", "app"] as const;
 export const NOMAD_NAMESPACE = "jobs";
-/** The value of `dcos.framework`, which copies of a project have in common. */
-const FRAMEWORK = "common";
 const PATHS = ["/", "/api"] as const;
 
 /** The replicas of one version of a service on one node. */
@@ -29,8 +27,8 @@ export interface Deployment {
   readonly replicas: number;
   /** The container has the service's name, as with `container_name`, so other groups have a container of that name. */
   readonly hasPlainName: boolean;
-  /** Sets the labels `dcos.framework` and `dcos.task`. */
-  readonly isNamed: boolean;
+  /** The label `dcos.framework`, which copies of a project have in common. It comes with `dcos.task`. */
+  readonly framework?: string;
   readonly route?: { readonly host: string; readonly path: string; readonly password: Password };
   /** A TCP service port. */
   readonly port?: number;
@@ -158,7 +156,7 @@ export class Model {
     const model = this.running.find(isSameService);
     const route = { host: pick(random, this.#hosts), path: pick(random, ["/", ...PATHS]), password: undefined };
     const fresh = {
-      isNamed: runtime !== "nomad" && random() < 0.3,
+      ...(runtime !== "nomad" && random() < 0.3 && { framework: `common${run}` }),
       ...(random() < 0.8 ? { route } : { port: 10_000 + (run % 20_000) }),
       ...(random() < 0.5 && { vip: `api${run}` }),
     };
@@ -243,19 +241,19 @@ export function groupOf(deployment: Deployment): string {
   return deployment.project || frameworkOf(deployment);
 }
 
-function frameworkOf({ runtime, project, isNamed }: Deployment): string {
+function frameworkOf({ runtime, project, framework }: Deployment): string {
   if (runtime === "nomad") return project;
-  return isNamed ? FRAMEWORK : runtime === "podman" ? "podman" : "docker";
+  return framework ?? (runtime === "podman" ? "podman" : "docker");
 }
 
 function listClaims(deployment: Deployment): string[] {
-  const { route, port, vip, service, isNamed } = deployment;
+  const { route, port, vip, service, framework } = deployment;
   const namespaces = [...new Set([groupOf(deployment), frameworkOf(deployment)])];
   return [
     route ? `host ${route.host} ${route.path}` : `port ${port}`,
     ...(vip === undefined ? [] : namespaces.map((namespace) => `vip ${vip}.${namespace}`)),
     ...(deployment.project === "" ? [] : [`name ${service}.${deployment.project}`]),
-    ...(isNamed ? [`name ${service}.${FRAMEWORK}`] : []),
+    ...(framework ? [`name ${service}.${framework}`] : []),
   ];
 }
 
@@ -274,8 +272,8 @@ export const HASHES: Readonly<Record<NonNullable<Password>, string>> = {
 
 /** Returns the labels that a user writes. Containers that Compose does not name need `dcos.task` to be replicas. */
 export function labelsOf(deployment: Deployment): Record<string, string> {
-  const { runtime, service, route, port, vip, isNamed, hasPlainName } = deployment;
-  const needsName = isNamed || ((runtime === "run" || runtime === "podman") && !hasPlainName);
+  const { runtime, service, route, port, vip, framework, hasPlainName } = deployment;
+  const needsName = framework !== undefined || ((runtime === "run" || runtime === "podman") && !hasPlainName);
   return {
     HAPROXY_GROUP: "external",
     ...(route && { HAPROXY_0_VHOST: route.host }),
@@ -283,7 +281,7 @@ export function labelsOf(deployment: Deployment): Record<string, string> {
     ...(route?.password && { HAPROXY_0_AUTH: `site:user:${HASHES[route.password]}` }),
     ...(port && { HAPROXY_0_PORT: String(port) }),
     ...(vip && { VIP_0: `/${vip}:80` }),
-    ...(isNamed && { "dcos.framework": FRAMEWORK }),
+    ...(framework && { "dcos.framework": framework }),
     ...(needsName && { "dcos.task": service }),
   };
 }
