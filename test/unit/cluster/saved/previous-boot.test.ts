@@ -54,6 +54,7 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
       sources.start();
     },
     view: member.view,
+    previousBoot,
     visible: () => [...member.view.snapshot().tasks.values()].map((fact) => fact.body.id).sort(),
     respond: (found: readonly Task[]) => sink?.replace(found),
   };
@@ -69,6 +70,11 @@ describe("saved tasks", () => {
 
   it("stay if an older release saved them without a boot ID", () => {
     expect(restart(undefined, [CONTAINER]).visible()).to.deep.equal(["container"]);
+  });
+
+  it("remain available after a reboot, to identify the labels of deleted images", () => {
+    const reports = { tasks: [CONTAINER], containers: ["db", "web"].map(endpoint) };
+    expect(restart("first", [CONTAINER]).previousBoot?.reports).to.deep.equal(reports);
   });
 
   it("are discarded after a reboot, and return when their source reports them", () => {
