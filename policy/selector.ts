@@ -84,21 +84,22 @@ function namesOneOf({ name, service }: Selector, identities: readonly Identity[]
 }
 
 const listConditions = memoWeak(({ service, framework, name, network, group, labels = {} }: Selector): Condition[] => {
-  const define = (match: Match | undefined, has: (identity: Identity, value: string) => boolean): Condition[] =>
-    match === undefined
-      ? []
-      : [{ negated: match.negated, isListed: (identity) => match.values.some((value) => has(identity, value)) }];
+  const define = (
+    match: Match | undefined,
+    build: (values: readonly (string | undefined)[]) => Condition["isListed"],
+  ) => (match === undefined ? [] : [{ negated: match.negated, isListed: build(match.values) }]);
   return [
-    ...define(service, (identity, value) => matchesService(value, identity)),
+    ...define(name, (values) => (identity) => values.includes(identity.name)),
     ...define(
       framework,
-      (identity, value) => value === identity.framework || (value === UNKNOWN_RUNTIME && identity.wasCni === true),
+      (values) => (identity) =>
+        values.includes(identity.framework) || (identity.wasCni === true && values.includes(UNKNOWN_RUNTIME)),
     ),
-    ...define(name, (identity, value) => value === identity.name),
-    ...define(network, (identity, value) => value === identity.network),
-    ...define(group, (identity, value) => identity.groups.includes(value)),
+    ...define(service, () => (identity) => service?.values.some((value) => matchesService(value, identity)) === true),
+    ...define(network, (values) => (identity) => values.includes(identity.network)),
+    ...define(group, (values) => (identity) => identity.groups.some((each) => values.includes(each))),
     ...Object.entries(labels).flatMap(([key, match]) =>
-      define(match, (identity, value) => value === identity.labels[key]),
+      define(match, (values) => (identity) => values.includes(identity.labels[key])),
     ),
   ];
 });

@@ -13,7 +13,12 @@ export function isServiceValue(value: string): boolean {
 export function matchesService(value: string, { service, serviceGroup: group }: Identity): boolean {
   if (!value.includes(".")) return value === service;
   if (group === undefined) return false;
-  return [WILDCARD, service].some((each) => each !== undefined && value === formatService({ service: each, group }));
+  // Every policy is compared with every workload, so this builds no strings.
+  const dot = value.length - group.length - 1;
+  if (value[dot] !== "." || !value.endsWith(group)) return false;
+  return (
+    (dot === WILDCARD.length && value.startsWith(WILDCARD)) || (dot === service?.length && value.startsWith(service))
+  );
 }
 
 /** Returns the smallest identity that a value matches. */
