@@ -113,7 +113,7 @@ export class ClaimRecorder {
 
   #remove(bid: KnownBid): void {
     const { publisher } = this.#options;
-    publisher.remove({ kind: "claim", key: claims.keyOf(bid, publisher.owner) });
+    publisher.remove({ kind: "claim", key: claims.keyOf({ ...bid, isContested: false }, publisher.owner) });
   }
 }
 

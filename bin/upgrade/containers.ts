@@ -46,7 +46,9 @@ export const CONTAINER_CHECKS: readonly UpgradeCheck[] = [
     stopsService: false,
     remedy: "start the containers that must serve requests with `compose up`",
     find: async (context) =>
-      (await inspectTasks(context)).flatMap(({ inspection }) => (isOneOff(inspection) ? containerName(inspection) : [])),
+      (await inspectTasks(context)).flatMap(({ inspection }) =>
+        isOneOff(inspection) ? containerName(inspection) : [],
+      ),
   },
   {
     name: "policies that match renamed containers or image labels",
@@ -85,7 +87,8 @@ const inspectContainers = memoWeak(async ({ config, node, view }: UpgradeContext
     for (const id of await engine.list()) {
       const workload = byId.get(shortenId(id));
       const inspection = workload && (await engine.inspect(id));
-      if (workload && inspection) found.set(id, { inspection, workload, identity: identifyContainer(inspection) ?? {} });
+      if (workload && inspection)
+        found.set(id, { inspection, workload, identity: identifyContainer(inspection) ?? {} });
     }
   }
   return [...found.values()];

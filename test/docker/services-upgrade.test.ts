@@ -52,7 +52,7 @@ describeDocker(`services during an upgrade from ${PREVIOUS_RELEASE}`, ["docker-c
       expect(objects.map((line) => line.replace(/_run_\w+/, "_run"))).to.have.members([
         "web.staging loses the hostname shop.example to web.shop",
         "app.wiki loses the task name app.docker to app.blog",
-        "app.blog and app.wiki are separated",
+        "app.blog, app.wiki are separated",
         "web.news is balanced across 2 replicas",
         "labeled: HAPROXY_0_VHOST",
         "shop_web_run",

@@ -37,7 +37,8 @@ describeComposePrograms("services of several projects", (program, engine) => {
     });
     for (const [index, request] of requests.entries()) {
       const admits = ({ route }: Deployment) =>
-        request.to !== "host" || (route?.host === request.host && [undefined, request.password].includes(route.password));
+        request.to !== "host" ||
+        (route?.host === request.host && [undefined, request.password].includes(route.password));
       const reached = outputs.flatMap((answers) => answers[index] ?? []).map((answer) => answer.split(" ")[0]);
       const allowed = ["timeout", ...known.filter(admits).map(({ id }) => id)];
       expect(allowed, `the receivers of ${JSON.stringify(request)} during the step`).to.include.members(reached);
@@ -71,7 +72,9 @@ describeComposePrograms("services of several projects", (program, engine) => {
       return world.apply({ do: "deploy", old: undefined, next });
     };
     const expectReceiver = (request: Request, project: string) =>
-      retry(async () => expect((await world.send([request])).flat(2).join()).to.match(RegExp(`^(${project} \\w+,?){2}$`)));
+      retry(async () =>
+        expect((await world.send([request])).flat(2).join()).to.match(RegExp(`^(${project} \\w+,?){2}$`)),
+      );
     const root: Request = { to: "host", host, path: "/", password: undefined };
     await deploy("live", "/", 0);
     await expectReceiver(root, "live");

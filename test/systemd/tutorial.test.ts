@@ -109,7 +109,9 @@ describePeer("the tutorial on hosts that have only Docker", { programs: PROGRAMS
     await worker.must(`for id in ${replicas}; do docker exec $id sh -c 'echo $HOSTNAME >/name'; done`);
     await retry(async () => {
       const names = await worker.must("for n in $(seq 8); do curl --silent https://hello.example.com/name; done");
-      expect([...new Set(names.trim().split("\n"))]).to.have.members((await worker.must(`echo ${replicas}`)).split(/\s/, 2));
+      expect([...new Set(names.trim().split("\n"))]).to.have.members(
+        (await worker.must(`echo ${replicas}`)).split(/\s/, 2),
+      );
     });
     // The copy's database shows that the copy has received no request.
     await worker.must("for n in $(seq 8); do curl --silent --fail https://hello.example.com/; done");

@@ -9,7 +9,7 @@ const PROBE = `${process.execPath} ${import.meta.dir}/probe.ts`;
 const PROBING = `${WORK_DIR}/probing`;
 const REPEATS = 24;
 /** Answers `/` and `/api` with `DEPLOYMENT REPLICA`. */
-export const SERVER = 'mkdir /www; cd /www; echo $ID $HOSTNAME >index.html; cat index.html >api; exec httpd -f -p 80';
+export const SERVER = "mkdir /www; cd /www; echo $ID $HOSTNAME >index.html; cat index.html >api; exec httpd -f -p 80";
 
 /** Two Docker hosts that are both load balancers. */
 export class DockerWorld {
@@ -59,7 +59,7 @@ export class DockerWorld {
       if (old && next?.runtime !== "compose") await this.#docker(old, "rm --force");
       if (next) await this.#start(next);
     } else if (step.do === "run once")
-      await this.#runCompose(step.deployment, `run --detach --env ID=one-off ${step.deployment.service}`);
+      await this.#runCompose(step.deployment, `run --detach -e ID=one-off ${step.deployment.service}`);
     else if (step.do === "restart") await this.hosts[step.node]?.must("systemctl restart dcos-net-agent");
     else if (step.do === "bind") await this.hosts[0].must(`dcos-net binding add ${step.host} ${step.group}`);
     else if (step.do === "wait") throw new Error("real agents have a real clock");

@@ -155,7 +155,7 @@ export class Model {
     const old = this.running.find((each) => isSameService(each) && each.node === place.node);
     const model = this.running.find(isSameService);
     const route = { host: pick(random, this.#hosts), path: pick(random, ["/", ...PATHS]), password: undefined };
-    const fresh = {
+    const fresh: Partial<Deployment> = {
       ...(runtime !== "nomad" && random() < 0.3 && { framework: `common${run}` }),
       ...(random() < 0.8 ? { route } : { port: 10_000 + (run % 20_000) }),
       ...(random() < 0.5 && { vip: `api${run}` }),

@@ -3,7 +3,7 @@ import type { ErrorObservations } from "../../../../agent/health/rules/errors.ts
 import type { ListenerObservations } from "../../../../agent/health/rules/listeners.ts";
 import type { SettingsObservations } from "../../../../agent/health/rules/settings.ts";
 import type { UnreachableNode } from "../../../../agent/health/unreachable.ts";
-import type { SharingObservations } from "../../../../bindings/agent/rules.ts";
+import type { ClaimObservations, SharingObservations } from "../../../../bindings/agent/rules.ts";
 import { REMOVAL_NOTICE } from "../../../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../../../containers/cni-server/rules.ts";
 import type { ComposeObservations } from "../../../../containers/compose/agent/rules.ts";
@@ -53,6 +53,7 @@ type Example = SettingsObservations &
   CanaryObservations &
   DnsObservations &
   VipObservations &
+  ClaimObservations &
   SharingObservations &
   IsolationExample &
   TlsObservations &
