@@ -14,6 +14,7 @@ import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { CONFIG_FILE, type Container, ECHO_PORT, UpgradeHost } from "../support/machine/upgrade-host.ts";
 import {
   FIRST_RELEASE,
+  PREVIOUS_RELEASE,
   RELEASES,
   RELEASES_BEFORE_0_3,
   releasedExecutable,
@@ -161,7 +162,7 @@ async function readStoredData(host: UpgradeHost, hasLayer7: boolean): Promise<ob
   };
 }
 
-for (const release of casesByLevel(RELEASES, (each) => each === SECOND_RELEASE)) {
+for (const release of casesByLevel(RELEASES, (each) => each === PREVIOUS_RELEASE)) {
   describeLab(`an upgrade from release ${release} and a rollback`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
     const undo: (() => unknown)[] = [];

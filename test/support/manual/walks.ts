@@ -256,7 +256,7 @@ const REFERENCES: readonly Walk[] = [
     steps: { rm: { verify: "! dcos-net task ls | grep billing" } },
   },
   {
-    page: "docs/reference/networks.md",
+    page: "docs/reference/services.md",
     on: ["a"],
     steps: {
       "dcos-net binding ls": { prints: /\*\.shop\.example\.com +sales/ },
