@@ -2,7 +2,7 @@ import { basename } from "node:path";
 import { type Line, table } from "../../agent/cli/output.ts";
 import { formatList } from "../../lib/log.ts";
 import type { ProjectState, ProjectsReport } from "./api.ts";
-import { describeState, hasFailed } from "./container-state.ts";
+import { describeReplicas, hasFailed } from "./container-state.ts";
 
 /** The result of `compose status`, as printed with `--json`. */
 export interface ComposeStatus {
@@ -83,7 +83,7 @@ function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, i
     const running = new Map(services.map(({ name, running }) => [name, running]));
     const states = Map.groupBy(containers ?? [], ({ service }) => service);
     return [...new Set([...(here ?? []), ...running.keys(), ...states.keys()])].map((service) => {
-      const state = [...new Set(states.get(service)?.map(describeState))].join(", ") || (containers ? "-" : "unknown");
+      const state = describeReplicas(states.get(service) ?? []) || (containers ? "-" : "unknown");
       const placed = here === undefined ? "-" : here.includes(service) ? "yes" : "no";
       return [service, node, placed, String(running.get(service) ?? 0), state];
     });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { renderPlain } from "../../../../agent/cli/lines.ts";
-import type { ProjectState } from "../../../../containers/compose/api.ts";
+import type { ContainerState, ProjectState } from "../../../../containers/compose/api.ts";
 import { formatComposeStatus, summarizeProjects } from "../../../../containers/compose/status.ts";
 
 function format(...states: Partial<ProjectState>[]): string {
@@ -37,10 +37,25 @@ describe("compose status", () => {
     ] as const;
     expect(format({ here: ["cache", "store", "web"], containers }, { here: ["web"] }))
       .to.match(/^store +n0 +yes +0 +exited \(1\)$/m)
-      .and.match(/^web +n0 .* healthy, unhealthy$/m)
+      .and.match(/^web +n0 .* 1 healthy, 1 unhealthy$/m)
       .and.match(/^web +n1 .* unknown$/m)
       .and.match(/^Failed: store(,| and) web\./m)
       .and.include("The older release on n1 reports no health");
+  });
+
+  it("counts the replicas in each state", () => {
+    const replicas = (service: string, count: number, state: Pick<ContainerState, "state" | "exitCode">) =>
+      Array.from({ length: count }, (_, index) => ({ service, name: `${service}-${index}`, ...state }));
+    const containers = [
+      ...replicas("cache", 2, { state: "running" }),
+      ...replicas("store", 2, { state: "exited", exitCode: 0 }),
+      ...replicas("web", 3, { state: "running" }),
+      ...replicas("web", 1, { state: "exited", exitCode: 1 }),
+    ];
+    expect(format({ containers, services: [{ name: "cache", running: 2 }] }))
+      .to.match(/^cache .* 2 +running$/m)
+      .and.match(/^store .* 2 exited \(0\)$/m)
+      .and.match(/^web .* 3 running, 1 exited \(1\)$/m);
   });
 
   it("distinguishes a renamed service from a misplaced one", () => {
