@@ -5,6 +5,7 @@ import { buildRegistry, createDraft } from "../allocation/registry.ts";
 import { allocationsFromView } from "../allocation/remembered.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { changeKind } from "../definition/kinds/change.ts";
+import { composeKind } from "../definition/kinds/compose.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { drainKind } from "../definition/kinds/drain.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
@@ -26,7 +27,7 @@ import type { ClusterBackup } from "./format.ts";
  * The history of changes would make it report conflicts with itself.
  */
 const OMITTED_KINDS: ReadonlySet<string> = new Set(
-  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, drainKind, changeKind].map(
+  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, drainKind, composeKind, changeKind].map(
     ({ name }) => name,
   ),
 );

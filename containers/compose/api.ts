@@ -1,10 +1,13 @@
 import * as v from "valibot";
 import type { NodeRef } from "../../cluster/change-support.ts";
+import { PROJECT_HASHES } from "../../cluster/definition/kinds/compose.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 
 export const PROJECTS_PATH = "/v1/compose/projects";
 export const MAX_PROJECTS = 256;
 export const MAX_ITEMS = 1024;
+/** The number of hexadecimal digits that are kept of a SHA-256 hash. */
+export const DIGEST_LENGTH = 12;
 
 const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,255}$/, "must consist of letters, digits, '.', '_' and '-'"));
 const text = v.pipe(v.string(), v.maxLength(4096));
@@ -32,11 +35,23 @@ const RECORD_FIELDS = {
 };
 
 /** What `compose prepare` has done on one node. */
-export const PROJECT_RECORD = v.object(RECORD_FIELDS);
+export const PROJECT_RECORD = v.object({ ...RECORD_FIELDS, ...PROJECT_HASHES });
 export type ProjectRecord = v.InferOutput<typeof PROJECT_RECORD>;
 
+const CANDIDATE = v.object({
+  project: name,
+  files: RECORD_FIELDS.files,
+  defined: RECORD_FIELDS.defined,
+  digests: PROJECT_HASHES.digests,
+  fingerprint: v.optional(v.pipe(v.string(), v.maxLength(64))),
+});
+/** A project that is about to be recorded. */
+export type Candidate = v.InferOutput<typeof CANDIDATE>;
+
+/** `record` and `check` fail if another project has the name. `check` changes nothing. */
 export const PROJECT_CHANGE = v.variant("action", [
-  strictObject({ action: v.literal("record"), ...RECORD_FIELDS }),
+  strictObject({ action: v.literal("record"), ...RECORD_FIELDS, ...CANDIDATE.entries, force: v.optional(v.boolean()) }),
+  strictObject({ action: v.literal("check"), ...CANDIDATE.entries }),
   strictObject({ action: v.literal("forget"), project: name }),
 ]);
 export type ProjectChange = v.InferOutput<typeof PROJECT_CHANGE>;

@@ -6,14 +6,13 @@ import { EXIT } from "../../agent/cli/app.ts";
 import { repeatable } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App, Examples } from "../../agent/feature.ts";
-import { createDockerEngine } from "../../cnm-driver/engine.ts";
 import { NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
 import { PROJECTS_PATH, type ProjectState, type ProjectsReport } from "./api.ts";
+import { inspectEngine } from "./engine.ts";
 import { answerDirectory } from "./gate-request.ts";
 import { findShellDirectories } from "./gate-script.ts";
-import type { LocalEngine } from "./port-limits.ts";
 import {
   type ClusterNetworks,
   type ProjectOptions,
@@ -23,6 +22,8 @@ import {
 } from "./project.ts";
 import { formatComposeStatus, summarizeProjects } from "./status.ts";
 
+/** The agent may have to wait for its initial sync, for a node that has just failed, and for a concurrent `prepare`. */
+const CHANGE_TIMEOUT_MS = 60_000;
 const VERBS = {
   create: ["created", "would create"],
   update: ["updated", "would update"],
@@ -67,15 +68,17 @@ export function addCommands(program: Command, app: App): void {
     )
     .option("--local <network>", "leave this network local to each host (repeatable)", repeatable(String))
     .option("--auto-subnet", "replace the subnets in the Compose file with ranges that the cluster selects")
+    .option("--force", "join the project that already has this name, although its Compose files differ")
     .action(async (directory: string | undefined, options: ComposeOptions) => {
       const { here, anywhere = false, local = [], autoSubnet = false } = options;
+      const { config } = app.inspectSettings();
       const project = { ...toProjectOptions(app, directory, options), here, anywhere, local, autoSubnet };
       const gateHost = {
         shell: findShellDirectories(),
-        answers: answerDirectory(app.inspectSettings().config.run_dir),
+        answers: answerDirectory(config.run_dir),
       };
-      const engine = await inspectEngine(app);
-      const result = await prepareProject({ ...project, engine, gateHost }, connect(app, options));
+      const inspect = (name: string) => inspectEngine(config.docker_socket, name);
+      const result = await prepareProject({ ...project, inspectEngine: inspect, gateHost }, connect(app, options));
       print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
     });
   withApi(compose.command("status"))
@@ -93,8 +96,8 @@ export function addCommands(program: Command, app: App): void {
     .option("--keep-networks", "undo only the file changes, because other hosts still run the project")
     .option("--force", "remove the networks even if a host still has them as empty Docker networks")
     .action(async (directory: string | undefined, options: ComposeOptions) => {
-      const { keepNetworks = false, force = false } = options;
-      const project = { ...toProjectOptions(app, directory, options), keepNetworks, force };
+      const { keepNetworks = false } = options;
+      const project = { ...toProjectOptions(app, directory, options), keepNetworks };
       print(app, options, await removeProject(project, connect(app, options)));
     });
 }
@@ -125,16 +128,6 @@ async function showStatus(app: App, directory: string | undefined, options: Comp
   if (status.projects.some(({ filesDiffer, failed }) => filesDiffer || failed.length > 0)) app.exitCode = EXIT.bad;
 }
 
-/** Only warnings depend on the result, and a project can be prepared while Docker is down. */
-async function inspectEngine(app: App): Promise<LocalEngine | undefined> {
-  const engine = createDockerEngine(app.inspectSettings().config.docker_socket);
-  try {
-    return { apiVersion: await engine.apiVersion(), networks: await engine.networks(() => false) };
-  } catch {
-    return undefined;
-  }
-}
-
 /** A host that was upgraded from 0.1.0 has short names off without an entry in its configuration file. */
 function checkShortNames(app: App): string[] {
   const { config, origins } = app.inspectSettings();
@@ -155,7 +148,7 @@ function withProjectOptions(command: Command): Command {
 }
 
 function toProjectOptions(app: App, directory: string | undefined, options: ComposeOptions): ProjectOptions {
-  const { file: files = [], projectName, envFile, compose, dryRun = false } = options;
+  const { file: files = [], projectName, envFile, compose, dryRun = false, force = false } = options;
   return {
     directory: resolve(currentDirectory(app), directory ?? "."),
     files,
@@ -163,6 +156,7 @@ function toProjectOptions(app: App, directory: string | undefined, options: Comp
     envFile,
     compose,
     dryRun,
+    force,
     env: app.env,
   };
 }
@@ -179,7 +173,8 @@ function connect(app: App, options: ApiOptions): ClusterNetworks {
     change: async (request) => (await queryAgent(app, options, "/v1/networks", request)) as NetworkResult,
     listProjects: async (scope) =>
       (await queryAgent(app, options, `${PROJECTS_PATH}${scope === "self" ? "?node=self" : ""}`)) as ProjectsReport,
-    changeProject: async (change) => void (await queryAgent(app, options, PROJECTS_PATH, change)),
+    changeProject: async (change) =>
+      ((await queryAgent(app, options, PROJECTS_PATH, change, CHANGE_TIMEOUT_MS)) as { warnings: string[] }).warnings,
   };
 }
 
@@ -194,7 +189,7 @@ function formatResult({ project, dryRun, networks, files, here, command }: Proje
     ...files.map(({ path, action }) => `${VERBS[action][dryRun ? 1 : 0]} ${path}`),
   ];
   if (changes.length === 0) return [`project ${project} has no cluster networks and no override file`];
-  if (command === undefined || dryRun || networks.length === 0) return changes;
+  if (command === undefined || dryRun || files.every(({ action }) => action === "remove")) return changes;
   const up = `${command.map(quoteWord).join(" ")} up --detach`;
   if (here?.length === 0) return [...changes, `This host runs no service of project ${project}.`];
   return [

@@ -112,12 +112,12 @@ export function findGateLimits(
   gates: readonly Gate[],
   { shell }: GateHost,
   project: string,
-  report: ProjectsReport | undefined,
+  report: ProjectsReport,
 ): string[] {
   return gates.flatMap(({ dependent, dependency }) => {
     const start = `service ${dependent} does not wait for ${dependency}`;
     if (shell === undefined) return `${start}, because this host has no sh and sleep in /usr or /bin`;
-    const older = report === undefined ? [] : listOlderNodes(report, project, dependency);
+    const older = listOlderNodes(report, project, dependency);
     return older.length === 0 ? [] : `${start} on ${formatList(older)}, whose older release does not report its state`;
   });
 }

@@ -69,12 +69,9 @@ function findSharedStorage({ services, volumes }: ComposeModel, here: readonly s
   );
   const shared = [...Map.groupBy(mounts, ({ source }) => source)].flatMap(([source, users]) => {
     const names = [...new Set(users.map(({ name }) => name))];
-    if (names.length < 2 || !users.some(({ isWritable }) => isWritable) || isHostPath(source)) return [];
+    if (names.length < 2 || !users.some(({ isWritable }) => isWritable) || !isLocalStorage(source, volumes)) return [];
     const local = names.filter((name) => here?.includes(name));
     if (here !== undefined && (local.length === 0 || local.length === names.length)) return [];
-    const { driver = "local", driver_opts: options } = volumes[source] ?? {};
-    // A volume plugin or a server address, as for NFS, can provide the same data on every host.
-    if (driver !== "local" || /\baddr=/.test(String(options?.["o"]))) return [];
     const storage = source.startsWith("/") ? source : `volume ${source}`;
     return [{ names: names.join(", "), storage }];
   });
@@ -82,6 +79,19 @@ function findSharedStorage({ services, volumes }: ComposeModel, here: readonly s
     ([names, group]) =>
       `services ${names} share ${formatList(group.map(({ storage }) => storage))} only if they run on the same host`,
   );
+}
+
+/** Returns true if the service can write to a named volume or a directory of which each host has its own copy. */
+export function hasLocalData({ services, volumes }: ComposeModel, service: string): boolean {
+  return listMounts(services[service] ?? {}).some(
+    ({ source, isWritable }) => isWritable && isLocalStorage(source, volumes),
+  );
+}
+
+function isLocalStorage(source: string, volumes: ComposeModel["volumes"]): boolean {
+  const { driver = "local", driver_opts: options } = volumes[source] ?? {};
+  // A volume plugin or a server address, as for NFS, can provide the same data on every host.
+  return !isHostPath(source) && driver === "local" && !/\baddr=/.test(String(options?.["o"]));
 }
 
 function listMounts({ volumes = [] }: ComposeService): Mount[] {

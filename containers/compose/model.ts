@@ -26,6 +26,7 @@ const service = v.object({
   depends_on: v.optional(v.union([v.array(v.string()), v.record(v.string(), dependency)])),
   deploy: v.nullish(deploy),
   profiles: list,
+  labels: v.nullish(v.record(v.string(), v.unknown())),
   networks: v.optional(v.record(v.string(), v.nullable(endpoint))),
   network_mode: text,
   pid: v.nullish(v.string()),

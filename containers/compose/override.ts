@@ -2,6 +2,7 @@ import { Document, Scalar } from "yaml";
 import { formatGate, type Gate, type Gates } from "./gates.ts";
 import { listRemoteLinks } from "./limits.ts";
 import { type ComposeModel, listServiceNetworks } from "./model.ts";
+import { OWN_LABELS } from "./own-labels.ts";
 import type { PlannedNetwork } from "./plan.ts";
 import type { ComposeProgram } from "./program.ts";
 
@@ -25,8 +26,8 @@ export interface OverrideHeader {
 /**
  * Returns the override file that moves `networks` to the dcos driver, and keeps all services off this host that are not
  * in `here`. Compose merges each entry with the user's file, so an entry should repeat nothing that an edit can change,
- * and should stay valid if the user deletes the original. The entry of a service with remote links or dependencies
- * cannot, so Compose then fails until the next `prepare`.
+ * and should stay valid if the user deletes the original. The entry of a service with labels, or with remote links or
+ * dependencies, cannot, so Compose then fails until the next `prepare`.
  */
 export function formatOverride(
   project: string,
@@ -35,6 +36,7 @@ export function formatOverride(
   dialect: Dialect,
   here?: readonly string[],
   gates?: Gates,
+  ownLabels?: ReadonlyMap<string, string>,
 ): string {
   const overrides = Object.keys(model.services)
     .map(
@@ -43,7 +45,11 @@ export function formatOverride(
           name,
           here?.includes(name) === false
             ? disableService(name, model, dialect)
-            : { ...overrideService(name, model, networks, here), ...dependOnGates(name, gates?.list ?? []) },
+            : {
+                ...overrideService(name, model, networks, here),
+                ...dependOnGates(name, gates?.list ?? []),
+                ...(ownLabels?.has(name) && { labels: { [OWN_LABELS]: ownLabels.get(name) } }),
+              },
         ] as const,
     )
     .filter(([, settings]) => Object.keys(settings).length > 0);

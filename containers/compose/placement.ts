@@ -1,8 +1,9 @@
 import { NetError } from "../../lib/error.ts";
+import { formatList } from "../../lib/log.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import type { ProjectState, ProjectsReport } from "./api.ts";
 import type { FilePlacement } from "./constraints.ts";
-import { listCompanions } from "./limits.ts";
+import { hasLocalData, listCompanions } from "./limits.ts";
 import type { ComposeModel } from "./model.ts";
 
 export interface PlacementRequest {
@@ -93,10 +94,10 @@ export function listSharedPlacements(
   { services }: ComposeModel,
   project: string,
   here: readonly string[],
-  report: ProjectsReport | undefined,
+  report: ProjectsReport,
 ): string[] {
   return here.flatMap((name) => {
-    const others = (report?.nodes ?? []).flatMap((node) => {
+    const others = report.nodes.flatMap((node) => {
       const isPlaced = node.projects.some((each) => each.project === project && each.here?.includes(name));
       return isPlaced && !node.self ? node.name : [];
     });
@@ -104,6 +105,31 @@ export function listSharedPlacements(
     const copies = services[name]?.volumes?.length ? ", each with its own copy of the volumes" : "";
     return `service ${name} is also placed on ${others.join(", ")}, so its name resolves to all replicas${copies}`;
   });
+}
+
+/** Warns about each service with local data that can start on several hosts without being placed on all of them. */
+export function listUnplacedData(
+  model: ComposeModel,
+  project: string,
+  own: Placement,
+  report: ProjectsReport,
+): string[] {
+  const others = report.nodes.flatMap(({ name, self, projects }) =>
+    projects.flatMap((state) => (!self && state.project === project ? { ...state, name } : [])),
+  );
+  return Object.keys(model.services).flatMap((service) => {
+    const canRun = ({ here }: Pick<ProjectState, "here">): boolean => here?.includes(service) ?? true;
+    if (!canRun(own) || !hasLocalData(model, service)) return [];
+    const hosts = others.filter((other) => canRun(other) && !(isPinned(own, service) && isPinned(other, service)));
+    if (hosts.length === 0) return [];
+    const names = formatList(hosts.map(({ name }) => name));
+    return `service ${service} can start both here and on ${names}, and each host would have its own copy of its volumes; list each host's services with --here, or start ${service} on only one host and use \`up --no-deps SERVICE\` on the others`;
+  });
+}
+
+/** A service that runs on a node only because the Compose file does not place it is no deliberate copy. */
+export function isPinned({ here, unpinned }: Pick<ProjectState, "here" | "unpinned">, service: string): boolean {
+  return here?.includes(service) === true && unpinned?.includes(service) !== true;
 }
 
 function requireCompanions({ services }: ComposeModel, here: readonly string[], tried: string, remedy: string): void {

@@ -1,17 +1,11 @@
-import type { EngineNetwork } from "../../cnm-driver/engine.ts";
 import { HOST_BINDING } from "../../cnm-driver/network-options.ts";
 import type { NetworkSpec } from "../../overlay/api/networks.ts";
+import type { LocalEngine } from "./engine.ts";
 import { type ComposeModel, listServiceNetworks } from "./model.ts";
 import type { PlannedNetwork } from "./plan.ts";
 
 /** The API version of Docker 25, in which an internal bridge has no gateway. */
 const INTERNAL_WITHOUT_GATEWAY = 1.44;
-
-/** The Docker engine of this host. */
-export interface LocalEngine {
-  readonly apiVersion: string;
-  readonly networks: readonly Pick<EngineNetwork, "name" | "driver" | "internal">[];
-}
 
 export interface PortLimitInput {
   readonly model: ComposeModel;

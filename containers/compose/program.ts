@@ -19,8 +19,6 @@ export interface ComposeProgram {
   config(directory: string, args: readonly string[]): Promise<string>;
   /** Builds the images of these services. Returns Compose's message if it fails. */
   build(directory: string, args: readonly string[], services: readonly string[]): Promise<string | undefined>;
-  /** Returns true if the project, or a given service, has containers on this host. False if Docker is not running. */
-  hasContainers(directory: string, args: readonly string[], services?: readonly string[]): Promise<boolean>;
 }
 
 /** Uses `explicit` if given, and otherwise prefers the Docker CLI plugin. Throws `not-found` if none runs. */
@@ -56,14 +54,6 @@ export async function findCompose(explicit: string | undefined, env: Environment
         // Compose refuses to use a Buildx that is too old for it, but Docker's classic builder needs none.
         const { status, stderr } = await run(words, directory, { ...env, DOCKER_BUILDKIT: "0" });
         return status === 0 ? undefined : summarizeErrors(stderr) || `exit status ${status}`;
-      },
-      async hasContainers(directory, args, services = []) {
-        const result = await run(
-          [...start, ...args, ...profiles, "ps", "--all", "--quiet", ...services],
-          directory,
-          env,
-        );
-        return result.status === 0 && /^[0-9a-f]{12,64}$/m.test(result.stdout);
       },
     };
   }

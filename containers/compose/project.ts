@@ -1,21 +1,30 @@
-import { realpathSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import { basename, dirname, relative, resolve } from "node:path";
-import { NetError } from "../../lib/error.ts";
+import { catchNetError, ignoreNetError, NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import type { NetworkEntry, NetworkRequest, NetworkResult } from "../../overlay/api/networks.ts";
-import type { ProjectChange, ProjectRecord, ProjectsReport } from "./api.ts";
+import type { ProjectChange, ProjectRecord, ProjectState, ProjectsReport } from "./api.ts";
 import { declaresPlacement, listIgnoredKeys, readPlacement } from "./constraints.ts";
 import { applyEdits, type FileEdit, readLatin1 } from "./edits.ts";
+import type { EngineReport } from "./engine.ts";
 import { ensureClusterNetwork, planAction } from "./ensure.ts";
 import { findGateLimits, type Gate, type GateHost, listGates, locateContext, planContextEdits } from "./gates.ts";
 import { findLayout, type Layout, type ProjectSelection, planEdits } from "./layout.ts";
-import { findPlacementLimits } from "./limits.ts";
+import { findPlacementLimits, hasLocalData } from "./limits.ts";
 import { type ComposeModel, parseModel } from "./model.ts";
+import { checkName, findRecord, isSamePath } from "./name-check.ts";
 import { toClusterName } from "./names.ts";
 import { formatOverride } from "./override.ts";
-import { listServiceChanges, listSharedPlacements, type PlacementRequest, planPlacement } from "./placement.ts";
+import { planOwnLabels } from "./own-labels.ts";
+import {
+  listServiceChanges,
+  listSharedPlacements,
+  listUnplacedData,
+  type PlacementRequest,
+  planPlacement,
+} from "./placement.ts";
 import { type PlannedNetwork, planNetworks } from "./plan.ts";
-import { findPortLimits, type LocalEngine } from "./port-limits.ts";
+import { findPortLimits } from "./port-limits.ts";
 import { type ComposeProgram, findCompose } from "./program.ts";
 
 /** The agent's API for networks and projects. */
@@ -24,7 +33,8 @@ export interface ClusterNetworks {
   change(request: NetworkRequest): Promise<NetworkResult>;
   /** Returns the projects of this node, or of all nodes. */
   listProjects(scope: "self" | "all"): Promise<ProjectsReport>;
-  changeProject(change: ProjectChange): Promise<void>;
+  /** Returns warnings. */
+  changeProject(change: ProjectChange): Promise<readonly string[]>;
 }
 
 export interface ProjectOptions extends ProjectSelection {
@@ -33,6 +43,7 @@ export interface ProjectOptions extends ProjectSelection {
   readonly compose: string | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly dryRun: boolean;
+  readonly force: boolean;
 }
 
 /** The result of `compose prepare` and `compose remove`, as printed with `--json`. */
@@ -51,7 +62,7 @@ export interface ProjectResult {
 export interface PrepareOptions extends ProjectOptions, PlacementRequest {
   readonly local: readonly string[];
   readonly autoSubnet: boolean;
-  readonly engine: LocalEngine | undefined;
+  readonly inspectEngine: (project: string) => Promise<EngineReport | undefined>;
   readonly gateHost: GateHost;
 }
 
@@ -60,16 +71,21 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
   const { dryRun, local, autoSubnet } = options;
   const compose = await findCompose(options.compose, options.env);
   const layout = findLayout(options, options.env, compose.isLegacy);
-  const { model, project, args: originalArgs } = await loadProject(compose, layout, options);
+  const { model, project } = await loadProject(compose, layout, options);
   const existing = await cluster.list();
-  const { report, recorded, placement } = await findPlacement(model, project, layout, options, cluster);
+  const recorded = findRecord(await cluster.listProjects("self"), project);
+  // This comes first, because the placement and the networks of another project would cause misleading errors.
+  const claim = await checkName({ project, model, layout, recorded, force: options.force }, cluster.changeProject);
+  const { report, placement } = await findPlacement(model, recorded, layout, options, cluster);
+  const engine = await options.inspectEngine(project);
   const { here, unpinned } = placement;
   const { shell, answers } = options.gateHost;
   const wanted = listGates(model, here);
   const gates = { list: shell === undefined ? [] : wanted, shell, answers, context: locateContext(layout) };
   const { networks, localNetworks, warnings } = planNetworks({ model, project, existing, local, autoSubnet, here });
-  const isNeeded = networks.length > 0 || here !== undefined;
-  const override = isNeeded ? formatOverride(project, model, networks, compose, here, gates) : undefined;
+  const ownLabels = planOwnLabels(model, here, engine?.containers ?? []);
+  const isNeeded = networks.length > 0 || here !== undefined || ownLabels.size > 0;
+  const override = isNeeded ? formatOverride(project, model, networks, compose, here, gates, ownLabels) : undefined;
   const edits = [...planContextEdits(layout, gates.list.length > 0), ...planEdits(layout, override)];
   const listed = layout.activation === "manual" ? [...layout.files, ...(override ? [layout.overrideFile] : [])] : [];
   const args = [...commonArguments(options), ...listed.flatMap((path) => ["--file", path])];
@@ -80,23 +96,27 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       await ensureClusterNetwork((request) => cluster.change(request), network, findCurrent(network), isTrial);
     }
   };
-  // Compose cannot replace a network that has containers. Its attempt stops the service and leaves it stopped.
-  const isFirstUse = override !== undefined && layout.generated.length === 0;
-  const needsDown = isFirstUse && (await compose.hasContainers(layout.directory, originalArgs));
   const moved = Object.keys(model.services).filter((name) => here?.includes(name) === false);
-  const needsUp =
-    !needsDown && moved.length > 0 && (await compose.hasContainers(layout.directory, originalArgs, moved));
   const { directory, files, overrideFile } = layout;
   const defined = Object.keys(model.services).sort();
   const paths = { directory, files, overrideFile };
-  const record = { project, ...paths, ...listOptions(options), here, unpinned, defined, localNetworks };
+  const record = { ...claim.candidate, ...paths, ...listOptions(options), here, unpinned, localNetworks };
+  // A project without an override file is recorded too, because its name identifies its services in the cluster.
+  const saveRecord = () => cluster.changeProject({ action: "record", ...record, force: claim.isExempt });
   await ensureAll(true);
   if (!dryRun) {
     await applyEdits(edits, async () => {
       if (override !== undefined) checkOverride(parseModel(await compose.config(layout.directory, args)), networks);
-      await ensureAll(false);
-      if (report !== undefined)
-        await cluster.changeProject(isNeeded ? { action: "record", ...record } : { action: "forget", project });
+      // A first record takes the name, so the loser of two concurrent commands creates no network.
+      if (recorded?.directory === undefined) await saveRecord();
+      try {
+        await ensureAll(false);
+      } catch (error) {
+        if (recorded?.directory === undefined)
+          await cluster.changeProject({ action: "forget", project }).catch(ignoreNetError);
+        throw error;
+      }
+      if (recorded?.directory !== undefined) await saveRecord();
     });
   }
   const buildWarnings = dryRun ? [] : await buildGates(compose, directory, args, gates.list);
@@ -107,17 +127,18 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
     networks: networks.map((network) => ({ name: network.name, action: planAction(network, findCurrent(network)) })),
     files: [...(isKept ? [{ path: layout.overrideFile, action: "keep" as const }] : []), ...edits.map(describeEdit)],
     warnings: [
-      ...(needsDown ? [describeRequiredDown(compose)] : []),
-      ...(needsUp ? [describeRequiredUp([...compose.command, ...args])] : []),
+      ...claim.warnings,
+      ...(engine === undefined ? [] : findLeftovers(engine, project, networks, moved, [...compose.command, ...args])),
       ...warnings,
       ...placement.warnings,
       ...listServiceChanges(recorded, defined, options.here === undefined, [...compose.command, ...args]),
       ...listSharedPlacements(model, project, options.here ?? [], report),
+      ...listUnplacedData(model, project, placement, report),
       ...listIgnoredKeys(model),
       ...findGateLimits(wanted, options.gateHost, project, report),
       ...buildWarnings,
       ...findPlacementLimits(model, here),
-      ...findPortLimits({ model, planned: networks, existing, engine: options.engine, here }),
+      ...findPortLimits({ model, planned: networks, existing, engine, here }),
       ...findFileWarnings(layout, project, override !== undefined),
     ],
     ...(here !== undefined && { here }),
@@ -127,21 +148,16 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
 
 async function findPlacement(
   model: ComposeModel,
-  project: string,
+  recorded: ProjectState | undefined,
   layout: Layout,
   options: PrepareOptions,
   cluster: ClusterNetworks,
 ) {
   const isFilePlaced = layout.generated.some(({ isPlaced }) => isPlaced);
   const needsRecords = options.here !== undefined || (!options.anywhere && declaresPlacement(model));
-  const report = await cluster.listProjects(needsRecords || isFilePlaced ? "all" : "self").catch((error: unknown) => {
-    // The agent of an earlier release keeps no records.
-    if (!needsRecords && error instanceof NetError && error.code === "unsupported") return undefined;
-    throw error;
-  });
-  const recorded = report?.nodes.find(({ self }) => self)?.projects.find((each) => each.project === project);
-  const placement = planPlacement(model, options, recorded, isFilePlaced, report && readPlacement(model, report));
-  return { report, recorded, placement };
+  const hasData = Object.keys(model.services).some((name) => hasLocalData(model, name));
+  const report = await cluster.listProjects(needsRecords || isFilePlaced || hasData ? "all" : "self");
+  return { report, placement: planPlacement(model, options, recorded, isFilePlaced, readPlacement(model, report)) };
 }
 
 /** Compose would build the images on demand, but not in `up --no-build`. Returns a warning if the build fails. */
@@ -158,39 +174,73 @@ async function buildGates(
 
 /** Removes the project's cluster networks and undoes the file changes. Changes nothing if a network is in use. */
 export async function removeProject(
-  options: ProjectOptions & { readonly keepNetworks: boolean; readonly force: boolean },
+  options: ProjectOptions & { readonly keepNetworks: boolean },
   cluster: ClusterNetworks,
 ): Promise<ProjectResult> {
   const { dryRun, keepNetworks, force } = options;
-  const compose = await findCompose(options.compose, options.env);
-  const layout = findLayout(options, options.env, compose.isLegacy);
-  // The recorded name works even if the Compose file has become invalid.
-  const recorded = layout.generated[0]?.project;
-  const project = normalizeName(
-    options.projectName ?? recorded ?? (await loadProject(compose, layout, options)).project,
-  );
-  // The files may belong to another project that runs from the same directory.
-  const isOwner = recorded === undefined || recorded === project;
-  const edits = isOwner ? [...planEdits(layout, undefined), ...planContextEdits(layout, false)] : [];
+  const { project, edits } = await selectRemoval(options, cluster);
   const owned = keepNetworks ? [] : await listOwnedNetworks(cluster, project);
   const deleteAll = async (isTrial: boolean): Promise<void> => {
     // Another host may be removing the project at the same time.
     for (const { name } of owned)
       await cluster.change({ action: "delete", name, force, dryRun: isTrial }).catch(ignoreCodes("not-found"));
   };
+  const report = await cluster.listProjects("self").catch(ignoreCodes("unavailable"));
+  const home = report && findRecord(report, project)?.directory;
+  const isLeft = home !== undefined && edits.length === 0 && !isSamePath(home, options.directory) && existsSync(home);
+  const warnings = isLeft
+    ? [`the project was prepared in ${home}; to remove its generated files, run this command there too`]
+    : [];
   await deleteAll(true);
   if (!dryRun) {
     await applyEdits(edits, async () => {
       await deleteAll(false);
       // The host may have left the cluster, which deletes the records.
-      await cluster.changeProject({ action: "forget", project }).catch(ignoreCodes("unavailable", "unsupported"));
+      await cluster.changeProject({ action: "forget", project }).catch(ignoreCodes("unavailable"));
     });
   }
   const networks = owned.map(({ name }) => ({ name, action: "remove" as const }));
-  return { project, dryRun, networks, files: edits.map(describeEdit), warnings: [] };
+  return { project, dryRun, networks, files: edits.map(describeEdit), warnings };
 }
 
-function ignoreCodes(...codes: readonly NetError["code"][]): (error: unknown) => void {
+async function selectRemoval(
+  options: ProjectOptions,
+  cluster: ClusterNetworks,
+): Promise<{ readonly project: string; readonly edits: readonly FileEdit[] }> {
+  const { projectName, directory, files } = options;
+  const compose = await findCompose(options.compose, options.env);
+  const layout = catchNetError(() => findLayout(options, options.env, compose.isLegacy));
+  if (layout instanceof NetError) {
+    // A project keeps its name after its directory has been deleted, so it must be removable from any directory.
+    const hasNoProject = layout.code === "not-found" && files.length === 0 && existsSync(directory);
+    if (!hasNoProject || projectName === undefined) throw layout;
+    return { project: normalizeName(projectName), edits: [] };
+  }
+  const edits = [...planEdits(layout, undefined), ...planContextEdits(layout, false)];
+  // The name in the override file works even if the Compose file has become invalid.
+  const generated = layout.generated[0]?.project;
+  const name = projectName ?? generated;
+  if (name !== undefined) {
+    const project = normalizeName(name);
+    // The files may belong to another project that runs from the same directory.
+    return { project, edits: (generated ?? project) === project ? edits : [] };
+  }
+  // This directory may never have been prepared, and only have the same name as a project that was.
+  const { model, project } = await loadProject(compose, layout, options);
+  try {
+    const recorded = findRecord(await cluster.listProjects("self"), project);
+    await checkName({ project, model, layout, recorded, force: false }, cluster.changeProject);
+  } catch (cause) {
+    if (!(cause instanceof NetError) || cause.code !== "conflict") ignoreCodes("unavailable")(cause);
+    else {
+      const remedy = `to remove that project, add --project-name ${project}`;
+      throw new NetError("conflict", { tried: `remove project ${project}`, said: cause.said ?? "", remedy, cause });
+    }
+  }
+  return { project, edits };
+}
+
+function ignoreCodes(...codes: readonly NetError["code"][]): (error: unknown) => undefined {
   return (error) => {
     if (!(error instanceof NetError && codes.includes(error.code))) throw error;
   };
@@ -232,7 +282,7 @@ async function loadProject(
   compose: ComposeProgram,
   layout: Layout,
   options: ProjectOptions,
-): Promise<{ readonly model: ComposeModel; readonly project: string; readonly args: readonly string[] }> {
+): Promise<{ readonly model: ComposeModel; readonly project: string }> {
   const { directory, files, envFile } = layout;
   // With --file, Compose 1 would read the `.env` file next to the first Compose file instead.
   const isElsewhere = options.envFile === undefined && dirname(envFile) !== dirname(files[0]);
@@ -248,7 +298,7 @@ async function loadProject(
     options.projectName ??
     layout.variable("COMPOSE_PROJECT_NAME") ??
     basename(realpathSync(dirname(files[0])));
-  return { model, project: normalizeName(name), args };
+  return { model, project: normalizeName(name) };
 }
 
 function normalizeName(name: string): string {
@@ -283,12 +333,29 @@ function checkOverride(model: ComposeModel, networks: readonly PlannedNetwork[])
   });
 }
 
-function describeRequiredDown({ command }: ComposeProgram): string {
-  return `the project has containers on its previous networks; run \`${command.join(" ")} down\` on this host before you start a service`;
-}
-
-function describeRequiredUp(command: readonly string[]): string {
-  return `this host has containers of services that now run elsewhere; \`${command.map(quoteWord).join(" ")} up --detach\` removes them, and keeps their volumes on this host`;
+/** Warns about the containers that do not fit the override file. `moved` lists the services of other hosts. */
+function findLeftovers(
+  { containers, networks }: EngineReport,
+  project: string,
+  planned: readonly PlannedNetwork[],
+  moved: readonly string[],
+  command: readonly string[],
+): string[] {
+  const compose = command.map(quoteWord).join(" ");
+  const names = planned.map(({ key, definition }) => definition.name ?? `${project}_${key}`);
+  const replaced = networks.flatMap(({ name, driver }) => (driver !== "dcos" && names.includes(name) ? name : []));
+  // Compose cannot replace a network that has containers. Its attempt stops the service and leaves it stopped.
+  const blocking = containers.filter((each) => each.networks.some((name) => replaced.includes(name)));
+  // Without this option, a current Compose leaves the containers of `run`.
+  const down = blocking.some(({ isOneOff }) => isOneOff) ? "down --remove-orphans" : "down";
+  if (blocking.length > 0)
+    return [
+      `the project has containers on its previous networks; run \`${compose} ${down}\` on this host before you start a service`,
+    ];
+  if (!containers.some(({ service, isOneOff }) => !isOneOff && moved.includes(service))) return [];
+  return [
+    `this host has containers of services that now run elsewhere; \`${compose} up --detach\` removes them, and keeps their volumes on this host`,
+  ];
 }
 
 function findFileWarnings(layout: Layout, project: string, hasOverride: boolean): string[] {

@@ -6,12 +6,12 @@ import { coalesceRequests, get, ok, post } from "../../../agent/http/route-build
 import { StateSlot } from "../../../agent/http/state-slot.ts";
 import { dockerFeature } from "../../docker/feature.ts";
 import { PROJECT_CHANGE, PROJECTS_PATH } from "../api.ts";
-import type { ProjectRecords } from "./records.ts";
+import type { ProjectClaims } from "./claims.ts";
 import { COMPOSE_PROBLEMS, COMPOSE_RULES } from "./rules.ts";
 import type { ComposeProjects } from "./start.ts";
 
 export const PROJECTS = new StateSlot<
-  { readonly records: Pick<ProjectRecords, "change"> } & Pick<ComposeProjects, "gather">
+  { readonly claims: Pick<ProjectClaims, "change"> } & Pick<ComposeProjects, "gather">
 >("compose");
 const EXAMPLE = '{"action": "forget", "project": "shop"}';
 
@@ -41,8 +41,7 @@ export const composeFeature: Feature = {
     ),
     post(PROJECTS_PATH, async (body) => {
       const change = validateBody(PROJECT_CHANGE, body, "change the record of a Compose project", EXAMPLE);
-      await PROJECTS.get(state).records.change(change);
-      return { project: change.project };
+      return { project: change.project, warnings: await PROJECTS.get(state).claims.change(change) };
     }),
   ],
   findings: { rules: COMPOSE_RULES, observe: (state) => ({ compose: COMPOSE_PROBLEMS.read(state) }) },

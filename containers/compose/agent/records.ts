@@ -6,6 +6,10 @@ import { quoteWord } from "../../../lib/text/shell.ts";
 import { MAX_PROJECTS, PROJECT_RECORD, type ProjectChange, type ProjectRecord } from "../api.ts";
 
 const SCHEMA = v.object({ version: v.literal(1), projects: v.array(PROJECT_RECORD) });
+/** A host can join with one of these versions, because an edit reaches the hosts one by one. */
+const MAX_FINGERPRINTS = 8;
+
+type RecordChange = Exclude<ProjectChange, { readonly action: "check" }>;
 
 /** The projects that were prepared on this node. */
 export class ProjectRecords {
@@ -25,15 +29,20 @@ export class ProjectRecords {
   }
 
   /** Resolves once the change is on disk. A failed change has no effect. */
-  change(request: ProjectChange): Promise<void> {
+  change(request: RecordChange): Promise<void> {
     const done = this.#writing.then(() => this.#apply(request));
     this.#writing = done.catch(() => {});
     return done;
   }
 
-  async #apply(request: ProjectChange): Promise<void> {
+  async #apply(request: RecordChange): Promise<void> {
     const projects = this.#current.filter(({ project }) => project !== request.project);
-    if (request.action === "record") projects.push(v.parse(PROJECT_RECORD, request));
+    if (request.action === "record") {
+      const { project, fingerprint } = request;
+      const earlier = this.#current.find((each) => each.project === project)?.fingerprints ?? [];
+      const fingerprints = fingerprint && [...new Set([fingerprint, ...earlier])].slice(0, MAX_FINGERPRINTS);
+      projects.push(v.parse(PROJECT_RECORD, { ...request, ...(fingerprints && { fingerprints }) }));
+    }
     if (projects.length > MAX_PROJECTS) {
       throw new NetError("exhausted", {
         tried: `record project ${request.project}`,

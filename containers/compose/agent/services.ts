@@ -2,12 +2,13 @@ import { type ContainerInspection, containerName, isRunning } from "../../../inv
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import type { ContainerState } from "../api.ts";
+import { isOneOff } from "../container-state.ts";
 import { GATE_LABEL } from "../gate-request.ts";
 
 /** A shell reports these for SIGINT, SIGKILL and SIGTERM. */
 const STOP_EXIT_CODES = [130, 137, 143];
 
-/** The running containers of one Compose service on this node. */
+/** The running containers that have the name of one Compose service on this node. */
 export interface LocalService {
   readonly project: string;
   readonly name: string;
@@ -25,14 +26,23 @@ interface Member {
   readonly container: ContainerInspection;
 }
 
-/** Omits gates, and the containers of `compose run`, which do not have their service's name. */
-export function listMembers(containers: readonly ContainerInspection[]): Member[] {
+/** Omits gates, and the containers of `compose run`. */
+export function listReplicas(containers: readonly ContainerInspection[]): Member[] {
+  return listMembers(containers).filter(({ container }) => !isOneOff(container.Config.Labels));
+}
+
+function listMembers(containers: readonly ContainerInspection[]): Member[] {
   return containers.flatMap((container) => {
-    const labels = container.Config.Labels ?? {};
-    const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name } = labels;
-    const isMember = labels[GATE_LABEL] === undefined && labels["com.docker.compose.oneoff"] !== "True";
-    return isMember && project && name ? { project, name, container } : [];
+    const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name, [GATE_LABEL]: gate } = container.Config.Labels ?? {};
+    return gate === undefined && project && name ? { project, name, container } : [];
   });
+}
+
+/** A one-off container gets the clients of its service only after `compose run --use-aliases`. */
+function isServing({ name, container }: Member): boolean {
+  const networks = Object.values(container.NetworkSettings.Networks ?? {});
+  const hasName = !isOneOff(container.Config.Labels) || networks.some((network) => network?.Aliases?.includes(name));
+  return hasName && isRunning(container);
 }
 
 /** `changedAt` is the Unix time in milliseconds at which the project's files last changed on this node. */
@@ -54,7 +64,7 @@ export function toContainerState({ name: service, container }: Member, changedAt
 }
 
 export function listLocalServices(containers: readonly ContainerInspection[]): LocalService[] {
-  const members = listMembers(containers).filter(({ container }) => isRunning(container));
+  const members = listMembers(containers).filter(isServing);
   const groups = [...Map.groupBy(members, ({ project, name }) => `${project} ${name}`)];
   return groups
     .sort(([a], [b]) => compareText(a, b))

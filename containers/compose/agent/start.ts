@@ -11,13 +11,22 @@ import { memoLast } from "../../../lib/collections/memo.ts";
 import { NetError } from "../../../lib/error.ts";
 import { withTimeLimit } from "../../../lib/scheduling/time-limit.ts";
 import { compareText } from "../../../lib/text/compare.ts";
-import { MAX_ITEMS, PROJECT_STATE, type ProjectRecord, type ProjectState, type ProjectsReport } from "../api.ts";
+import {
+  DIGEST_LENGTH,
+  MAX_ITEMS,
+  PROJECT_STATE,
+  type ProjectRecord,
+  type ProjectState,
+  type ProjectsReport,
+} from "../api.ts";
 import { toClusterName } from "../names.ts";
+import { isPinned } from "../placement.ts";
+import { ProjectClaims } from "./claims.ts";
 import { answerGates, listWaits } from "./gates.ts";
 import { describeProject, findCopies, findLocalBridges, findUnplaced } from "./problems.ts";
 import { ProjectRecords } from "./records.ts";
 import type { ComposeObservations, DividedService } from "./rules.ts";
-import { type LocalService, listLocalServices, listMembers, toContainerState } from "./services.ts";
+import { type LocalService, listLocalServices, listReplicas, toContainerState } from "./services.ts";
 
 const DESCRIBE_PROJECTS = defineMethod({
   name: "compose.describe",
@@ -31,7 +40,6 @@ const PLACEMENT_POLL_MS = 10_000;
 const MAX_FILE_BYTES = 4 << 20;
 /** A project can be on a network file system that does not respond. */
 const READ_TIMEOUT_MS = 2000;
-const DIGEST_LENGTH = 12;
 
 export interface ComposeDependencies
   extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "own" | "isStatic"> {
@@ -41,7 +49,8 @@ export interface ComposeDependencies
 
 /** This node's Compose projects: their records, their running services and their problems. */
 export class ComposeProjects {
-  readonly records: ProjectRecords;
+  readonly claims: ProjectClaims;
+  readonly #records: ProjectRecords;
   readonly #dependencies: ComposeDependencies;
   readonly #listServices = memoLast(listLocalServices);
   readonly #findCopies = memoLast((services: readonly LocalService[], inventory: Snapshot["inventory"]) => {
@@ -54,11 +63,14 @@ export class ComposeProjects {
   constructor(dependencies: ComposeDependencies) {
     const { config, files, log, source, own } = dependencies;
     this.#dependencies = dependencies;
-    this.records = new ProjectRecords(files, config.state_dir, (problem) =>
+    this.#records = new ProjectRecords(files, config.state_dir, (problem) =>
       log.warn("cannot read the records of Compose projects", { problem }),
     );
     own(source.rpc.handle(DESCRIBE_PROJECTS, ({ withFiles, project }) => this.#describe(withFiles, project)));
-    answerGates({ ...dependencies, gather: (project) => this.gather(undefined, project) });
+    const gather = (project: string) => this.gather(undefined, project);
+    const digest = (path: string) => this.#digest(path);
+    this.claims = new ProjectClaims({ ...dependencies, records: this.#records, gather, digest });
+    answerGates({ ...dependencies, gather });
   }
 
   /** Collects the projects of one node, or of all nodes. Nodes may omit the projects other than `project`. */
@@ -87,8 +99,8 @@ export class ComposeProjects {
     const overlays = source.current()?.cluster.overlays ?? [];
     return {
       divided: [...copies].flatMap(([service, nodes]) => this.#assess(service, nodes, services, copies) ?? []),
-      localBridges: findLocalBridges({ services, records: this.records.list(), overlays, isOwnNetwork }),
-      unplaced: findUnplaced(services, this.records.list()),
+      localBridges: findLocalBridges({ services, records: this.#records.list(), overlays, isOwnNetwork }),
+      unplaced: findUnplaced(services, this.#records.list()),
     };
   }
 
@@ -100,7 +112,7 @@ export class ComposeProjects {
     copies: ReadonlyMap<LocalService, unknown>,
   ): DividedService | undefined {
     const { project, name: service, containers } = local;
-    const record = this.records.list().find((each) => each.project === project);
+    const record = this.#records.list().find((each) => each.project === project);
     const isPlaced = record !== undefined && isPinned(record, service);
     const others = isPlaced ? nodes.filter((node) => this.#isPlacedOn(node, local) === false) : nodes;
     if (others.length === 0) return undefined;
@@ -129,10 +141,9 @@ export class ComposeProjects {
   /** Omits the projects that use no cluster network. */
   #describe(withFiles: boolean, only: string | undefined): Promise<ProjectState[]> {
     const { source } = this.#dependencies;
-    const members = Map.groupBy(listMembers(source.containers()), ({ project }) => project);
-    const running = Map.groupBy(this.#listServices(source.containers()), ({ project }) => project);
+    const members = Map.groupBy(listReplicas(source.containers()), ({ project }) => project);
     const owners = new Set(source.current()?.cluster.overlays.map(({ project }) => project));
-    const records = new Map(this.records.list().map((record) => [record.project, record]));
+    const records = new Map(this.#records.list().map((record) => [record.project, record]));
     const names = new Set([...records.keys(), ...members.keys().filter((name) => owners.has(toClusterName(name)))]);
     return Promise.all(
       [...names]
@@ -143,6 +154,10 @@ export class ComposeProjects {
           const { directory, here, unpinned, defined, files = [] } = record ?? {};
           const changedAt = withFiles && record !== undefined ? await this.#findLastChange(record) : 0;
           const containers = (members.get(project) ?? []).map((member) => toContainerState(member, changedAt));
+          const running = Map.groupBy(
+            containers.filter(({ state }) => state === "running").sort((a, b) => compareText(a.service, b.service)),
+            ({ service }) => service,
+          );
           const waits = listWaits(source.containers(), project);
           return {
             project,
@@ -150,10 +165,7 @@ export class ComposeProjects {
             here,
             unpinned,
             defined,
-            services: (running.get(project) ?? []).map(({ name, containers }) => ({
-              name,
-              running: containers.length,
-            })),
+            services: [...running].map(([name, { length }]) => ({ name, running: length })),
             containers: containers.sort((a, b) => compareText(a.name, b.name)).slice(0, MAX_ITEMS),
             ...(waits.length > 0 && { waits }),
             files: withFiles
@@ -188,9 +200,4 @@ export class ComposeProjects {
     const none = async (): Promise<undefined> => undefined;
     return withTimeLimit(READ_TIMEOUT_MS, read().catch(none), this.#dependencies.clock, none);
   }
-}
-
-/** A service that runs on a node only because the Compose file does not place it is no deliberate copy. */
-function isPinned({ here, unpinned }: Pick<ProjectState, "here" | "unpinned">, service: string): boolean {
-  return here?.includes(service) === true && unpinned?.includes(service) !== true;
 }

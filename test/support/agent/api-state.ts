@@ -135,7 +135,7 @@ export function sampleState(): SampleState {
       })),
       ...PROJECTS.provide(() => ({
         gather: async () => ({ nodes: [], unknown: [] }),
-        records: { change: async () => {} },
+        claims: { change: async () => [] },
       })),
       ...DRAIN_STATE.provide(() => async () => ({ isComplete: true, connections: 0, nodes: [], unknown: [] })),
       ...OWNERSHIP.provide(() => new Ownership(undefined)),

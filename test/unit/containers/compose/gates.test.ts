@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { parse } from "yaml";
 import { answerGates } from "../../../../containers/compose/agent/gates.ts";
 import { findUnplaced } from "../../../../containers/compose/agent/problems.ts";
-import { listLocalServices, toContainerState } from "../../../../containers/compose/agent/services.ts";
+import { listLocalServices, listReplicas, toContainerState } from "../../../../containers/compose/agent/services.ts";
 import type { ContainerState } from "../../../../containers/compose/api.ts";
 import { applyEdits } from "../../../../containers/compose/edits.ts";
 import { answerDirectory, GATE_LABEL, parseGateLabel } from "../../../../containers/compose/gate-request.ts";
@@ -85,6 +85,38 @@ describe("the gates of a Compose project", () => {
     expect(readdirSync(directory)).to.deep.equal([]);
   });
 
+  it("do not take a one-off container on a silent node for the dependency", async () => {
+    const clock = fakeClock();
+    const containers = [container("gate", { Status: "running" }, { [GATE_LABEL]: JSON.stringify(REQUEST) })];
+    const labels = { "com.docker.compose.project": "shop", "com.docker.compose.service": "db" };
+    const aliases: string[] = [];
+    const db = {
+      labels,
+      node: "2",
+      state: "running",
+      health: "healthy",
+      container: { name: "c", networks: [{ aliases }] },
+    };
+    const facts = { view: { snapshot: () => ({ inventory: { containers: () => [db] } }) } } as never;
+    const controller = answerGates({
+      config: { run_dir: directory },
+      files: linuxFiles,
+      log: undefined as never,
+      clock,
+      source: { containers: () => containers, facts },
+      gather: async () => ({ nodes: [], unknown: [{ id: "2", name: "n2", cause: "no agent is reachable" }] }),
+    });
+    const readNext = async () => {
+      await clock.advance(1000);
+      return readFileSync(join(answerDirectory(directory), "gate"), "utf8");
+    };
+    expect(await readNext()).to.match(/^\?waiting: db may be on n2/);
+    aliases.push("db");
+    expect(await readNext()).to.match(/^\+/);
+    await controller.stop();
+    rmSync(answerDirectory(directory), { recursive: true });
+  });
+
   it("get a fresh answer at each check, and cause no calls while none is running", async () => {
     const clock = fakeClock();
     let containers: ContainerInspection[] = [];
@@ -142,6 +174,16 @@ describe("the Compose containers of a node", () => {
     const starts = ["2025-12-31T23:59:59.123456789Z", "2026-01-01T00:00:01Z", "0001-01-01T00:00:00Z"];
     const marks = starts.map((StartedAt) => read({ Status: "exited", StartedAt }).isOutdated);
     expect(marks).to.deep.equal([true, undefined, undefined]);
+  });
+
+  it("include a one-off container only if it has the service's name, and never as a replica", () => {
+    const run = (...Aliases: string[]) => ({
+      ...container("db", { Status: "running" }, { "com.docker.compose.oneoff": "True" }),
+      NetworkSettings: { Networks: { shop_default: { Aliases } } },
+    });
+    expect(listLocalServices([run("shop-db-run-1")])).to.deep.equal([]);
+    expect(listLocalServices([run("db")]).map(({ name }) => name)).to.deep.equal(["db"]);
+    expect(listReplicas([run("db")])).to.deep.equal([]);
   });
 
   it("are reported if the placement does not know their service", () => {

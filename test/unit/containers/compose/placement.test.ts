@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { parseModel } from "../../../../containers/compose/model.ts";
-import { listServiceChanges, planPlacement } from "../../../../containers/compose/placement.ts";
+import { listServiceChanges, listUnplacedData, planPlacement } from "../../../../containers/compose/placement.ts";
 
 const model = parseModel(`services: {web: {}, vpn: {}, job: {network_mode: "service:vpn"}}`);
 const KEEP = { here: undefined, anywhere: false };
@@ -49,6 +49,47 @@ describe("planPlacement", () => {
     expect(() => planPlacement(model, { ...KEEP, here: ["job"] }, undefined, false)).to.throw(
       "service job must run on the same host as vpn, because it uses network_mode",
     );
+  });
+});
+
+describe("the warning about unplaced volumes", () => {
+  const project = parseModel(`
+    services:
+      db: {volumes: ["data:/data"]}
+      web: {volumes: ["data:/data:ro", "nfs:/files", "/etc/localtime:/etc/localtime"]}
+    volumes: {data: {}, nfs: {driver_opts: {o: "addr=192.0.2.1"}}}`);
+  type Placed = { here?: string[]; unpinned?: string[] };
+  const warn = (own: Placed, ...others: Placed[]) => {
+    const nodes = [own, ...others].map((state, index) => ({
+      id: `${index}`,
+      name: `n${index}`,
+      self: index === 0,
+      projects: [{ project: "shop", services: [], files: [], ...state }],
+    }));
+    const warnings = listUnplacedData(
+      project,
+      "shop",
+      { here: undefined, warnings: [], ...own },
+      { nodes, unknown: [] },
+    );
+    return warnings.map((warning) => warning.replace(/, and each.*/, ""));
+  };
+  const DB = { here: ["db"] };
+
+  it("names a service that can write to its own copy on two hosts", () => {
+    const unpinned = { ...DB, unpinned: ["db"] };
+    for (const [own, other] of [
+      [{}, {}],
+      [DB, {}],
+      [{}, DB],
+      [unpinned, unpinned],
+    ] as const)
+      expect(warn(own, other)).to.deep.equal(["service db can start both here and on n1"]);
+  });
+
+  it("accepts a single host, a placed service and deliberate copies", () => {
+    const web = { here: ["web"] };
+    expect([warn({}), warn({}, web), warn(web, {}), warn(DB, DB)].flat()).to.deep.equal([]);
   });
 });
 
