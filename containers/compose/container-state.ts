@@ -1,10 +1,5 @@
 import type { ContainerState } from "./api.ts";
 
-/** Returns true for a container of `compose run`, which is not a replica of its service. */
-export function isOneOff(labels: Readonly<Record<string, string>> | null | undefined): boolean {
-  return labels?.["com.docker.compose.oneoff"] === "True";
-}
-
 /** A container that was stopped on request has not failed, whatever its exit status. */
 export function hasFailed({ state, health, exitCode = 0 }: ContainerState): boolean {
   return health === "unhealthy" || (state !== "stopped" && exitCode !== 0);

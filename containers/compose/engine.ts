@@ -1,10 +1,10 @@
 import type Docker from "dockerode";
 import { createDockerEngine, type EngineNetwork } from "../../cnm-driver/engine.ts";
+import { isOneOff } from "../../inventory/adapters/docker/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../inventory/identity.ts";
 import { openDockerClient } from "../../lib/clients/docker.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { withTimeLimit } from "../../lib/scheduling/time-limit.ts";
-import { isOneOff } from "./container-state.ts";
 
 const TIMEOUT_MS = 20_000;
 
@@ -56,7 +56,7 @@ async function listContainers(docker: Docker, project: string): Promise<ProjectC
     const inspected = image === ImageID ? undefined : images.get(ImageID);
     return {
       service: labels[COMPOSE_SERVICE] ?? "",
-      isOneOff: isOneOff(labels),
+      isOneOff: isOneOff({ Config: { Labels: labels } }),
       labels,
       image,
       imageLabels: inspected && (inspected.Config?.Labels ?? {}),

@@ -1,8 +1,8 @@
 import { Document, Scalar } from "yaml";
+import { OWN_LABELS } from "../../inventory/identity.ts";
 import { formatGate, type Gate, type Gates } from "./gates.ts";
 import { listRemoteLinks } from "./limits.ts";
 import { type ComposeModel, listServiceNetworks } from "./model.ts";
-import { OWN_LABELS } from "./own-labels.ts";
 import type { PlannedNetwork } from "./plan.ts";
 import type { ComposeProgram } from "./program.ts";
 

@@ -1,8 +1,6 @@
+import { OWN_LABELS } from "../../inventory/identity.ts";
 import type { ProjectContainer } from "./engine.ts";
 import type { ComposeModel, ComposeService } from "./model.ts";
-
-/** Lists the labels that count as a container's own, even if its image has the same values. */
-export const OWN_LABELS = "dcos.labels";
 
 /**
  * Returns the value of {@link OWN_LABELS} for each service of this host that needs one in the override file. Another

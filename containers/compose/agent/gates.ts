@@ -3,7 +3,6 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { type ContainerInspection, isRunning } from "../../../inventory/adapters/docker/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { isReachable } from "../../../inventory/reachable.ts";
-import type { Workload } from "../../../inventory/workload.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
@@ -49,7 +48,7 @@ export function answerGates({ config, files, log, clock, source, gather }: GateD
     const candidates = report.unknown.length === 0 ? [] : [...source.facts.view.snapshot().inventory.containers()];
     const workloads = candidates
       .filter(({ labels }) => labels[COMPOSE_PROJECT] === project && labels[COMPOSE_SERVICE] === request.dependency)
-      .filter((workload) => isReachable(workload) && !lacksName(workload, request.dependency));
+      .filter((workload) => isReachable(workload) && workload.container?.identity?.isOneOff !== true);
     return judgeDependency({ project, request, report, workloads });
   };
   const run = async (): Promise<void> => {
@@ -80,12 +79,6 @@ export function answerGates({ config, files, log, clock, source, gather }: GateD
     isUnsettled: () => answered.size > 0,
     onFailure: (error) => log.warn("cannot answer the gates of Compose projects", { problem: messageOf(error) }),
   });
-}
-
-/** A one-off container has the labels of its service, but not the name. */
-function lacksName({ container }: Workload, service: string): boolean {
-  const { name, networks = [] } = container ?? {};
-  return name !== service && networks.length > 0 && !networks.some(({ aliases }) => aliases.includes(service));
 }
 
 export function listWaits(

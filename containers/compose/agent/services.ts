@@ -1,8 +1,12 @@
-import { type ContainerInspection, containerName, isRunning } from "../../../inventory/adapters/docker/container.ts";
+import {
+  type ContainerInspection,
+  containerName,
+  isOneOff,
+  isRunning,
+} from "../../../inventory/adapters/docker/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import type { ContainerState } from "../api.ts";
-import { isOneOff } from "../container-state.ts";
 import { GATE_LABEL } from "../gate-request.ts";
 
 /** A shell reports these for SIGINT, SIGKILL and SIGTERM. */
@@ -28,7 +32,7 @@ interface Member {
 
 /** Omits gates, and the containers of `compose run`. */
 export function listReplicas(containers: readonly ContainerInspection[]): Member[] {
-  return listMembers(containers).filter(({ container }) => !isOneOff(container.Config.Labels));
+  return listMembers(containers).filter(({ container }) => !isOneOff(container));
 }
 
 function listMembers(containers: readonly ContainerInspection[]): Member[] {
@@ -41,7 +45,7 @@ function listMembers(containers: readonly ContainerInspection[]): Member[] {
 /** A one-off container gets the clients of its service only after `compose run --use-aliases`. */
 function isServing({ name, container }: Member): boolean {
   const networks = Object.values(container.NetworkSettings.Networks ?? {});
-  const hasName = !isOneOff(container.Config.Labels) || networks.some((network) => network?.Aliases?.includes(name));
+  const hasName = !isOneOff(container) || networks.some((network) => network?.Aliases?.includes(name));
   return hasName && isRunning(container);
 }
 

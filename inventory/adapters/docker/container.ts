@@ -72,7 +72,7 @@ export function containerHealth({ State: { Status, Health: check } }: ContainerI
 }
 
 /** `compose run` copies the labels of a service to a container that runs another command. */
-export function isOneOff({ Config }: ContainerInspection): boolean {
+export function isOneOff({ Config }: Pick<ContainerInspection, "Config">): boolean {
   return Config.Labels?.["com.docker.compose.oneoff"] === "True";
 }
 

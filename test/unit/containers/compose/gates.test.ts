@@ -89,13 +89,13 @@ describe("the gates of a Compose project", () => {
     const clock = fakeClock();
     const containers = [container("gate", { Status: "running" }, { [GATE_LABEL]: JSON.stringify(REQUEST) })];
     const labels = { "com.docker.compose.project": "shop", "com.docker.compose.service": "db" };
-    const aliases: string[] = [];
+    const identity = { isOneOff: true };
     const db = {
       labels,
       node: "2",
       state: "running",
       health: "healthy",
-      container: { name: "c", networks: [{ aliases }] },
+      container: { identity },
     };
     const facts = { view: { snapshot: () => ({ inventory: { containers: () => [db] } }) } } as never;
     const controller = answerGates({
@@ -111,7 +111,7 @@ describe("the gates of a Compose project", () => {
       return readFileSync(join(answerDirectory(directory), "gate"), "utf8");
     };
     expect(await readNext()).to.match(/^\?waiting: db may be on n2/);
-    aliases.push("db");
+    identity.isOneOff = false;
     expect(await readNext()).to.match(/^\+/);
     await controller.stop();
     rmSync(answerDirectory(directory), { recursive: true });
