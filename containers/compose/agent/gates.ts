@@ -48,7 +48,7 @@ export function answerGates({ config, files, log, clock, source, gather }: GateD
     const candidates = report.unknown.length === 0 ? [] : [...source.facts.view.snapshot().inventory.containers()];
     const workloads = candidates
       .filter(({ labels }) => labels[COMPOSE_PROJECT] === project && labels[COMPOSE_SERVICE] === request.dependency)
-      .filter(isReachable);
+      .filter((workload) => isReachable(workload) && workload.container?.identity?.isOneOff !== true);
     return judgeDependency({ project, request, report, workloads });
   };
   const run = async (): Promise<void> => {
