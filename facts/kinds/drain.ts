@@ -1,4 +1,4 @@
-import { object, oneOf, text } from "../../lib/formats/shape.ts";
+import { maybe, object, oneOf, text } from "../../lib/formats/shape.ts";
 import { natural } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
@@ -18,12 +18,15 @@ export interface DrainBody {
   readonly id: string;
   /** Unix time in milliseconds. */
   readonly since: number;
+  /** `SERVICE.GROUP` of a task. A drain outlives its task, and a stopped container returns with the same key. */
+  readonly service?: string;
 }
 
 const drainBody = object<DrainBody>({
   target: oneOf("node", "task"),
   id: text(LIMIT.key),
   since: natural,
+  service: maybe(text(LIMIT.text)),
 });
 
 export const drains: KindDefinition<DrainFact> = {

@@ -18,6 +18,7 @@ export const drainKind: RecordKind<{ readonly drains: readonly DrainBody[] }> = 
         target: v.picklist(["node", "task"]),
         id: v.pipe(v.string(), v.nonEmpty(), v.maxLength(LIMIT.key)),
         since: v.pipe(v.number(), v.safeInteger(), v.minValue(0)),
+        service: v.exactOptional(v.pipe(v.string(), v.nonEmpty(), v.maxLength(LIMIT.text))),
       }),
     ),
   }),
