@@ -6,15 +6,21 @@ import { backendName, serviceName } from "../l4lb/service.ts";
 import { NetError } from "../lib/error.ts";
 import { forEachSliced } from "../lib/scheduling/time-slice.ts";
 
+export const COUNTING = "count the connections to drained tasks";
+
 /** A count is useless while new connections can still arrive, so the counting functions throw this error instead. */
 export function uncountableError(said: string): NetError {
-  return new NetError("unavailable", { tried: "count the connections to a drained node", said });
+  return new NetError("unavailable", { tried: COUNTING, said });
 }
 
-/** Returns the tasks to which the drain of a node applies. Throws if the snapshot lacks the drain. */
-export function listDrainedTasks({ drains, nodes, inventory }: Snapshot, node: string): RegisteredTask[] {
-  const requests = [...drains].filter(([, { body }]) => body.target === "node" && body.id === node);
-  if (requests.length === 0) throw uncountableError("the drain has not arrived");
+/** A drained node, or the keys of drained tasks. */
+export type Drained = { readonly node: string } | { readonly tasks: readonly string[] };
+
+/** Returns the tasks to which the drains apply. Throws if the snapshot lacks one of the drains. */
+export function listDrainedTasks({ drains, nodes, inventory }: Snapshot, drained: Drained): RegisteredTask[] {
+  const keys = new Set("node" in drained ? [`node/${drained.node}`] : drained.tasks.map((key) => `task/${key}`));
+  const requests = [...drains].filter(([, { key }]) => keys.has(key));
+  if (new Set(requests.map(([, { key }]) => key)).size < keys.size) throw uncountableError("the drain has not arrived");
   const index = indexDrains(requests, nodes);
   return [...inventory.registrations.values()].filter((fact) => index.since(fact.key, fact) !== undefined);
 }

@@ -1,13 +1,15 @@
 import * as v from "valibot";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import type { DrainFact } from "../../facts/fact.ts";
+import { formatInstance, formatService, type Inventory } from "../../inventory/workload.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "./body.ts";
 import type { ApiState } from "./state.ts";
 
+const targetId = v.pipe(v.string(), v.nonEmpty());
 const drainRequest = strictObject({
   target: v.picklist(["node", "task"]),
-  id: v.pipe(v.string(), v.nonEmpty()),
+  id: v.union([targetId, v.pipe(v.array(targetId), v.nonEmpty())]),
   drain: v.boolean(),
   force: v.optional(v.boolean(), false),
 });
@@ -22,21 +24,39 @@ export interface DrainEntry {
   readonly since: string;
   /** ID of the node that created the drain. While it is in the cluster, only that node can cancel it. */
   readonly owner: string;
+  /** `SERVICE.GROUP` of a task. */
+  readonly service?: string;
+  /** `INSTANCE@NODE` of a task that has not ended. */
+  readonly instance?: string;
+}
+
+/** The response of `POST /v1/drains`. The inherited fields describe the first of `drains`. */
+export interface ChangedDrains extends DrainEntry {
+  readonly drains: readonly DrainEntry[];
+  readonly receipt: Receipt;
 }
 
 /** Returns all drains, sorted by key. */
 export function listDrainEntries({ facts }: ApiState): DrainEntry[] {
-  return [...facts().drains].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, fact]) => toDrainEntry(fact));
+  const { drains, inventory } = facts();
+  return [...drains].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, fact]) => toDrainEntry(fact, inventory));
 }
 
-/** Handles `POST /v1/drains`, which creates or cancels a drain. */
-export async function changeDrain(state: ApiState, body: unknown): Promise<DrainEntry & { readonly receipt: Receipt }> {
+/** Handles `POST /v1/drains`, which creates or cancels the drains of one or several targets in a single change. */
+export async function changeDrain(state: ApiState, body: unknown): Promise<ChangedDrains> {
   const { target, id, drain, force } = validateBody(drainRequest, body, "change a drain", EXAMPLE);
-  const request = { tried: `${drain ? "drain" : "stop draining"} ${target} ${id.slice(0, 100)}`, force };
-  const changed = await state.drains()[drain ? "add" : "cancel"]({ target, id }, request);
-  return { ...toDrainEntry({ owner: changed.owner, body: changed }), receipt: changed.receipt };
+  const ids = [id].flat();
+  const object = ids.length > 1 ? `${ids.length} ${target}s` : `${target} ${ids.join().slice(0, 100)}`;
+  const request = { tried: `${drain ? "drain" : "stop draining"} ${object}`, force };
+  const changed = await state.drains()[drain ? "add" : "cancel"]({ target, ids }, request);
+  const drains = changed.drains.map((each) => toDrainEntry(each, state.facts().inventory));
+  return { ...(drains[0] as DrainEntry), drains, receipt: changed.receipt };
 }
 
-function toDrainEntry({ owner, body: { target, id, since } }: Pick<DrainFact, "owner" | "body">): DrainEntry {
-  return { target, id, since: new Date(since).toISOString(), owner };
+function toDrainEntry({ owner, body }: Pick<DrainFact, "owner" | "body">, inventory: Inventory): DrainEntry {
+  const { target, id, since, service } = body;
+  const entry = { target, id, since: new Date(since).toISOString(), owner };
+  const task = target === "task" ? inventory.registrations.get(id) : undefined;
+  if (task === undefined) return service === undefined ? entry : { ...entry, service };
+  return { ...entry, service: formatService(task), instance: formatInstance(inventory.ofTask(task)) };
 }

@@ -1,5 +1,7 @@
-import type { DrainBody } from "../../facts/kinds/drain.ts";
+import type { DrainBody, DrainFact } from "../../facts/kinds/drain.ts";
+import { LIMIT } from "../../facts/limit.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { formatService } from "../../inventory/workload.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { hasNoChanges } from "../../lib/collections/delta.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -15,6 +17,11 @@ const MAX_LIST_BYTES = MAX_RECORD_BYTES - 16 * 1024;
 
 type Target = Pick<DrainBody, "target" | "id">;
 
+/** The nodes or tasks of one request. */
+export interface Targets extends Pick<DrainBody, "target"> {
+  readonly ids: readonly string[];
+}
+
 export interface DrainsOptions {
   readonly definition: ClusterDefinition;
   readonly facts: NodeFacts;
@@ -22,9 +29,9 @@ export interface DrainsOptions {
   readonly log: Log;
 }
 
-export interface ChangedDrain extends DrainBody {
-  /** The ID of the node on which the drain was requested. */
-  readonly owner: string;
+export interface DrainChange {
+  /** Never empty. `owner` is the ID of the node on which the drain was requested. */
+  readonly drains: readonly Pick<DrainFact, "owner" | "body">[];
   readonly receipt: Receipt;
 }
 
@@ -48,7 +55,9 @@ export class Drains {
     const foreign = [...definition.list(drainKind)].flatMap(([owner, { drains }]) =>
       owner === facts.id ? [] : drains,
     );
-    this.#inherited = published.filter((drain) => !foreign.some((each) => Bun.deepEquals(each, drain)));
+    this.#inherited = published.filter(
+      (drain) => !foreign.some((each) => each.since === drain.since && keyOf(each) === keyOf(drain)),
+    );
     const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
     // During a rollback, drains changed only as facts.
     if (previous !== undefined && !previous.features?.includes(DRAIN_FEATURE) && definition.get(drainKind, facts.id)) {
@@ -69,43 +78,47 @@ export class Drains {
     this.#publish();
   }
 
-  /** Rejects with a NetError `not-found` if the node or task does not exist. */
-  async add(drained: Target, request: ChangeRequest): Promise<ChangedDrain> {
+  /** Drains all targets in one change, or none. Rejects with a NetError `not-found` if one of them does not exist. */
+  async add({ target, ids }: Targets, request: ChangeRequest): Promise<DrainChange> {
     const { facts, now } = this.#options;
     const { tried } = request;
-    let drain = { ...drained, since: now() };
+    const since = now();
+    let drains: DrainBody[] = [];
     const receipt = await this.#change(request, () => {
       const view = facts.view.snapshot();
-      if (!exists(view, drained)) {
-        const remedy = `see \`dcos-net ${drained.target} ls\``;
-        throw new NetError("not-found", { tried, said: `no such ${drained.target}`, remedy });
+      const missing = ids.find((id) => !exists(view, { target, id }));
+      if (missing !== undefined) {
+        const said = `no such ${target}${ids.length > 1 ? `: ${missing.slice(0, 200)}` : ""}`;
+        throw new NetError("not-found", { tried, said, remedy: `see \`dcos-net ${target} ls\`` });
       }
-      const own = this.#listOf(facts.id);
-      const present = own.find((each) => keyOf(each) === keyOf(drained));
-      drain = present ?? drain;
-      facts.publisher.check("drain", drain);
-      return new Map([[facts.id, present ? own : makeRoom([...own, drain], view, tried)]]);
+      const own = indexDrains(this.#listOf(facts.id));
+      drains = [...new Set(ids)].map((id) => own.get(keyOf({ target, id })) ?? describe(view, { target, id, since }));
+      for (const drain of drains) facts.publisher.check("drain", drain);
+      return new Map([[facts.id, makeRoom([...new Set([...own.values(), ...drains])], view, tried)]]);
     });
-    return { ...drain, owner: facts.id, receipt };
+    return { drains: drains.map((body) => ({ owner: facts.id, body })), receipt };
   }
 
   /**
-   * Cancels this node's request, or else those of former nodes. Rejects with a NetError `conflict` if only other nodes
-   * have requested the drain, or `not-found` if none has.
+   * For each target, cancels this node's request, or else those of former nodes. If there is no such request for any
+   * target, rejects with a NetError: `conflict` if other nodes have requested a drain, and otherwise `not-found`.
    */
-  async cancel(drained: Target, request: ChangeRequest): Promise<ChangedDrain> {
+  async cancel({ target, ids }: Targets, request: ChangeRequest): Promise<DrainChange> {
     const { facts } = this.#options;
-    const isDrained = (each: Target): boolean => keyOf(each) === keyOf(drained);
-    let canceled = { ...drained, since: 0, owner: facts.id };
+    const keys = new Set(ids.map((id) => keyOf({ target, id })));
+    let drains: DrainChange["drains"] = [];
     const receipt = await this.#change(request, () => {
-      const candidates = this.#listOf(facts.id).some(isDrained) ? [facts.id] : this.#listOrphaned();
-      const owners = candidates.filter((owner) => this.#listOf(owner).some(isDrained));
-      const [owner] = owners;
-      if (owner === undefined) throw notOwnedError(facts.view.snapshot(), drained, request.tried);
-      canceled = { ...canceled, ...this.#listOf(owner).find(isDrained), owner };
-      return new Map(owners.map((each) => [each, this.#listOf(each).filter((drain) => !isDrained(drain))]));
+      const select = (owner: string, wanted: ReadonlySet<string>) =>
+        this.#listOf(owner).flatMap((body) => (wanted.has(keyOf(body)) ? { owner, body } : []));
+      const own = select(facts.id, keys);
+      const others = keys.difference(new Set(own.map(({ body }) => keyOf(body))));
+      drains = [...own, ...this.#listOrphaned().flatMap((owner) => select(owner, others))];
+      if (drains.length === 0) throw notOwnedError(facts.view.snapshot(), target, keys, request.tried);
+      const keep = (owner: string) =>
+        this.#listOf(owner).filter((body) => !(owner === facts.id ? keys : others).has(keyOf(body)));
+      return new Map(Array.from(new Set(drains.map(({ owner }) => owner)), (owner) => [owner, keep(owner)]));
     });
-    return { ...canceled, receipt };
+    return { drains, receipt };
   }
 
   stop(): void {
@@ -172,6 +185,11 @@ function exists({ nodes, inventory }: Snapshot, { target, id }: Target): boolean
   return (target === "node" ? nodes : inventory.registrations).has(id);
 }
 
+function describe({ inventory }: Snapshot, drain: DrainBody): DrainBody {
+  const task = drain.target === "task" ? inventory.registrations.get(drain.id) : undefined;
+  return task === undefined ? drain : { ...drain, service: formatService(task).slice(0, LIMIT.text) };
+}
+
 function isFirstLiveNode({ nodes }: Snapshot, id: string): boolean {
   return !nodes
     .values()
@@ -188,17 +206,22 @@ function makeRoom(drains: readonly DrainBody[], view: Snapshot, tried: string): 
   });
   if (excess <= 0) return kept;
   const remedy = "cancel some drains, drain whole nodes, or use another node";
-  throw new NetError("exhausted", { tried, said: `this node has requested ${kept.length - 1} drains`, remedy });
+  throw new NetError("exhausted", { tried, said: `this node would have ${kept.length} drains`, remedy });
 }
 
-function notOwnedError({ drains, nodes }: Snapshot, drained: Target, tried: string): NetError {
+function notOwnedError(
+  { drains, nodes }: Snapshot,
+  target: string,
+  keys: ReadonlySet<string>,
+  tried: string,
+): NetError {
   const owners = [...drains.values()].flatMap(({ key, owner }) =>
-    key === keyOf(drained) ? (nodes.get(owner)?.fact.body.name ?? owner) : [],
+    keys.has(key) ? (nodes.get(owner)?.fact.body.name ?? owner) : [],
   );
   if (owners.length === 0) {
     const remedy = "see `dcos-net drain ls`";
-    return new NetError("not-found", { tried, said: `the ${drained.target} is not drained`, remedy });
+    return new NetError("not-found", { tried, said: `the ${target} is not drained`, remedy });
   }
-  const remedy = `cancel the drain on ${owners.join(", ")}, or first forget a node that is lost`;
+  const remedy = `cancel the drain on ${[...new Set(owners)].join(", ")}, or first forget a node that is lost`;
   return new NetError("conflict", { tried, said: "the drain was created on another node", remedy });
 }

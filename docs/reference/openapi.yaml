@@ -262,9 +262,9 @@ paths:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: drain, tags: [Tasks and drains], summary: Create or cancel a drain,
-      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean }, force: { type: boolean } } } } } },
-      responses: { "200": { description: "The created or canceled drain, with a `receipt`", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
+      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. A list of IDs is drained completely or not at all. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: [string, array], items: { type: string } }, drain: { type: boolean }, force: { type: boolean } } } } } },
+      responses: { "200": { description: "The first created or canceled drain, with a `receipt` and all of them in `drains`. A cancellation omits the IDs that this node has not drained.", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/compose/projects:
     get: { operationId: composeProjects, tags: [Networks and settings], summary: List the Compose projects of all nodes,
       parameters: [{ name: node, in: query, schema: { type: string, enum: [self] } }],
@@ -274,9 +274,9 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, project], properties: { action: { type: string, enum: [record, forget] }, project: { type: string }, directory: { type: string }, overrideFile: { type: string }, files: { type: array, items: { type: string } }, selection: { type: array, items: { type: string } }, options: { type: array, items: { type: string } }, here: { type: array, items: { type: string } }, unpinned: { type: array, items: { type: string } }, defined: { type: array, items: { type: string } }, localNetworks: { type: array, items: { type: string } } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains/connections:
-    get: { operationId: drainConnections, tags: [Tasks and drains], summary: Count the connections to a drained node,
-      description: "Only TCP connections through load balancers count. Returns 404 if the node is not drained. A count can miss a connection that is being opened, so wait for `isComplete` twice in a row.",
-      parameters: [{ name: node, in: query, required: true, schema: { type: string }, example: n2-92aff8eb199b }],
+    get: { operationId: drainConnections, tags: [Tasks and drains], summary: Count the connections to a drained node or task,
+      description: "Only TCP connections through load balancers count. Give either `node` or `task`, which is the `id` of a drain or `SERVICE.GROUP`. Returns 404 if there is no such drain. A count can miss a connection that is being opened, so wait for `isComplete` twice in a row.",
+      parameters: [{ name: node, in: query, schema: { type: string }, example: n2-92aff8eb199b }, { name: task, in: query, schema: { type: string } }],
       responses: { "200": { $ref: "#/components/responses/Object", description: "`isComplete`, the total `connections`, the `nodes` that have some (with the counts `l4` and `l7`), and in `unknown` the nodes without a count." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/tasks:
     get: { operationId: tasks, tags: [Tasks and drains], summary: List tasks,
@@ -517,7 +517,7 @@ components:
         scheduler: { type: string }
         affinity: { type: integer }
         problems: { $ref: "#/components/schemas/Texts" }
-    Drain: { type: object, required: [target, id, since, owner], properties: { target: { enum: [node, task] }, id: { type: string }, since: { type: string }, owner: { type: string } } }
+    Drain: { type: object, required: [target, id, since, owner], properties: { target: { enum: [node, task] }, id: { type: string }, since: { type: string }, owner: { type: string }, service: { type: string, description: "`SERVICE.GROUP` of a task" }, instance: { type: string, description: "`INSTANCE@NODE` of a task that has not ended" } } }
     Task:
       type: object
       required: [id, framework, name, agent, addresses, mode, runtime, ports, state, health, owner, observedAt]

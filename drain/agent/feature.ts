@@ -1,48 +1,65 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature, FeatureContext } from "../../agent/feature.ts";
+import { listDrainEntries } from "../../agent/http/drains.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import { coalesceRequests, get, ok } from "../../agent/http/route-builders.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { L7_STATE } from "../../l7lb/agent/state.ts";
 import { NetError } from "../../lib/error.ts";
-import { COUNT_CONNECTIONS, type ConnectionCounts, DRAIN_STATE, gatherDrainProgress } from "../api/progress.ts";
-import { countVipConnections, listDrainedTasks, uncountableError } from "../count.ts";
+import {
+  COUNT_CONNECTIONS,
+  COUNT_TASK_CONNECTIONS,
+  type ConnectionCounts,
+  DRAIN_STATE,
+  gatherDrainProgress,
+} from "../api/progress.ts";
+import { COUNTING, countVipConnections, type Drained, listDrainedTasks, uncountableError } from "../count.ts";
 
-/** Counts the connections that a drained node still serves. It also runs on nodes without a load balancer. */
+/** Counts the connections that drained nodes and tasks still serve. It also runs on nodes without a load balancer. */
 export const drainFeature: Feature = {
   name: "drain",
   since: "0.4.0",
   needs: [clusterFeature],
   async start(context) {
     const { source } = context.get(clusterFeature);
-    context.own(source.rpc.handle(COUNT_CONNECTIONS, ({ node }) => countLocalConnections(context, node)));
-    return { state: DRAIN_STATE.provide(() => (node) => gatherDrainProgress(source, node, context.isStatic)) };
+    const count = (drained: Drained) => countLocalConnections(context, drained);
+    context.own(source.rpc.handle(COUNT_CONNECTIONS, count));
+    context.own(source.rpc.handle(COUNT_TASK_CONNECTIONS, count));
+    return { state: DRAIN_STATE.provide(() => (drained) => gatherDrainProgress(source, drained, context.isStatic)) };
   },
   routes: (state) => [
     get(
       "/v1/drains/connections",
-      coalesceRequests(async (query) => {
-        const { node } = readQuery(query, ["node"]);
-        const tried = "count the connections to a drained node";
-        if (!node) throw new NetError("invalid", { tried, said: "the parameter node is missing" });
-        if (![...state.facts().drains.values()].some(({ body }) => body.target === "node" && body.id === node))
-          throw new NetError("not-found", {
-            tried,
-            said: "the node is not drained",
-            remedy: "see `dcos-net drain ls`",
-          });
-        return ok(await DRAIN_STATE.get(state)(node));
-      }),
+      coalesceRequests(async (query) => ok(await DRAIN_STATE.get(state)(readDrained(state, query)))),
     ),
   ],
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };
 
-async function countLocalConnections(context: FeatureContext, node: string): Promise<ConnectionCounts> {
+function readDrained(state: ApiState, query: URLSearchParams): Drained {
+  const { node, task } = readQuery(query, ["node", "task"]);
+  if (!node === !task)
+    throw new NetError("invalid", { tried: COUNTING, said: "exactly one of the parameters node and task is required" });
+  const drains = listDrainEntries(state);
+  if (node && drains.some(({ target, id }) => target === "node" && id === node)) return { node };
+  const { inventory } = state.facts();
+  const registered = inventory.registrations.get(task ?? "");
+  // A Podman container has a further task for each alias.
+  const keys = registered === undefined ? [task] : inventory.ofTask(registered).tasks.map(({ key }) => key);
+  const named = drains.filter(
+    ({ target, id, service }) => target === "task" && (keys.includes(id) || service === task),
+  );
+  if (task && named.length > 0) return { tasks: [...new Set(named.map(({ id }) => id))] };
+  const said = `the ${node ? "node" : "task"} is not drained`;
+  throw new NetError("not-found", { tried: COUNTING, said, remedy: "see `dcos-net drain ls`" });
+}
+
+async function countLocalConnections(context: FeatureContext, drained: Drained): Promise<ConnectionCounts> {
   const { state } = context;
   if (!state.isSettled()) throw uncountableError("the agent has just started");
-  const tasks = listDrainedTasks(state.facts(), node);
+  const tasks = listDrainedTasks(state.facts(), drained);
   const vips = VIP_STATE.read(state);
   const l7 = await countL7Connections(context, tasks);
   return { l4: vips ? await countVipConnections(vips, tasks) : 0, l7 };

@@ -2,6 +2,7 @@ import * as v from "valibot";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import { type ChangeSource, callEveryNode, type NodeRef } from "../../cluster/change-support.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import type { Drained } from "../count.ts";
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
@@ -10,6 +11,13 @@ export const COUNT_CONNECTIONS = defineMethod({
   name: "drain.count",
   request: v.object({ node: v.pipe(v.string(), v.maxLength(256)) }),
   response: v.object({ l4: count, l7: count }),
+});
+
+/** A separate method, so that a node that can count only by node is reported as an older release. */
+export const COUNT_TASK_CONNECTIONS = defineMethod({
+  name: "drain.count-tasks",
+  request: v.object({ tasks: v.pipe(v.array(v.string()), v.readonly()) }),
+  response: COUNT_CONNECTIONS.response,
 });
 
 export type ConnectionCounts = v.InferOutput<typeof COUNT_CONNECTIONS.response>;
@@ -29,11 +37,13 @@ export interface DrainProgress {
 /** Queries every node. Only the load balancer that forwards a connection can count it. */
 export async function gatherDrainProgress(
   source: ChangeSource,
-  node: string,
+  drained: Drained,
   isStatic: boolean,
 ): Promise<DrainProgress> {
   // The nodes of a static cluster share no tasks, so only this node has backends here.
-  const { answers, unknown } = await callEveryNode(source, COUNT_CONNECTIONS, { node }, isStatic);
+  const { answers, unknown } = await ("node" in drained
+    ? callEveryNode(source, COUNT_CONNECTIONS, drained, isStatic)
+    : callEveryNode(source, COUNT_TASK_CONNECTIONS, drained, isStatic));
   const nodes = answers.map(({ response, ...each }) => ({ ...each, ...response })).filter(({ l4, l7 }) => l4 + l7 > 0);
   return {
     isComplete: nodes.length === 0 && unknown.length === 0,
@@ -43,4 +53,4 @@ export async function gatherDrainProgress(
   };
 }
 
-export const DRAIN_STATE = new StateSlot<(node: string) => Promise<DrainProgress>>("drain");
+export const DRAIN_STATE = new StateSlot<(drained: Drained) => Promise<DrainProgress>>("drain");

@@ -85,7 +85,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
     await eventuallyEquals(HANG_MS, () => servers("10.77.0.3"), "shop1");
   });
 
-  it("count as connections of a drained node, as the virtual IPs of other nodes do", async () => {
+  it("count as connections of a drained task or node, as the virtual IPs of other nodes do", async () => {
     const server = await startBackend(lab, "stream", 3);
     const labels = { HAPROXY_GROUP: "external", HAPROXY_0_PORT: "10100", HAPROXY_0_MODE: "tcp" };
     const ports = [{ container: BACKEND_PORT, vips: ["11.9.0.1:80"] }];
@@ -101,15 +101,19 @@ describeLab("layer 7 load balancers on three hosts", function () {
     const connections = [await open("11.9.0.1", 80), await open("10.77.0.1", 10_100)];
     // A connection by address does not end with a drain, so it must not count.
     await open(server.address, BACKEND_PORT);
-    await retry(async () => {
-      const { status, stdout } = await lab.tryRun(3, `drain node n3 --wait --timeout ${PROBE_SECONDS}s --json`);
-      const { nodes, unknown }: DrainProgress = JSON.parse(stdout);
-      expect(nodes.map(({ name, l4, l7 }) => [name, l4, l7])).to.deep.equal([
-        ["n1", 0, 1],
-        ["n2", 1, 0],
-      ]);
-      expect([status, unknown]).to.deep.equal([1, []]);
-    });
+    // The drain of the task ends before that of its node begins, so that each count depends on its own drain.
+    for (const target of ["task stream.lab", "node n3"]) {
+      await retry(async () => {
+        const { status, stdout } = await lab.tryRun(3, `drain ${target} --wait --timeout ${PROBE_SECONDS}s --json`);
+        const { nodes, unknown }: DrainProgress = JSON.parse(stdout);
+        expect(nodes.map(({ name, l4, l7 }) => [name, l4, l7])).to.deep.equal([
+          ["n1", 0, 1],
+          ["n2", 1, 0],
+        ]);
+        expect([status, unknown]).to.deep.equal([1, []]);
+      });
+      if (target !== "node n3") await lab.run(3, `drain ${target} --off`);
+    }
     const waiting = lab.run(3, "drain node n3 --wait");
     for (const connection of connections) await connection.close();
     expect(await waiting).to.include("no connections remain");

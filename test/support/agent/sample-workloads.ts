@@ -1,4 +1,4 @@
-import type { Fact } from "../../../facts/fact.ts";
+import type { Fact, TaskFact } from "../../../facts/fact.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { endpointFact } from "../cluster/endpoints.ts";
@@ -22,6 +22,29 @@ export const API_TASK: Task = sampleTask({
   identity: { labels: { [COMPOSE_PROJECT]: "shop", [COMPOSE_SERVICE]: "api" } },
   l7: { values: { HAPROXY_0_VHOST: "api.example", HAPROXY_0_AUTH: "realm:user:$6$salt$secret" } },
 });
+
+/** Returns the registration of a Compose container. `qualified` is `SERVICE.PROJECT`. */
+export function composeTask(
+  node: string,
+  name: string,
+  qualified: string,
+  address: string,
+  labels: Readonly<Record<string, string>> = {},
+): TaskFact {
+  const [service = "", project = ""] = qualified.split(".");
+  const framework = labels["dcos.framework"] ?? "docker";
+  const { l7: _, ...task } = API_TASK;
+  return taskFact(node, {
+    ...task,
+    id: new Bun.CryptoHasher("sha256").update(address).digest("hex"),
+    name: labels["dcos.task"] ?? name,
+    framework: { id: `docker.${node}.${framework}`, name: framework },
+    agent: { id: node, addresses: [] },
+    addresses: [{ address, network: "dcos" }],
+    ports: [{ protocol: "tcp", container: 80, vips: ["/front:80"] }],
+    identity: { labels: { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: service, ...labels } },
+  });
+}
 
 export interface SampleWorkloads {
   readonly sample: () => SampleState;

@@ -4,7 +4,7 @@ import { RpcDispatcher } from "../../../cluster/rpc/dispatcher.ts";
 import { NoResponseError } from "../../../cluster/rpc/rpc.ts";
 import { COUNT_CONNECTIONS, type DrainProgress, gatherDrainProgress } from "../../../drain/api/progress.ts";
 import { waitForDrain } from "../../../drain/cli/wait.ts";
-import { countVipConnections, listDrainedTasks } from "../../../drain/count.ts";
+import { countVipConnections, type Drained, listDrainedTasks } from "../../../drain/count.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
@@ -28,11 +28,11 @@ describe("a node's count of connections to a drained node", () => {
         backends: backends.map(({ ip, port }, index) => ({ ip, port, active: 10 ** index })),
       }));
 
-    const count = () =>
-      Promise.try(() => countVipConnections(node.running(), listDrainedTasks(node.view.snapshot(), "n3"))).catch(
+    const count = (drained: Drained = { node: "n3" }) =>
+      Promise.try(() => countVipConnections(node.running(), listDrainedTasks(node.view.snapshot(), drained))).catch(
         messageOf,
       );
-    return { node, count, drain: () => apply(drainFact("n2", "node", "n3", node.clock.now())) };
+    return { node, count, apply, drain: () => apply(drainFact("n2", "node", "n3", node.clock.now())) };
   }
 
   it("exists only once the kernel has applied the drain, and omits the backends of other nodes", async () => {
@@ -42,6 +42,17 @@ describe("a node's count of connections to a drained node", () => {
     expect(await count()).to.include("has not applied the drain");
     await node.clock.advance(100);
     expect(await count()).to.equal(10);
+  });
+
+  it("covers several tasks once all of their drains have arrived", async () => {
+    const { node, count, apply } = await startNode();
+    const tasks = ["F-0000/app.2", "F-0000/app.3"];
+    for (const key of tasks) {
+      expect(await count({ tasks })).to.include("the drain has not arrived");
+      apply(drainFact("n2", "task", key, node.clock.now()));
+      await node.clock.advance(100);
+    }
+    expect([await count({ tasks }), await count({ tasks: tasks.slice(1) })]).to.deep.equal([11, 10]);
   });
 
   it("does not exist if the kernel has lost the virtual IP", async () => {
@@ -68,7 +79,7 @@ describe("the progress of a drain", () => {
       members: () => [...live, { id: "down", status: "unreachable" }],
       current: () => ({ cluster: { nodes: [{ name: "self" }, { name: "expired" }] } }),
     } as unknown as ChangeSource;
-    const { isComplete, connections, nodes, unknown } = await gatherDrainProgress(source, "n3", false);
+    const { isComplete, connections, nodes, unknown } = await gatherDrainProgress(source, { node: "n3" }, false);
     expect([isComplete, connections, nodes.map(({ id }) => id)]).to.deep.equal([false, 7, ["busy", "self"]]);
     expect(unknown.map(({ id, cause }) => `${id}: ${cause}`)).to.deep.equal([
       "down: no agent is reachable",

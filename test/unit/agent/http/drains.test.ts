@@ -18,9 +18,17 @@ describe("drain routes", () => {
     const { state, learn } = sampleState();
     learn(taskFact("m1", sampleTask()));
     const since = "2027-01-15T08:00:00.000Z";
-    const one = { target: "task", id: "F-0000/app.1", since, owner: "m1" };
+    const one = {
+      target: "task",
+      id: "F-0000/app.1",
+      since,
+      owner: "m1",
+      service: "app.marathon",
+      instance: "app.1@m1.example",
+    };
     expect(await changeDrain(state, { target: "task", id: "F-0000/app.1", drain: true })).to.deep.equal({
       ...one,
+      drains: [one],
       receipt: { storedOn: ["m1"], nodes: 1, hasMajority: true },
     });
     expect(await changeDrain(state, { target: "node", id: "m1", drain: true })).to.include({
@@ -45,6 +53,7 @@ describe("drain routes", () => {
       /^conflict: .*cancel the drain on n2.example/,
     );
     expect(await refusal(changeDrain(state, { target: "rack", id: "1", drain: true }))).to.match(/^invalid: /);
+    expect(await refusal(changeDrain(state, { target: "task", id: [], drain: true }))).to.match(/^invalid: /);
     expect(await refusal(changeDrain(state, []))).to.match(/^invalid: /);
   });
 });

@@ -8,7 +8,7 @@ import { memoryDefinition, SILENT_LOG } from "../../../support/cluster/definitio
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 const REQUEST = { tried: "drain", force: false };
-const NODE = { target: "node", id: "n9" } as const;
+const NODE = { target: "node", ids: ["n9"] } as const;
 
 function upgraded(id: string): Fact {
   const fact = nodeFact(id);
@@ -48,13 +48,22 @@ describe("drains", () => {
 
   it("all succeed if one node receives them at once", async () => {
     const { drains, listPublished } = start("n1", [upgraded("n1")]);
-    await Promise.all(["n1", "n9"].map((id) => drains.add({ target: "node", id }, REQUEST)));
+    await Promise.all(["n1", "n9"].map((id) => drains.add({ target: "node", ids: [id] }, REQUEST)));
+    expect(listPublished()).to.have.members(["node/n1", "node/n9"]);
+  });
+
+  it("cover all targets of a request or none", async () => {
+    const { drains, listPublished } = start("n1", [upgraded("n1")]);
+    await rejects(drains.add({ target: "node", ids: ["n9", "gone"] }, REQUEST), /no such node: gone/);
+    expect(listPublished()).to.deep.equal([]);
+    await drains.add(NODE, REQUEST);
+    expect((await drains.add({ target: "node", ids: ["n1", "n9", "n1"] }, REQUEST)).drains).to.have.length(2);
     expect(listPublished()).to.have.members(["node/n1", "node/n9"]);
   });
 
   it("outlive the node that received them, and can then be canceled anywhere", async () => {
     const owner = start("n3", [upgraded("n3")]);
-    for (const id of ["n3", "n9"]) await owner.drains.add({ target: "node", id }, REQUEST);
+    for (const id of ["n3", "n9"]) await owner.drains.add({ target: "node", ids: [id] }, REQUEST);
     const known = [...["n1", "n2", "n3"].map(upgraded), drainFact("n3", "node", "n9", 5)];
     const [first, second] = [start("n1", known), start("n2", known)];
     for (const { definition } of [first, second]) definition.merge(owner.definition.records());
@@ -63,7 +72,9 @@ describe("drains", () => {
     for (const { view } of [first, second]) view.apply([{ type: "remove", owner: "n3", name: "node/n3" }]);
     await Promise.resolve();
     expect([first.listPublished(), second.listPublished()]).to.deep.equal([["node/n9"], []]);
-    expect(await second.drains.cancel(NODE, REQUEST)).to.include({ owner: "n3", since: 5 });
+    expect((await second.drains.cancel(NODE, REQUEST)).drains).to.deep.equal([
+      { owner: "n3", body: { target: "node", id: "n9", since: 5 } },
+    ]);
     first.definition.merge(second.definition.records());
     await Promise.resolve();
     expect(first.listPublished()).to.deep.equal([]);

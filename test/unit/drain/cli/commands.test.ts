@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../inventory/task.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
-import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { API_ID, API_TASK, composeTask, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
+import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
   const { sample, port, run } = useSampleWorkloads();
@@ -54,7 +54,9 @@ describe("dcos-net drain task", () => {
     const node = nodeFact("old-host-0123456789ab");
     for (const selector of ["old-host", node.key]) {
       sample().learn(node);
-      await sample().state.drains().add({ target: "node", id: node.key }, { tried: "drain", force: false });
+      await sample()
+        .state.drains()
+        .add({ target: "node", ids: [node.key] }, { tried: "drain", force: false });
       sample().withdraw(node);
       expect((await run("drain", "node", selector, "--off")).output).to.include("is no longer drained");
       expect(listDrained()).to.deep.equal([]);
@@ -72,9 +74,58 @@ describe("dcos-net drain task", () => {
     expect(listDrained()).to.deep.equal([]);
   });
 
-  it("refuses several replicas, and a container that is no backend", async () => {
-    expect((await run("drain", "task", "web")).notes).to.include("shop-web-1@m1.example, shop-web-2@n2.example");
-    expect((await run("drain", "task", "db.shop")).notes).to.include("the container has no task");
+  it("refuses a service whose containers are no backends", async () => {
+    for (const word of ["web", "db.shop"])
+      expect((await run("drain", "task", word)).notes).to.include("the container has no task");
     expect(listDrained()).to.deep.equal([]);
+  });
+
+  describe("with two replicas and another project that all have one container name", () => {
+    const [FIRST, SECOND, OTHER] = [
+      composeTask("m1", "site", "web.shop", "9.0.0.20"),
+      composeTask("n2", "site", "web.shop", "9.0.1.20"),
+      composeTask("n2", "site", "web.blog", "9.0.1.21"),
+    ];
+    beforeEach(() => sample().learn(FIRST, SECOND, OTHER));
+
+    it("drains and resumes all replicas, and skips the containers without a task", async () => {
+      const { output, notes } = await run("drain", "task", "web.shop", "--wait");
+      expect(output).to.equal(
+        "service web.shop (site@m1.example, site@n2.example) is drained, and no connections remain",
+      );
+      expect(notes).to.match(/skipped.*shop-web-1@m1.example, shop-web-2@n2.example/);
+      expect(listDrained()).to.have.members([FIRST.key, SECOND.key]);
+      expect((await run("drain", "ls")).output).to.match(/web\.shop +site@m1\.example\n.*web\.shop +site@n2\.example/);
+      const { target, id, drains, remaining } = JSON.parse(
+        (await run("drain", "task", "web.shop", "--off", "--json")).output,
+      );
+      expect([target, id, drains.length, remaining, listDrained()]).to.deep.equal(["task", FIRST.key, 2, [], []]);
+    });
+
+    it("selects one replica by its instance, and refuses a name that several have", async () => {
+      expect((await run("drain", "task", "site")).notes).to.include("use one of web.blog, web.shop");
+      sample().withdraw(OTHER);
+      expect((await run("drain", "task", "site")).notes).to.include("use one of site@m1.example, site@n2.example");
+      expect(listDrained()).to.deep.equal([]);
+      await run("drain", "task", "site@n2.example");
+      expect(listDrained()).to.deep.equal([SECOND.key]);
+    });
+
+    for (const stopped of [[SECOND], [FIRST, SECOND]])
+      it(`resumes a service of which ${stopped.length} replicas are stopped`, async () => {
+        await run("drain", "task", "web.blog");
+        await run("drain", "task", "web.shop");
+        for (const fact of stopped) sample().withdraw(fact);
+        expect((await run("drain", "task", "web.shop", "--off")).status).to.equal(0);
+        expect(listDrained()).to.deep.equal([OTHER.key]);
+      });
+
+    it("fails if another node keeps a replica drained", async () => {
+      sample().learn(drainFact("n2", "task", SECOND.key));
+      await run("drain", "task", "site@m1.example");
+      const { status, output } = await run("drain", "task", "web.shop", "--off");
+      expect([status, listDrained()]).to.deep.equal([1, [SECOND.key]]);
+      expect(output).to.include("site@n2.example stays drained until you also cancel the drain on n2");
+    });
   });
 });
