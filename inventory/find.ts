@@ -2,6 +2,7 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { findClosestMatch } from "../lib/text/nearest.ts";
+import type { RegisteredTask } from "./task.ts";
 import {
   formatInstance,
   formatService,
@@ -31,6 +32,11 @@ export function matchWorkloads(inventory: Inventory, word: string): Workload[] {
   return found.sort(compareWorkloads);
 }
 
+/** Returns the `SERVICE.GROUP` of each workload that a word names. Traffic and denials are recorded under that name. */
+export function matchServices(inventory: Inventory, word: string): string[] {
+  return [...new Set(matchWorkloads(inventory, word).map(formatService))];
+}
+
 /** Returns the named replicas of one service. Throws a NetError `not-found`, or `invalid` if the word is ambiguous. */
 export function findService(inventory: Inventory, word: string): [Workload, ...Workload[]] {
   const [first, ...others] = matchWorkloads(inventory, word);
@@ -50,12 +56,23 @@ export function findWorkload(inventory: Inventory, word: string): Workload {
 
 /** Lists the names of a workload, including those that earlier releases accepted. May repeat a name. */
 export function listNames(workload: WorkloadNames): string[] {
-  const { service, instance, runtimeId, legacy, tasks, container } = workload;
+  const { runtime, service, instance, runtimeId, legacy, tasks, container } = workload;
   const names = [formatService(workload), service, instance, runtimeId];
   if (container !== undefined) names.push(container.name, container.id);
   if (legacy !== undefined) names.push(legacy.id, legacy.name, `${legacy.name}.${legacy.framework}`);
+  // The label `dcos.framework` used to replace the project as the group.
+  if (legacy !== undefined && legacy.framework !== runtime) names.push(`${service}.${legacy.framework}`);
   for (const { body } of tasks) names.push(body.id, body.name);
   return names;
+}
+
+/** Chooses among tasks with one ID, which is unique only within a framework, by the address of a backend. */
+export function chooseTaskAt(tasks: readonly RegisteredTask[], address: string): RegisteredTask | undefined {
+  return (
+    tasks.find(({ body }) => body.addresses.some((each) => each.address === address)) ??
+    tasks.find(({ body }) => body.agent.addresses.includes(address)) ??
+    tasks[0]
+  );
 }
 
 type SortKeys = Pick<Workload, "group" | "service" | "nodeName" | "instance" | "id">;
@@ -105,7 +122,9 @@ function matchName(inventory: Inventory, name: string, node: string | undefined)
     else if (prefix !== undefined && hasIdPrefix(names, prefix)) abbreviated.push(names.id);
   }
   const build = (ids: string[]): Workload[] => ids.flatMap((id) => inventory.get(id) ?? []).filter(isOnNode);
-  return [qualified, named, abbreviated].map(build).find(({ length }) => length > 0) ?? [];
+  // A service's name never stands for another service, even on a node that runs none of its replicas.
+  if (qualified.length > 0) return build(qualified);
+  return [named, abbreviated].map(build).find(({ length }) => length > 0) ?? [];
 }
 
 /** The inventory may know only the short form of the ID that the user has pasted. */
