@@ -1,13 +1,4 @@
-import {
-  COUNTERS,
-  type Counts,
-  MAX_POLICIES,
-  type Pair,
-  type PairTraffic,
-  type TrafficFilter,
-  type TrafficParty,
-  type TrafficReport,
-} from "./report.ts";
+import { COUNTERS, type Counts, MAX_POLICIES, type Pair, type TrafficFilter, type TrafficParty } from "./report.ts";
 
 // Operations on pairs and their counts. This file is also compiled for the browser.
 
@@ -65,21 +56,4 @@ export function matchesPair(pair: Pair, { service, aliases, direction, vip, prot
   const matches = (party: TrafficParty): boolean =>
     isNamed(party, service) || (party.kind === "service" && aliases?.includes(party.name) === true);
   return (direction !== "in" && matches(pair.client)) || (direction !== "out" && matches(pair.server));
-}
-
-/** Names each service `SERVICE.GROUP` for display, and adds up the replicas that were recorded separately. */
-export function mergeReplicas({ pairs, services = [] }: Pick<TrafficReport, "pairs" | "services">): PairTraffic[] {
-  const names = new Map(services.map(({ name, qualifiedName }) => [name, qualifiedName]));
-  const rename = ({ kind, name }: TrafficParty): TrafficParty => ({
-    kind,
-    name: (kind === "service" && names.get(name)) || name,
-  });
-  const merged = new Map<string, PairTraffic>();
-  for (const pair of pairs) {
-    const renamed = { ...pair, client: rename(pair.client), server: rename(pair.server) };
-    const known = merged.get(pairKey(renamed));
-    if (known === undefined) merged.set(pairKey(renamed), renamed);
-    else addPolicies(addCounts(known, renamed), renamed);
-  }
-  return [...merged.values()].sort(compareTraffic);
 }

@@ -1,7 +1,7 @@
 // The body of `GET /v1/traffic`. This file has no imports because it is also compiled for the browser.
 
 /**
- * `service`: the tasks or containers with one `NAME.FRAMEWORK`. `node`: a node's own processes, including host-mode
+ * `service`: the tasks or containers with one `SERVICE.GROUP`. `node`: a node's own processes, including host-mode
  * clients. `balancer`: a layer 7 load balancer. `vip`: a virtual IP that selected no backend. `dns`: the local DNS
  * server. `unknown`: an overlay address without a known holder. `external`: any other address.
  */
@@ -55,9 +55,9 @@ export const MAX_ALIASES = 200;
 export const MAX_POLICIES = 10;
 
 export interface TrafficFilter {
-  /** The name of either party. A service also matches without its framework. */
+  /** The name of either party. A service also matches without its group. */
   readonly service?: string | undefined;
-  /** Further recorded names that `service` stands for. Older releases ignore them. */
+  /** The services that `service` stands for if it is another name of a workload, such as an ID. */
   readonly aliases?: string[] | undefined;
   /** Limits `service` to the server (`in`) or the client (`out`). */
   readonly direction?: "in" | "out" | undefined;
@@ -88,17 +88,12 @@ export interface MissingNode {
   readonly cause: string;
 }
 
-/** The origin of a party of the kind `service`. */
+/** The parts of a service's name, both of which can contain dots. */
 export interface TrafficService {
+  /** `SERVICE.GROUP`. */
   readonly name: string;
-  readonly framework: string;
-  /** The Compose project. */
-  readonly project?: string;
-  /** The workloads' service and group. Absent if `name` and `framework` imply them, or if the workloads disagree. */
-  readonly service?: string;
-  readonly group?: string;
-  /** `SERVICE.GROUP`, if `service` is set. */
-  readonly qualifiedName?: string;
+  readonly service: string;
+  readonly group: string;
   /** Set if the service is the task that stands for this layer 7 pool. */
   readonly pool?: string;
 }

@@ -1,8 +1,14 @@
+import { matchServices } from "../../inventory/find.ts";
+import type { Inventory } from "../../inventory/workload.ts";
+import { tryParseIp } from "../../lib/address.ts";
 import { evaluate } from "../evaluate.ts";
 import type { Connection, ConnectionEnd, Decision, Direction, Identity, Policy } from "../model.ts";
 import { formatSubject } from "../selector.ts";
 
-/** One end of a denied connection. The replicas of a service are one party. */
+/** Limits the size of a request to another node. */
+export const MAX_TASK_ALIASES = 200;
+
+/** One end of a denied connection. Replicas are one party if no selector can distinguish them. */
 export type Party =
   | WorkloadParty
   | { readonly kind: "node"; readonly node: string; readonly name: string }
@@ -46,9 +52,9 @@ export type DenialTraffic = Omit<Denial, "policies" | "count" | "lastSeen">;
 export interface DenialFilter {
   readonly outcome?: Denial["outcome"] | undefined;
   readonly policy?: string | undefined;
-  /** A service, a group, `SERVICE.GROUP`, their legacy counterparts, or an address of either end. */
+  /** A service, a group, `SERVICE.GROUP`, a task or container name, or an address of either end. */
   readonly task?: string | undefined;
-  /** Further names for `task`, in the form of {@link formatPartyName}. Older releases ignore them. */
+  /** The services that `task` stands for, as `SERVICE.GROUP`. */
   readonly taskAliases?: readonly string[] | undefined;
   /** `tcp/80`, `80` or `tcp`. */
   readonly port?: string | undefined;
@@ -85,11 +91,6 @@ export function formatParty(party: Party): string {
   return party.kind === "external" ? party.address : `unknown ${party.address}`;
 }
 
-/** Returns the name under which every release records a workload's denials and traffic. */
-export function formatPartyName({ name, framework }: Pick<WorkloadParty, "name" | "framework">): string {
-  return `${name}.${framework}`;
-}
-
 export function formatDeniedPort({ protocol, port }: DenialTraffic): string {
   if (hasPorts(protocol)) return `${protocol}/${port}`;
   return protocol === "icmp" ? protocol : `protocol ${protocol}`;
@@ -105,10 +106,17 @@ export function hasPorts(protocol: string): protocol is "tcp" | "udp" | "sctp" {
   return protocol === "tcp" || protocol === "udp" || protocol === "sctp";
 }
 
+/** A denial records no ID or instance. It does record addresses, so an address must not select the other replicas. */
+export function resolveTask(inventory: Inventory, filter: DenialFilter): DenialFilter {
+  const { task } = filter;
+  if (task === undefined || tryParseIp(task) !== undefined) return filter;
+  return { ...filter, taskAliases: matchServices(inventory, task).slice(0, MAX_TASK_ALIASES) };
+}
+
 export function matchesFilter(denial: Denial, filter: DenialFilter, now: number): boolean {
   const { outcome, policy, task, taskAliases = [], port, maxAgeMs } = filter;
   const { client, server, clientAddress, serverAddress, protocol } = denial;
-  const hasAlias = (party: Party): boolean => "labels" in party && taskAliases.includes(formatPartyName(party));
+  const hasAlias = (party: Party): boolean => "labels" in party && taskAliases.includes(formatParty(party));
   return (
     (outcome === undefined || outcome === denial.outcome) &&
     (policy === undefined || denial.policies.includes(policy)) &&
@@ -123,7 +131,7 @@ export function matchesFilter(denial: Denial, filter: DenialFilter, now: number)
 function listNames(party: Party): string[] {
   if (!("labels" in party)) return "name" in party ? [party.name] : [];
   const { framework, name, service = name, serviceGroup = framework } = party;
-  return [service, serviceGroup, formatParty(party), name, framework, formatPartyName(party)];
+  return [service, serviceGroup, formatParty(party), name];
 }
 
 /** Judges recorded traffic in its direction, with the identities that its ends had at the time. */

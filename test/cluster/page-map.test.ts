@@ -14,7 +14,11 @@ import { PageCluster } from "../support/web/page-cluster.ts";
 import { sampleTraffic } from "../support/web/sample-traffic.ts";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
-const REPORT = { ...sampleTraffic(10), services: [{ name: "db.wiki", framework: "wiki", project: MARKUP }] };
+const TRAFFIC = sampleTraffic(10);
+const REPORT = {
+  ...TRAFFIC,
+  services: TRAFFIC.services?.map((each) => (each.name === "db.wiki" ? { ...each, group: MARKUP } : each)),
+};
 
 type Box = Readonly<Record<"x" | "y" | "width" | "height", number>>;
 

@@ -1,4 +1,5 @@
 import type { ApiState } from "../../agent/http/state.ts";
+import { chooseTaskAt } from "../../inventory/find.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { explainOutage, explainServer, isInService, type ServerEntry } from "../../l7lb/report.ts";
@@ -181,8 +182,7 @@ function assessVariant(
   const isLocal = nodes[0]?.id === state.self.id;
   const servers = backend.servers.map((entry): Server => {
     const candidates = indexTasksById(state.facts().inventory.registrations).get(entry.task) ?? [];
-    const fact =
-      candidates.find(({ body }) => body.addresses.some(({ address }) => address === entry.ip)) ?? candidates[0];
+    const fact = chooseTaskAt(candidates, entry.ip);
     // Another node's requests do not take this node's path to the task.
     const task = fact === undefined ? OK : verdicts.assessBackend(fact, isLocal);
     return { entry, fact, assessment: combine(task, assessServer(entry)) };

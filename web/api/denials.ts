@@ -1,7 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import { POLICY_STATE } from "../../policy/api/policies.ts";
 import type { DenialEntry, DenialsBody } from "../../policy/api/policy-audit.ts";
-import { addTaskAliases } from "../../policy/denials/aliases.ts";
 import {
   type DenialFilter,
   denialKey,
@@ -26,7 +25,7 @@ type Filter = Pick<DenialFilter, "policy" | "task">;
 export function readDenials(state: ApiState, filter: Filter, limit: number): Promise<QueryResult<Denials>> {
   const run = async (): Promise<Denials> => {
     const policies = await POLICY_STATE.get(state).load();
-    const body = await policies.audit.listDenials(addTaskAliases(state.facts().inventory, filter), limit);
+    const body = await policies.audit.listDenials(filter, limit);
     const lagging = policies
       .enforcement()
       .nodes.flatMap(({ id, name, problem }) => (problem ? { id, name, ...problem } : []));

@@ -21,9 +21,9 @@ export interface Arrow extends Counts {
 export interface Card {
   readonly key: string;
   readonly party: TrafficParty;
-  /** The name without the group. */
+  /** The name without `group`. */
   readonly name: string;
-  /** The framework, project or namespace. Only services have a group. */
+  /** The framework, project or namespace. Only a service that has not ended has a group. */
   readonly group: string | undefined;
   /** The ports on which the party receives traffic. */
   readonly ports: string[];
@@ -42,7 +42,7 @@ export function isVisitors({ kind, name }: TrafficParty): boolean {
 
 /** Traffic within one service counts toward its card, and has no arrow. Background traffic is omitted. */
 export function buildGraph({ pairs, services = [] }: Pick<TrafficReport, "pairs" | "services">): ServiceGraph {
-  const known = new Map(services.map((service) => [service.qualifiedName ?? service.name, service]));
+  const known = new Map(services.map((service) => [service.name, service]));
   const cards = new Map<string, Card>();
   const arrows = new Map<string, Arrow>();
   const addCard = (party: TrafficParty): Card => {
@@ -70,10 +70,8 @@ function nameParty(party: TrafficParty, known: ReadonlyMap<string, TrafficServic
   const { kind, name } = party;
   if (isVisitors(party)) return { name: "Visitors", group: undefined };
   if (kind === "balancer") return { name: nameBalancer(name), group: undefined };
-  if (kind !== "service" || !name.includes(".")) return { name, group: undefined };
-  // Only the name remains of a service that has ended.
-  const { framework = name.slice(name.lastIndexOf(".") + 1), project, service, group } = known.get(name) ?? {};
-  return { name: service ?? name.slice(0, -framework.length - 1), group: group ?? project ?? framework };
+  const found = kind === "service" ? known.get(name) : undefined;
+  return { name: found?.service ?? name, group: found?.group };
 }
 
 /** Keeps the selected cards, their arrows and their neighbors. */

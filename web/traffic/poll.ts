@@ -1,5 +1,4 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { mergeReplicas } from "../../diagnosis/traffic/pairs.ts";
 import { MAX_PAIRS, type TrafficReport } from "../../diagnosis/traffic/report.ts";
 import type { ApiError } from "../stream.ts";
 import { browserNow } from "../time.tsx";
@@ -45,10 +44,10 @@ export function useTraffic(filter: Filter, dnsAddresses: readonly string[] = [])
       clearTimeout(timer);
     };
   }, [url]);
-  const report = useMemo(() => {
-    const classified = polled.report && classifyParties(polled.report, dnsAddresses);
-    return classified && { ...classified, pairs: mergeReplicas(classified) };
-  }, [polled.report, dnsAddresses.join()]);
+  const report = useMemo(
+    () => polled.report && classifyParties(polled.report, dnsAddresses),
+    [polled.report, dnsAddresses.join()],
+  );
   return polled.url === url ? { ...polled, report } : {};
 }
 

@@ -25,6 +25,8 @@ export type Gap = Pick<MissingNode, "state" | "cause">;
 
 const NO_BYTES = "bytes, because traffic_counters is set to connections";
 const NO_VISITORS = `outside visitors, whose number is unknown in a cluster of more than ${MAX_NODES_WITH_VISITORS} nodes`;
+const NO_SERVICES =
+  "Compose services, because its older release knows only container names; omit the filter to see them";
 export const OLDER_RELEASE: Gap = { state: "not-counting", cause: "the node runs a release without traffic counters" };
 
 /** Queries the nodes and adds up their traffic. A node that fails is listed and does not fail the query. */
@@ -40,7 +42,9 @@ export async function gatherTraffic(
     if (answer.problem === undefined || answer.pairs.length > 0) await merger.add(node, answer);
     if (answer.problem !== undefined) return { state: "not-counting", cause: answer.problem };
     if (answer.overflow !== undefined) return { state: "overflowed", cause: answer.overflow };
-    const cause = [answer.omitsBytes && NO_BYTES, answer.omitsVisitors && NO_VISITORS].filter(Boolean).join("; ");
+    const omitsServices = query.service !== undefined && answer.namesServices !== true;
+    const omitted = [answer.omitsBytes && NO_BYTES, answer.omitsVisitors && NO_VISITORS, omitsServices && NO_SERVICES];
+    const cause = omitted.filter(Boolean).join("; ");
     return cause === "" ? undefined : { state: "not-counting", cause };
   });
   return { ...(await merger.finish(query.limit)), incomplete };

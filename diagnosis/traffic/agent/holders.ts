@@ -1,10 +1,9 @@
 import type { FactView, Snapshot } from "../../../facts/view.ts";
 import { canHold, chooseHolder } from "../../../inventory/holder.ts";
 import type { RegisteredTask, Task } from "../../../inventory/task.ts";
-import type { Inventory, Workload } from "../../../inventory/workload.ts";
+import { formatService, type Inventory, type Workload } from "../../../inventory/workload.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import type { Edge } from "../../../lib/net/edge.ts";
-import { formatPartyName } from "../../../policy/denials/denial.ts";
 import { portKey, type Target } from "./targets.ts";
 
 /** A short job ends before its traffic is read, and clients keep trying a workload that has ended. */
@@ -12,7 +11,7 @@ const ENDED_MEMORY_MS = 120_000;
 const MAX_ENDED = 2000;
 
 export interface Holder {
-  /** `NAME.FRAMEWORK`, as in policy denials. */
+  /** `SERVICE.GROUP`. */
   readonly name: string;
   /** The container port, or 0 for a port of the node that a host-mode task was allocated. */
   readonly port?: number;
@@ -60,7 +59,7 @@ export class HolderFinder {
       ports: new Set(edges.map(({ targetPort }) => targetPort)),
     };
     const endedTasks = ended.flatMap(({ tasks }) => tasks);
-    const past = yield* findHostPorts(endedTasks, search, snapshot.inventory);
+    const past = yield* findHostPorts(endedTasks, search);
     const published = yield* findPublishedPorts(search, snapshot);
     return new Map([...holders, ...past, ...published, ...(yield* this.#findCurrentHostPorts(search, snapshot))]);
   }
@@ -100,7 +99,7 @@ export class HolderFinder {
     const holders = new Map<string, Holder>();
     for (const address of addresses) {
       const holder = inventory.at(address) ?? chooseHolder(former.get(address) ?? [], address, this.#self);
-      if (holder?.legacy !== undefined) holders.set(address, { name: formatPartyName(holder.legacy) });
+      if (holder !== undefined) holders.set(address, { name: formatService(holder) });
       yield;
     }
     return holders;
@@ -110,7 +109,7 @@ export class HolderFinder {
   *#findCurrentHostPorts(search: PortSearch, { inventory }: Snapshot): Generator<void, Holders> {
     const tasks = inventory.registrations;
     if (this.#last?.tasks === tasks && search.keys.isSubsetOf(this.#last.search.keys)) return this.#last.holders;
-    const holders = yield* findHostPorts(tasks.values(), search, inventory);
+    const holders = yield* findHostPorts(tasks.values(), search);
     this.#last = { tasks, search, holders };
     return holders;
   }
@@ -121,27 +120,22 @@ function* findPublishedPorts({ keys, ports }: PortSearch, { inventory, nodes }: 
   const holders = new Map<string, Holder>();
   for (const { workload, port } of inventory.atHostPorts(ports)) {
     const { protocol, host = 0, container = 0 } = port;
+    // A Mesos container whose task has not been reported yet has only a generated name.
+    if (workload.legacy === undefined) continue;
     for (const address of nodes.get(workload.node)?.fact.body.addresses ?? []) {
       const key = portKey(address, protocol, host);
-      if (keys.has(key) && workload.legacy)
-        holders.set(key, { name: formatPartyName(workload.legacy), port: container });
+      if (keys.has(key)) holders.set(key, { name: formatService(workload), port: container });
     }
     yield;
   }
   return holders;
 }
 
-function* findHostPorts(
-  tasks: Iterable<RegisteredTask>,
-  { keys, ports }: PortSearch,
-  inventory: Inventory,
-): Generator<void, Holders> {
+function* findHostPorts(tasks: Iterable<RegisteredTask>, { keys, ports }: PortSearch): Generator<void, Holders> {
   const holders = new Map<string, Holder>();
   for (const task of keys.size === 0 ? [] : tasks) {
-    for (const { key, port } of listHostPorts(task.body, ports)) {
-      const legacy = keys.has(key) ? inventory.ofTask(task).legacy : undefined;
-      if (legacy !== undefined) holders.set(key, { name: formatPartyName(legacy), port });
-    }
+    for (const { key, port } of listHostPorts(task.body, ports))
+      if (keys.has(key)) holders.set(key, { name: formatService(task), port });
     yield;
   }
   return holders;

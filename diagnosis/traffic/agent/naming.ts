@@ -1,6 +1,6 @@
 import type { Edge } from "../../../lib/net/edge.ts";
 import type { Locator } from "../../../policy/agent/locator.ts";
-import { formatPartyName, type Party } from "../../../policy/denials/denial.ts";
+import { formatParty, type Party } from "../../../policy/denials/denial.ts";
 import { HISTORY_MINUTES, MINUTE_MS, type Pair, type TrafficParty, VISITORS } from "../report.ts";
 import { isVisitor } from "../table.ts";
 import type { Holders } from "./holders.ts";
@@ -43,7 +43,7 @@ export class PairNamer {
   }
 
   nameParty(party: Party): TrafficParty {
-    if ("labels" in party) return serviceParty(formatPartyName(party));
+    if ("labels" in party) return serviceParty(formatParty(party));
     return party.kind === "node" ? { kind: "node", name: party.name } : this.#nameAddress(party.address);
   }
 

@@ -66,12 +66,7 @@ export class TrafficRecorder {
     this.#source = source;
     this.#holders = new HolderFinder(view, source.self.id, now);
     this.#namer = new PairNamer({ ...locator, dnsAddresses, now });
-    this.#requests = new RequestSampler(() =>
-      view
-        .snapshot()
-        .inventory.registrations.values()
-        .map(({ body }) => body),
-    );
+    this.#requests = new RequestSampler(() => view.snapshot().inventory.registrations.values());
     this.#startedAt = now();
     this.#recordedAt = now();
   }
@@ -105,6 +100,7 @@ export class TrafficRecorder {
         : `the node has more than ${MAX_PAIRS} pairs, so the least active ones are counted as other traffic`;
     return {
       ...((hasOverflowed || this.#overflowedAt >= windowStart) && { overflow }),
+      namesServices: true,
       minute: Math.floor(wall / MINUTE_MS),
       ageMs: now - this.#startedAt,
       coveredMs: Math.max(0, this.#recordedAt - Math.max(windowStart, this.#startedAt)),

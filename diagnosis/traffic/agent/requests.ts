@@ -1,4 +1,6 @@
-import { discoveryName, type Task } from "../../../inventory/task.ts";
+import { chooseTaskAt } from "../../../inventory/find.ts";
+import type { RegisteredTask } from "../../../inventory/task.ts";
+import { formatService } from "../../../inventory/workload.ts";
 import type { Backend } from "../../../l7lb/pool.ts";
 import type { PoolReport } from "../../../l7lb/report.ts";
 import type { ResponseCounts } from "../../../l7lb/server-state.ts";
@@ -11,12 +13,12 @@ const NONE: ResponseCounts = { requests: 0, errors: 0 };
 
 /** Turns the response counters of HAProxy's backends into traffic. The kernel counts the connections and bytes. */
 export class RequestSampler {
-  readonly #listTasks: () => IteratorObject<Task>;
+  readonly #listTasks: () => Iterable<RegisteredTask>;
   #last = new Map<string, ReadonlyMap<string, ResponseCounts>>();
   /** By pool and backend. A backend that has lost its tasks keeps its service, which is when its errors matter. */
   #services = new Map<string, string | undefined>();
 
-  constructor(listTasks: () => IteratorObject<Task>) {
+  constructor(listTasks: () => Iterable<RegisteredTask>) {
     this.#listTasks = listTasks;
   }
 
@@ -25,10 +27,10 @@ export class RequestSampler {
     const samples = new Map<string, ReadonlyMap<string, ResponseCounts>>();
     const services = new Map<string, string | undefined>();
     const traffic: PairTraffic[] = [];
-    const indexTasks = memoLast(() => new Map(this.#listTasks().map((task) => [task.id, task])));
+    const indexTasks = memoLast(() => Map.groupBy(this.#listTasks(), ({ body }) => body.id));
     const findService = ({ servers: [server] }: Backend): string | undefined => {
-      const task = server && indexTasks().get(server.task);
-      return task && `${discoveryName(task)}.${task.framework.name}`;
+      const task = server && chooseTaskAt(indexTasks().get(server.task) ?? [], server.ip);
+      return task && formatService(task);
     };
     for (const { name, pool, balancer } of pools) {
       const before = this.#last.get(name);

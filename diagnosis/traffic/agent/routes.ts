@@ -2,10 +2,11 @@ import { readChoice, readNumber, readQuery } from "../../../agent/http/query.ts"
 import type { Route } from "../../../agent/http/route.ts";
 import { coalesceRequests, get, ok } from "../../../agent/http/route-builders.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
+import { matchServices } from "../../../inventory/find.ts";
 import { NetError } from "../../../lib/error.ts";
 import { SERVICE_MAP_STATE } from "../api/service-map.ts";
-import { HISTORY_MINUTES, MAX_PAIRS } from "../report.ts";
-import { describeServices, listAliases } from "./services.ts";
+import { HISTORY_MINUTES, MAX_ALIASES, MAX_PAIRS } from "../report.ts";
+import { describeServices } from "./services.ts";
 
 const PARAMETERS = ["service", "direction", "node", "vip", "protocol", "minutes", "limit"] as const;
 const TRIED = "read the traffic";
@@ -32,7 +33,7 @@ export function trafficRoutes(state: ApiState): Route[] {
     };
     const map = SERVICE_MAP_STATE.read(state);
     if (map === undefined) throw new NetError("unavailable", { tried: TRIED, said: "the agent is starting" });
-    const aliases = service === undefined ? [] : listAliases(state.facts().inventory, service);
+    const aliases = service === undefined ? [] : matchServices(state.facts().inventory, service).slice(0, MAX_ALIASES);
     const report = await map.report({ ...query, ...(aliases.length > 0 && { aliases }) }, node);
     return ok({ ...report, services: await describeServices(report.pairs, state.facts().inventory) });
   });

@@ -33,6 +33,8 @@ const response = v.object({
   overflow: v.optional(text),
   omitsBytes: v.optional(v.boolean()),
   omitsVisitors: v.optional(v.boolean()),
+  /** Absent if the node names a Compose container by its own name, and not by its service. */
+  namesServices: v.optional(v.boolean()),
   /** The node's current minute since 1970, which is the last entry of `minutes`. */
   minute: amount,
   /** The time since the history began. */

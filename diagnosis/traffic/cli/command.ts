@@ -11,7 +11,7 @@ const MINUTE_MS = 60_000;
 export function addTraffic(program: Command, app: App): void {
   withApi(program.command("traffic"))
     .description("show the cluster's traffic between services: rates, failures and policy denials")
-    .option("--service <name>", "filter by the workload name or address of either end")
+    .option("--service <name>", "filter by the service or address of either end; an instance stands for its service")
     .addOption(new Option("--direction <direction>", "only traffic to or from --service").choices(["in", "out"]))
     .option("--node <node>", "only the traffic that this node recorded, by name or ID")
     .option("--vip <vip>", "filter by virtual IP, such as web.marathon:80")

@@ -12,7 +12,7 @@ import {
   formatSampledBytes,
   formatTrafficParty,
 } from "../format.ts";
-import { mergeReplicas, weigh } from "../pairs.ts";
+import { weigh } from "../pairs.ts";
 import type { Counts, PairTraffic, TrafficQuery, TrafficReport } from "../report.ts";
 
 export interface TrafficOptions extends ApiOptions, TrafficQuery {
@@ -37,8 +37,7 @@ export async function showTraffic(app: App, options: TrafficOptions): Promise<vo
 }
 
 function formatTraffic(report: TrafficReport, view: TrafficOptions): Line[] {
-  const { other, history, nodes, seconds, incomplete } = report;
-  const pairs = mergeReplicas(report);
+  const { pairs, other, history, nodes, seconds, incomplete } = report;
   const gaps = formatMissingNodes(incomplete).map((line) => `incomplete: ${spellOutControls(line)}`);
   if (view.vip !== undefined) gaps.push("policy denials appear only as failures here; use --service to count them");
   if (pairs.length === 0 && (view.service ?? view.vip) !== undefined)

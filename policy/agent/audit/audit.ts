@@ -4,7 +4,7 @@ import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { NetError } from "../../../lib/error.ts";
 import { truncateList } from "../../../lib/log.ts";
-import { forEachSliced, runSliced } from "../../../lib/scheduling/time-slice.ts";
+import { runSliced } from "../../../lib/scheduling/time-slice.ts";
 import type { EnforcementBody } from "../../api/policies.ts";
 import type {
   AuditObservation,
@@ -14,8 +14,9 @@ import type {
   SuggestionsBody,
 } from "../../api/policy-audit.ts";
 import { unknownPolicyError } from "../../change.ts";
-import { type DenialFilter, decideDenial, formatDeniedPort, formatParty } from "../../denials/denial.ts";
+import { type DenialFilter, formatDeniedPort, formatParty } from "../../denials/denial.ts";
 import { DenialLog } from "../../denials/log.ts";
+import { mergeReplicas } from "../../denials/replicas.ts";
 import { toDocument } from "../../format.ts";
 import { suggestPolicies } from "../../suggest/suggest.ts";
 import { toTopology } from "../change.ts";
@@ -73,12 +74,15 @@ export class PolicyAudit implements AuditOperations {
     const { policies } = this.#policies.current();
     // A removed policy can still have entries, but a name without any is probably misspelled.
     if (entries.length === 0) this.#requirePolicy("list the denials", filter.policy);
-    const denials: DenialEntry[] = [];
-    await forEachSliced(entries.slice(0, limit), ({ denial, nodes }) => {
-      const lastSeen = new Date(denial.lastSeen).toISOString();
-      denials.push({ ...denial, lastSeen, nodes, current: decideDenial(policies, denial).outcome });
-    });
-    return { ...coverage, total: entries.length, denials };
+    const merged = await mergeReplicas(entries, policies);
+    const denials = merged.slice(0, limit).map(
+      ({ denial, ...rest }): DenialEntry => ({
+        ...denial,
+        lastSeen: new Date(denial.lastSeen).toISOString(),
+        ...rest,
+      }),
+    );
+    return { ...coverage, total: merged.length, denials };
   }
 
   async suggest(filter: Pick<DenialFilter, "policy" | "maxAgeMs">, enforce: boolean): Promise<SuggestionsBody> {

@@ -4,17 +4,16 @@ import type { Clock } from "../../../lib/clock.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
 import type { NodeEnforcement } from "../../api/policies.ts";
 import type { AuditCoverage, IncompleteNode } from "../../api/policy-audit.ts";
-import { MAX_TASK_ALIASES } from "../../denials/aliases.ts";
-import { addDenials, type Denial, type DenialFilter, denialKey, matchesFilter } from "../../denials/denial.ts";
+import { type DenialFilter, denialKey, MAX_TASK_ALIASES, matchesFilter } from "../../denials/denial.ts";
 import type { DenialLog } from "../../denials/log.ts";
 import { packDenials, unpackDenials } from "../../denials/packed.ts";
+import { addGathered, type GatheredDenial } from "../../denials/replicas.ts";
 import { queryNodes } from "../query-nodes.ts";
 
 const MAX_RESPONSE_BYTES = 3 * 1024 * 1024;
 /** No further node is queried after this time, so that the last response still precedes the API's timeout. */
 const GATHER_LIMIT_MS = 12_000;
 export const MAX_GATHERED = 50_000;
-const MAX_NODES_PER_DENIAL = 5;
 
 const text = v.optional(v.pipe(v.string(), v.maxLength(2000)));
 
@@ -42,12 +41,6 @@ export async function answerDenials(log: DenialLog, hasTable: boolean, filter: D
   return { hasTable, hasOverflowed: hasLostTraffic || packed.denials.length < matching.length, packed };
 }
 
-export interface GatheredDenial {
-  readonly denial: Denial;
-  /** Node names. */
-  readonly nodes: readonly string[];
-}
-
 export interface Gathered extends AuditCoverage {
   /** Latest first. */
   readonly entries: readonly GatheredDenial[];
@@ -73,8 +66,7 @@ export async function gatherDenials(
       const known = merged.get(key);
       isCut ||= known === undefined && merged.size >= MAX_GATHERED;
       if (known === undefined && isCut) return;
-      const names = [...(known?.nodes ?? []), name].sort().slice(0, MAX_NODES_PER_DENIAL);
-      merged.set(key, { denial: addDenials(known?.denial, denial), nodes: names });
+      merged.set(key, addGathered(known, { denial, nodes: [name] }));
     });
     responded++;
     if (state === "failed" || !hasTable)

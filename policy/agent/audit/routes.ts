@@ -4,7 +4,7 @@ import { coalesceRequests, get, ok } from "../../../agent/http/route-builders.ts
 import type { ApiState } from "../../../agent/http/state.ts";
 import { NetError } from "../../../lib/error.ts";
 import { POLICY_STATE } from "../../api/policies.ts";
-import { addTaskAliases } from "../../denials/aliases.ts";
+import { resolveTask } from "../../denials/denial.ts";
 
 const PORT = /^(?:(?:tcp|udp|sctp)(?:\/[1-9]\d{0,4})?|[1-9]\d{0,4}|icmp)$/;
 
@@ -31,7 +31,7 @@ export function auditRoutes(state: ApiState): Route[] {
           ...readAge(since),
         };
         const maxEntries = readNumber("limit", limit, { min: 1, max: 10_000, fallback: 100 });
-        return ok(await (await load()).listDenials(addTaskAliases(state.facts().inventory, filter), maxEntries));
+        return ok(await (await load()).listDenials(resolveTask(state.facts().inventory, filter), maxEntries));
       }),
     ),
     get(

@@ -1,5 +1,5 @@
 import { zeroCounts } from "../../../diagnosis/traffic/pairs.ts";
-import type { PairTraffic, TrafficReport } from "../../../diagnosis/traffic/report.ts";
+import type { PairTraffic, TrafficReport, TrafficService } from "../../../diagnosis/traffic/report.ts";
 
 export const NO_TRAFFIC: TrafficReport = {
   seconds: 0,
@@ -23,4 +23,13 @@ export function finish<T>(steps: Iterator<unknown, T>): T {
     const step = steps.next();
     if (step.done === true) return step.value;
   }
+}
+
+/** Describes the services of pairs whose names contain one dot. */
+export function listSampleServices(pairs: readonly PairTraffic[]): TrafficService[] {
+  const parties = pairs.flatMap(({ client, server }) => [client, server]).filter(({ kind }) => kind === "service");
+  return Array.from(new Set(parties.map(({ name }) => name)), (name) => {
+    const [service = "", group = ""] = name.split(".");
+    return { name, service, group };
+  });
 }

@@ -6,7 +6,7 @@ import {
   type TrafficReport,
   VISITORS,
 } from "../../../diagnosis/traffic/report.ts";
-import { samplePair } from "../diagnosis/traffic-pairs.ts";
+import { listSampleServices, samplePair } from "../diagnosis/traffic-pairs.ts";
 
 const GROUPS = ["shop", "billing", "search", "accounts", "media", "analytics", "support", "mail", "ci", "wiki"];
 /** The calls within each group of 15 services. */
@@ -78,5 +78,6 @@ export function sampleTraffic(groupCount: number): TrafficReport {
     history,
     nodes,
     incomplete: [],
+    services: listSampleServices(pairs),
   };
 }

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { buildGraph, selectNeighborhood } from "../../../../web/traffic/graph.ts";
 import { classifyParties, formatParty } from "../../../../web/traffic/parties.ts";
-import { NO_TRAFFIC, samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
+import { listSampleServices, NO_TRAFFIC, samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
 
 describe("the graph of the service map", () => {
   it("merges the ports of an arrow, and counts a service's calls to itself only on its card", () => {
@@ -21,22 +21,22 @@ describe("the graph of the service map", () => {
     ]);
   });
 
-  it("groups by project, then by framework, and by name only if the service has ended", () => {
+  it("groups the services, and shows the full name of one that has ended", () => {
     const { cards } = buildGraph({
       pairs: [
-        samplePair("blog-web-1.docker", "db.data.prod"),
+        samplePair("web.blog", "db.data.prod"),
         samplePair("job.nightly.marathon", "", { server: { kind: "external", name: "203.0.113.9" } }),
       ],
       services: [
-        { name: "blog-web-1.docker", framework: "docker", project: "blog" },
-        { name: "db.data.prod", framework: "data.prod" },
+        { name: "web.blog", service: "web", group: "blog" },
+        { name: "db.data.prod", service: "db", group: "data.prod" },
       ],
     });
     expect(cards.map(({ name, group }) => [name, group])).to.deep.equal([
       ["203.0.113.9", undefined],
-      ["blog-web-1", "blog"],
       ["db", "data.prod"],
-      ["job.nightly", "marathon"],
+      ["job.nightly.marathon", undefined],
+      ["web", "blog"],
     ]);
   });
 
@@ -60,18 +60,19 @@ describe("the graph of the service map", () => {
       samplePair("", "web.docker", { client: { kind: "balancer", name: "external" } }),
       samplePair("web.docker", "", { server: { kind: "external", name: "203.0.113.9" } }),
     ];
-    const services = [{ name: "external.dcos-net", framework: "dcos-net", pool: "external" }];
+    const services = [{ name: "external.dcos-net", service: "external", group: "dcos-net", pool: "external" }];
     const { cards } = buildGraph(classifyParties({ ...NO_TRAFFIC, pairs, services }, []));
     expect(cards.map(({ name, party }) => [name, formatParty(party)])).to.deep.equal([
       ["Load balancer", "load balancer"],
       ["203.0.113.9", "external 203.0.113.9"],
-      ["job", "job.docker"],
-      ["web", "web.docker"],
+      ["job.docker", "job.docker"],
+      ["web.docker", "web.docker"],
     ]);
   });
 
   it("selects a group with its direct neighbors", () => {
-    const graph = buildGraph({ pairs: [samplePair("a.x", "b.y"), samplePair("b.y", "c.y"), samplePair("d.z", "a.x")] });
+    const pairs = [samplePair("a.x", "b.y"), samplePair("b.y", "c.y"), samplePair("d.z", "a.x")];
+    const graph = buildGraph({ pairs, services: listSampleServices(pairs) });
     const { cards, arrows } = selectNeighborhood(graph, ({ group }) => group === "x");
     expect([cards.map(({ name }) => name), arrows.length]).to.deep.equal([["a", "b", "d"], 2]);
   });

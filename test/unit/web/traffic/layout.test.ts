@@ -5,7 +5,7 @@ import { fitInto } from "../../../../web/traffic/camera.ts";
 import type { Box } from "../../../../web/traffic/geometry.ts";
 import { buildGraph } from "../../../../web/traffic/graph.ts";
 import { type Layout, layOut, overlap } from "../../../../web/traffic/layout.ts";
-import { samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
+import { listSampleServices, samplePair } from "../../../support/diagnosis/traffic-pairs.ts";
 import { SEED } from "../../../support/seed.ts";
 import { sampleTraffic } from "../../../support/web/sample-traffic.ts";
 
@@ -21,7 +21,7 @@ function contains(outer: Box, { x, y, width, height }: Box): boolean {
 
 /** Checks the rules of every layout. `pairs` must include visitors. */
 function layOutAndCheck(pairs: readonly PairTraffic[], isGrouped: boolean): Layout {
-  const graph = buildGraph({ pairs });
+  const graph = buildGraph({ pairs, services: listSampleServices(pairs) });
   const layout = layOut(graph, isGrouped);
   const boxes = [...layout.cards.values()];
   expect([boxes.length, layout.routes.size]).to.deep.equal([graph.cards.length, graph.arrows.length]);

@@ -18,7 +18,7 @@ function answerWith(pair: PairTraffic, overrides: Partial<NodeAnswer> = {}): Nod
   return { minute: MINUTE, ageMs: 30_000, coveredMs: 20_000, pairs, other: [], minutes: [counts], ...overrides };
 }
 
-function gather(answers: readonly (NodeAnswer | Error)[], { limit = 10, delayMs = 0 } = {}) {
+function gather(answers: readonly (NodeAnswer | Error)[], { limit = 10, delayMs = 0, filter = {} } = {}) {
   const clock = fakeClock(MINUTE * MINUTE_MS + 30_000);
   const call = async (node: string): Promise<unknown> => {
     await Promise.resolve();
@@ -28,11 +28,18 @@ function gather(answers: readonly (NodeAnswer | Error)[], { limit = 10, delayMs 
     return answer;
   };
   const nodes = answers.map((_, index) => ({ id: `${index}`, name: `n${index}` }));
-  return gatherTraffic({ rpc: { call: call as Rpc["call"] }, clock }, nodes, { minutes: 5, limit });
+  return gatherTraffic({ rpc: { call: call as Rpc["call"] }, clock }, nodes, { minutes: 5, limit, ...filter });
 }
 
 describe("gathering traffic", () => {
   const working = samplePair("web", "db", { successes: 10 });
+
+  it("uses the answer of a node that knows only container names, but reports that a filter can miss them", async () => {
+    const answers = [answerWith(working, { namesServices: true }), answerWith(working)];
+    expect((await gather(answers)).incomplete).to.deep.equal([]);
+    const { total, incomplete } = await gather(answers, { filter: { service: "web" } });
+    expect([total.successes, incomplete.map(({ name }) => name)]).to.deep.equal([20, ["n1"]]);
+  });
 
   it("adds up the nodes, and keeps the pairs beyond the limit in the total", async () => {
     const small = samplePair("job", "db", { successes: 1 });

@@ -1,7 +1,8 @@
 import { expect } from "chai";
-import { describeServices, listAliases } from "../../../../../diagnosis/traffic/agent/services.ts";
-import { matchesPair, mergeReplicas } from "../../../../../diagnosis/traffic/pairs.ts";
+import { describeServices } from "../../../../../diagnosis/traffic/agent/services.ts";
+import { matchesPair } from "../../../../../diagnosis/traffic/pairs.ts";
 import { FactView } from "../../../../../facts/view.ts";
+import { matchServices } from "../../../../../inventory/find.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../../../inventory/identity.ts";
 import type { Inventory } from "../../../../../inventory/workload.ts";
 import { endpointFact } from "../../../../support/cluster/endpoints.ts";
@@ -29,23 +30,13 @@ function createInventory(): Inventory {
 }
 
 describe("the services of a traffic report", () => {
-  it("describes the services that have traffic, and attributes a shared name to no group", async () => {
-    const pairs = [samplePair("blog-web-1.docker", "db.data.prod"), samplePair("ended.docker", "cache.docker")];
-    const web = { service: "web", group: "blog", qualifiedName: "web.blog" };
+  it("describes each service that has traffic and has not ended", async () => {
+    const pairs = [samplePair("web.blog", "db.data.prod"), samplePair("ended.docker", "cache.wiki")];
     expect(await describeServices(pairs, createInventory())).to.have.deep.members([
-      { name: "blog-web-1.docker", framework: "docker", project: "blog", ...web },
-      { name: "db.data.prod", framework: "data.prod" },
-      { name: "cache.docker", framework: "docker" },
+      { name: "web.blog", service: "web", group: "blog" },
+      { name: "db.data.prod", service: "db", group: "data.prod" },
+      { name: "cache.wiki", service: "cache", group: "wiki" },
     ]);
-  });
-
-  it("shows the replicas of a service as one party, and leaves the report unchanged", async () => {
-    const pairs = [1, 2].map((replica) => samplePair(`blog-web-${replica}.docker`, "db.data.prod", { successes: 3 }));
-    const services = await describeServices(pairs, createInventory());
-    expect(mergeReplicas({ pairs, services })).to.deep.equal([
-      samplePair("web.blog", "db.data.prod", { successes: 6 }),
-    ]);
-    expect(pairs.map(({ successes }) => successes)).to.deep.equal([3, 3]);
   });
 
   it("marks the task of a layer 7 pool, but not a task that only has its name", async () => {
@@ -57,15 +48,20 @@ describe("the services of a traffic report", () => {
     view.apply([nodeFact("a1"), ...tasks.map((task) => taskFact("a1", task))].map((fact) => ({ type: "put", fact })));
     const pairs = [samplePair("other.dcos-net", "external.dcos-net")];
     expect(await describeServices(pairs, view.snapshot().inventory)).to.have.deep.members([
-      { name: "external.dcos-net", framework: "dcos-net", pool: "external" },
-      { name: "other.dcos-net", framework: "dcos-net" },
+      { name: "external.dcos-net", service: "external", group: "dcos-net", pool: "external" },
+      { name: "other.dcos-net", service: "other", group: "dcos-net" },
     ]);
   });
 
   it("filters by any name of a workload", () => {
-    const pairs = [1, 2].map((replica) => samplePair(`blog-web-${replica}.docker`, "db.data.prod"));
-    const count = (service: string): number =>
-      pairs.filter((pair) => matchesPair(pair, { service, aliases: listAliases(createInventory(), service) })).length;
-    expect(["web.blog", "web", "blog-web-1", "blog-web-2.docker", "idle"].map(count)).to.deep.equal([2, 2, 1, 1, 0]);
+    const pairs = ["web.blog", "cache.blog", "cache.wiki"].map((client) => samplePair(client, "db.data.prod"));
+    const select = (service: string): string =>
+      pairs
+        .filter((pair) => matchesPair(pair, { service, aliases: matchServices(createInventory(), service) }))
+        .map(({ client }) => client.name)
+        .join();
+    for (const word of ["web.blog", "web", "blog-web-1", "blog-web-2.docker"])
+      expect(select(word)).to.equal("web.blog");
+    expect(["cache.wiki", "cache", "idle"].map(select)).to.deep.equal(["cache.wiki", "cache.blog,cache.wiki", ""]);
   });
 });
