@@ -2,7 +2,7 @@ import { matchServices } from "../../inventory/find.ts";
 import type { Inventory } from "../../inventory/workload.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { evaluate } from "../evaluate.ts";
-import type { Connection, ConnectionEnd, Decision, Direction, Identity, Policy } from "../model.ts";
+import type { Connection, ConnectionEnd, Decision, Direction, Policy, Selectable } from "../model.ts";
 import { formatSubject } from "../selector.ts";
 
 /** Limits the size of a request to another node. */
@@ -18,7 +18,7 @@ export type Party =
   | { readonly kind: "unknown"; readonly address: string };
 
 /** The records of older releases have no `service` and no `serviceGroup`. */
-export interface WorkloadParty extends Identity {
+export interface WorkloadParty extends Selectable {
   readonly kind: "task" | "container" | "attachment";
   readonly framework: string;
   readonly name: string;
@@ -73,7 +73,8 @@ export function partyKey(party: Party): string {
   const known = partyKeys.get(party);
   if (known !== undefined) return known;
   const { kind } = party;
-  const fields = "labels" in party ? [party.framework, party.name, party.network, party.groups, party.labels] : [];
+  const fields =
+    "labels" in party ? [party.framework, party.name, party.network, party.groups, party.labels, party.origin] : [];
   const key = Bun.hash(JSON.stringify([kind, formatParty(party), ...fields])).toString(36);
   partyKeys.set(party, key);
   return key;

@@ -16,6 +16,7 @@ import {
 } from "../../lib/formats/shape.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 import { POLICY_LIMIT } from "../fields.ts";
+import type { Origin } from "../model.ts";
 import { type Denial, type Party, partyKey, type WorkloadParty } from "./denial.ts";
 
 /** Denials as nodes send and store them. Each party is listed once, because its labels are most of the size. */
@@ -62,6 +63,7 @@ const workloadParty = object<WorkloadParty>({
   network: maybe(name),
   groups: list(name, MAX_ENTRIES),
   labels: textRecord(name, MAX_ENTRIES),
+  origin: maybe(object<Origin>({ runtime: name, name, imageLabels: maybe(textRecord(name, MAX_ENTRIES)) })),
 });
 const nodeParty = object<Party & { kind: "node" }>({ kind: oneOf("node"), node: name, name });
 const addressParty = object<{ kind: "external" | "unknown"; address: string }>({

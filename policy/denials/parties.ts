@@ -28,7 +28,18 @@ const HISTORY_MS = 600_000;
 const MAX_HISTORY = 20_000;
 
 const toParty = memoWeak(
-  ({ kind, service, serviceGroup, wasCni, framework, name, network, groups, labels }: IndexedSubject): Party => ({
+  ({
+    kind,
+    service,
+    serviceGroup,
+    wasCni,
+    framework,
+    name,
+    network,
+    groups,
+    labels,
+    origin,
+  }: IndexedSubject): Party => ({
     kind,
     service,
     serviceGroup,
@@ -38,6 +49,7 @@ const toParty = memoWeak(
     ...(network !== undefined && { network }),
     groups,
     labels,
+    ...(origin && { origin }),
   }),
 );
 

@@ -4,7 +4,7 @@ import type { Fact } from "../../../../facts/fact.ts";
 import { FactView } from "../../../../facts/view.ts";
 import { COMPOSE_PROJECT } from "../../../../inventory/identity.ts";
 import { LIST_DENIALS } from "../../../../policy/agent/audit/gather.ts";
-import { formatParty, matchesFilter, resolveTask } from "../../../../policy/denials/denial.ts";
+import { decideDenial, formatParty, matchesFilter, resolveTask } from "../../../../policy/denials/denial.ts";
 import { packDenials, unpackDenials } from "../../../../policy/denials/packed.ts";
 import { mergeReplicas } from "../../../../policy/denials/replicas.ts";
 import type { Policy } from "../../../../policy/model.ts";
@@ -45,6 +45,16 @@ describe("the task filter for denials", () => {
 
   it("matches an address only if the denial has it", () => {
     expect(listClients("9.0.1.9")).to.deep.equal([]);
+  });
+});
+
+describe("a stored denial of a container that labels have renamed", () => {
+  it("is judged by the policies that select its own name", async () => {
+    const server = { ...container("db", "db.hello", "shop"), origin: { runtime: "docker", name: "hello-db-1" } };
+    const tasks = { name: { values: ["hello-db-1"], negated: false } };
+    const policies: Policy[] = [{ name: "db", mode: "enforce", tasks, ingress: [], tests: [] }];
+    const stored = unpackDenials(await packDenials([denial({ server })], 1000));
+    expect(Array.from(stored, (each) => decideDenial(policies, each).outcome)).to.deep.equal(["refused"]);
   });
 });
 
