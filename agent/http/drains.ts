@@ -2,6 +2,7 @@ import * as v from "valibot";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import type { DrainFact } from "../../facts/fact.ts";
 import { formatInstance, formatService, type Inventory } from "../../inventory/workload.ts";
+import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "./body.ts";
 import type { ApiState } from "./state.ts";
@@ -9,7 +10,8 @@ import type { ApiState } from "./state.ts";
 const targetId = v.pipe(v.string(), v.nonEmpty());
 const drainRequest = strictObject({
   target: v.picklist(["node", "task"]),
-  id: v.union([targetId, v.pipe(v.array(targetId), v.nonEmpty())]),
+  id: v.optional(targetId),
+  ids: v.optional(v.pipe(v.array(targetId), v.nonEmpty())),
   drain: v.boolean(),
   force: v.optional(v.boolean(), false),
 });
@@ -44,8 +46,10 @@ export function listDrainEntries({ facts }: ApiState): DrainEntry[] {
 
 /** Handles `POST /v1/drains`, which creates or cancels the drains of one or several targets in a single change. */
 export async function changeDrain(state: ApiState, body: unknown): Promise<ChangedDrains> {
-  const { target, id, drain, force } = validateBody(drainRequest, body, "change a drain", EXAMPLE);
-  const ids = [id].flat();
+  const tried = "change a drain";
+  const { target, id, ids: list, drain, force } = validateBody(drainRequest, body, tried, EXAMPLE);
+  const ids = id === undefined ? list : list === undefined ? [id] : undefined;
+  if (ids === undefined) throw new NetError("invalid", { tried, said: "exactly one of id and ids is required" });
   const object = ids.length > 1 ? `${ids.length} ${target}s` : `${target} ${ids.join().slice(0, 100)}`;
   const request = { tried: `${drain ? "drain" : "stop draining"} ${object}`, force };
   const changed = await state.drains()[drain ? "add" : "cancel"]({ target, ids }, request);

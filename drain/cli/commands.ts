@@ -130,7 +130,7 @@ async function cancel(app: App, selection: Selection, options: Options): Promise
 async function requestChange(app: App, { target, ids }: Selection, options: Options): Promise<ChangedDrains> {
   const body = {
     target,
-    id: ids.length === 1 ? ids[0] : ids,
+    ...(ids.length === 1 ? { id: ids[0] } : { ids }),
     drain: !options.off,
     ...(options.force && { force: true }),
   };
@@ -143,7 +143,8 @@ async function warnOfLastReplicas(app: App, options: Options): Promise<void> {
   // The drain is already stored, so a failed query must not fail the command.
   const workloads = (await fetchWorkloads(app, options, "/v1/workloads", {}).catch(ignoreNetError)) ?? [];
   const running = workloads.filter(
-    ({ state, runtime, ports }) => state === "running" && runtime !== POOL_SOURCE && ports.length > 0,
+    ({ state, runtime, ports, unregistered }) =>
+      state === "running" && runtime !== POOL_SOURCE && ports.length > 0 && !unregistered,
   );
   const services = [...Map.groupBy(running, formatService)].flatMap(([name, replicas]) =>
     replicas.every(({ drained }) => drained) ? name : [],

@@ -3,6 +3,7 @@ import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts
 import type { Task } from "../../../inventory/task.ts";
 import { endpointFact } from "../cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../cluster/facts.ts";
+import { composeTask } from "../services/tasks.ts";
 import { type SampleState, sampleState } from "./api-state.ts";
 import { type Outcome, runCommand } from "./command-line.ts";
 import { sampleApi } from "./sample-api.ts";
@@ -24,7 +25,7 @@ export const API_TASK: Task = sampleTask({
 });
 
 /** Returns the registration of a Compose container. `qualified` is `SERVICE.PROJECT`. */
-export function composeTask(
+export function composeReplica(
   node: string,
   name: string,
   qualified: string,
@@ -32,18 +33,8 @@ export function composeTask(
   labels: Readonly<Record<string, string>> = {},
 ): TaskFact {
   const [service = "", project = ""] = qualified.split(".");
-  const framework = labels["dcos.framework"] ?? "docker";
-  const { l7: _, ...task } = API_TASK;
-  return taskFact(node, {
-    ...task,
-    id: new Bun.CryptoHasher("sha256").update(address).digest("hex"),
-    name: labels["dcos.task"] ?? name,
-    framework: { id: `docker.${node}.${framework}`, name: framework },
-    agent: { id: node, addresses: [] },
-    addresses: [{ address, network: "dcos" }],
-    ports: [{ protocol: "tcp", container: 80, vips: ["/front:80"] }],
-    identity: { labels: { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: service, ...labels } },
-  });
+  const container = { name, address, agent: { id: node, addresses: [] } };
+  return taskFact(node, composeTask(project, service, { VIP_0: "/front:80", ...labels }, container));
 }
 
 export interface SampleWorkloads {

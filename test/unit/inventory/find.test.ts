@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { findService, findWorkload, matchServices, matchWorkloads } from "../../../inventory/find.ts";
 import { formatInstance } from "../../../inventory/workload.ts";
-import { composeTask } from "../../support/agent/sample-workloads.ts";
+import { composeReplica } from "../../support/agent/sample-workloads.ts";
 import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
 import { composeFact, localContainerFact, viewWith } from "../../support/cluster/inventory.ts";
 
@@ -50,7 +50,7 @@ describe("finding workloads", () => {
   });
 
   it("accepts the label dcos.framework as the group, unless a service has that name", () => {
-    const relabeled = composeTask("n2", "hello-db-1", "db.hello", "9.0.2.9", { "dcos.framework": "shop" });
+    const relabeled = composeReplica("n2", "hello-db-1", "db.hello", "9.0.2.9", { "dcos.framework": "shop" });
     const alone = viewWith(relabeled).snapshot().inventory;
     const both = viewWith(relabeled, composeFact("n1", "shop", "db", "9.0.1.2", "aaaaaa111111")).snapshot().inventory;
     expect([matchServices(alone, "db.shop"), matchServices(alone, "db.docker")]).to.deep.equal([["db.hello"], []]);

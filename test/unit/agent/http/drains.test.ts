@@ -53,7 +53,8 @@ describe("drain routes", () => {
       /^conflict: .*cancel the drain on n2.example/,
     );
     expect(await refusal(changeDrain(state, { target: "rack", id: "1", drain: true }))).to.match(/^invalid: /);
-    expect(await refusal(changeDrain(state, { target: "task", id: [], drain: true }))).to.match(/^invalid: /);
+    for (const selection of [{}, { ids: [] }, { id: "n2", ids: ["m1"] }])
+      expect(await refusal(changeDrain(state, { target: "node", ...selection, drain: true }))).to.match(/^invalid: /);
     expect(await refusal(changeDrain(state, []))).to.match(/^invalid: /);
   });
 });

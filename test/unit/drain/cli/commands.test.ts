@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../inventory/task.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
-import { API_ID, API_TASK, composeTask, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
+import { API_ID, API_TASK, composeReplica, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
@@ -82,9 +82,9 @@ describe("dcos-net drain task", () => {
 
   describe("with two replicas and another project that all have one container name", () => {
     const [FIRST, SECOND, OTHER] = [
-      composeTask("m1", "site", "web.shop", "9.0.0.20"),
-      composeTask("n2", "site", "web.shop", "9.0.1.20"),
-      composeTask("n2", "site", "web.blog", "9.0.1.21"),
+      composeReplica("m1", "site", "web.shop", "9.0.0.20"),
+      composeReplica("n2", "site", "web.shop", "9.0.1.20"),
+      composeReplica("n2", "site", "web.blog", "9.0.1.21"),
     ];
     beforeEach(() => sample().learn(FIRST, SECOND, OTHER));
 
@@ -94,6 +94,7 @@ describe("dcos-net drain task", () => {
         "service web.shop (site@m1.example, site@n2.example) is drained, and no connections remain",
       );
       expect(notes).to.match(/skipped.*shop-web-1@m1.example, shop-web-2@n2.example/);
+      expect(notes).to.include("every replica of web.shop is drained");
       expect(listDrained()).to.have.members([FIRST.key, SECOND.key]);
       expect((await run("drain", "ls")).output).to.match(/web\.shop +site@m1\.example\n.*web\.shop +site@n2\.example/);
       const { target, id, drains, remaining } = JSON.parse(

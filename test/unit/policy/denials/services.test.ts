@@ -8,7 +8,7 @@ import { decideDenial, formatParty, matchesFilter, resolveTask } from "../../../
 import { packDenials, unpackDenials } from "../../../../policy/denials/packed.ts";
 import { mergeReplicas } from "../../../../policy/denials/replicas.ts";
 import type { Policy } from "../../../../policy/model.ts";
-import { composeTask } from "../../../support/agent/sample-workloads.ts";
+import { composeReplica } from "../../../support/agent/sample-workloads.ts";
 import { nodeFact } from "../../../support/cluster/facts.ts";
 import { denial, party } from "../../../support/policy/denials.ts";
 
@@ -18,8 +18,8 @@ function container(name: string, qualified: string, framework = "docker") {
 }
 
 describe("the task filter for denials", () => {
-  const SHOP = composeTask("n2", "app", "db.shop", "9.0.1.9");
-  const HELLO = composeTask("n2", "hello-db-1", "db.hello", "9.0.1.10", {
+  const SHOP = composeReplica("n2", "app", "db.shop", "9.0.1.9");
+  const HELLO = composeReplica("n2", "hello-db-1", "db.hello", "9.0.1.10", {
     "dcos.task": "db",
     "dcos.framework": "shop",
   });

@@ -5,7 +5,7 @@ import { addTargets } from "../../../../../diagnosis/traffic/agent/targets.ts";
 import { formatTrafficParty } from "../../../../../diagnosis/traffic/format.ts";
 import { FactView } from "../../../../../facts/view.ts";
 import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
-import { composeTask } from "../../../../support/agent/sample-workloads.ts";
+import { composeReplica } from "../../../../support/agent/sample-workloads.ts";
 import { endpointFact } from "../../../../support/cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 import { finish } from "../../../../support/diagnosis/traffic-pairs.ts";
@@ -43,9 +43,9 @@ describe("naming traffic", () => {
   it("names replicas by their service, and separates projects that use one container name", () => {
     const { view, nameServer } = setUp();
     const facts = [
-      composeTask("a", "app", "web.shop", "9.0.1.2"),
-      composeTask("a", "shop-web-2", "web.shop", "9.0.2.2"),
-      composeTask("a", "app", "web.blog", "9.0.2.3"),
+      composeReplica("a", "app", "web.shop", "9.0.1.2"),
+      composeReplica("a", "shop-web-2", "web.shop", "9.0.2.2"),
+      composeReplica("a", "app", "web.blog", "9.0.2.3"),
     ];
     view.apply(facts.map((fact) => ({ type: "put", fact })));
     const names = ["9.0.1.2", "9.0.2.2", "9.0.2.3"].flatMap((address) => nameServer(address));
