@@ -2,7 +2,7 @@ import { queryAgent } from "../../agent/cli/api-option.ts";
 import { fetchWorkloads } from "../../agent/cli/workloads.ts";
 import { isKey } from "../../agent/config/schema.ts";
 import type { App } from "../../agent/feature.ts";
-import { formatService, shortenId } from "../../inventory/workload.ts";
+import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import type { PolicyListBody } from "../../policy/api/policies.ts";
 import { KEYS, SCHEMA } from "../features.ts";
@@ -72,7 +72,9 @@ async function listWorkloads(app: App, { typed }: Input): Promise<Candidate[]> {
   const workloads = await fetchWorkloads(app, {}, "/v1/workloads", {});
   // Most instances start with their service's name, so they would stop the shell from completing a service.
   const services = workloads.map(formatService).filter((name) => name.startsWith(typed));
-  return (services.length > 0 ? services : workloads.map(({ instance }) => shortenId(instance))).map((word) => ({
-    word,
-  }));
+  if (services.length > 0) return services.map((word) => ({ word }));
+  // Containers on different nodes can have one name.
+  return [...Map.groupBy(workloads, ({ instance }) => shortenId(instance))].flatMap(([word, namesakes]) =>
+    namesakes.length === 1 ? { word } : namesakes.map((each) => ({ word: formatInstance(each) })),
+  );
 }

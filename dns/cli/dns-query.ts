@@ -1,8 +1,13 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
+import { fetchMatches } from "../../agent/cli/other-services.ts";
 import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
+import { formatService } from "../../inventory/workload.ts";
+import { formatList } from "../../lib/log.ts";
+import { escapeControls } from "../../lib/text/controls.ts";
+import { quoteWord } from "../../lib/text/shell.ts";
 import type { OriginEntry, QueryBody, TracedEntry, ZonesBody } from "../api/dns.ts";
 import type { ForwardExplanation } from "../forward/forwarder.ts";
 import type { UpstreamStatus } from "../forward/upstream.ts";
@@ -23,9 +28,17 @@ async function query(app: App, name: string, type: string, options: ApiOptions):
   const queried = new URLSearchParams({ name, type });
   const body = (await queryAgent(app, options, `/v1/dns/query?${queried}`)) as QueryBody;
   show(app.out, options.json === true, body, formatQuery);
-  if (body.forwarded !== undefined && !name.includes(".") && options.json !== true)
-    app.out.note("To list a container's full names, run `dcos-net inspect NAME`.");
+  if (body.zone === undefined && options.json !== true) await noteFullNames(app, name, options);
   if (body.records.length === 0 && body.forwarded === undefined) app.exitCode = EXIT.bad;
+}
+
+/** The names that `ps` prints are not DNS names. */
+async function noteFullNames(app: App, name: string, options: ApiOptions): Promise<void> {
+  const services = [...new Set((await fetchMatches(app, options, name)).map(formatService))];
+  const commands = services.map((service) => `\`dcos-net inspect ${quoteWord(service)}\``);
+  if (commands.length > 0)
+    app.out.note(escapeControls(`To list the DNS names of this service, run ${formatList(commands)}.`));
+  else if (!name.includes(".")) app.out.note("To list a container's full names, run `dcos-net inspect NAME`.");
 }
 
 function formatQuery({ asked: queried, name, type, status, zone, records, reason, forwarded }: QueryBody): Line[] {

@@ -2,12 +2,13 @@ import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { type Cell, formatAge, type Line, show, table, verdict } from "../../agent/cli/output.ts";
-import { fetchWorkloads, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
+import { fetchWorkloads, findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { formatReplica, shortenId } from "../../inventory/workload.ts";
-import { NetError } from "../../lib/error.ts";
+import { ignoreNetError, NetError } from "../../lib/error.ts";
 import type { VipAddressEntry, VipBackendEntry, VipEntry } from "../api/vips.ts";
+import { listServiceVips } from "./workload-vips.ts";
 
 type TaskNames = ReadonlyMap<string, string>;
 
@@ -21,7 +22,7 @@ export function addVip(program: Command, app: App): void {
     .action((options: ApiOptions) => list(app, options));
   withApi(vip.command("show"))
     .description("show a virtual IP's backends with their weight, health, traffic, drain state and reporting node")
-    .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .argument("<name>", "NAME[:PORT], ADDRESS[:PORT] or a service; the suffix .l4lb.thisdcos.directory is optional")
     .action((name: string, options: ApiOptions) => showOne(app, name, options));
 }
 
@@ -32,8 +33,8 @@ async function list(app: App, options: ApiOptions): Promise<void> {
 }
 
 async function showOne(app: App, name: string, options: ApiOptions): Promise<void> {
-  const query = new URLSearchParams({ vip: name, counters: "yes" });
-  const vips = (await queryAgent(app, options, `/v1/vips?${query}`)) as readonly VipEntry[];
+  const named = await fetchVips(app, options, name);
+  const vips = named.length > 0 ? named : await fetchServiceVips(app, options, name);
   if (vips.length === 0) {
     throw new NetError("not-found", {
       tried: `show virtual IP ${JSON.stringify(name.slice(0, 100))}`,
@@ -47,6 +48,20 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
     LOCAL_COUNTS_NOTE,
   ]);
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
+}
+
+async function fetchVips(app: App, options: ApiOptions, vip: string): Promise<readonly VipEntry[]> {
+  return (await queryAgent(app, options, `/v1/vips?${new URLSearchParams({ vip, counters: "yes" })}`)) as VipEntry[];
+}
+
+/** Omits a virtual IP that belongs to another group, although the service's label names it. */
+async function fetchServiceVips(app: App, options: ApiOptions, word: string): Promise<VipEntry[]> {
+  const replicas = (await findReplicas(app, options, word).catch(ignoreNetError)) ?? [];
+  const ids = new Set(replicas.flatMap(({ tasks }) => tasks.map((key) => decodeURIComponent(key.split("/")[1] ?? ""))));
+  const vips: VipEntry[] = [];
+  for (const { name, port } of listServiceVips(replicas))
+    vips.push(...(await fetchVips(app, options, `${name}:${port}`)));
+  return vips.filter(({ backend }) => backend.some(({ tasks }) => tasks.some(({ task }) => ids.has(task))));
 }
 
 /** Maps container IDs to names. Other task IDs are readable, and need no query. An older agent returns no names. */

@@ -19,7 +19,7 @@ describe("completion", () => {
   for (const [line, expected] of [
     ["st", ["status", "store"]],
     ["lab up --no", ["--nodes"]],
-    ["drain task --", ["--api", "--json", "--output", "--off", "--force", "--help"]],
+    ["drain task --", ["--api", "--json", "--output", "--off", "--force", "--wait", "--timeout", "--help"]],
     ["--config f overlay ex", ["explain"]],
     ["help no", ["node"]],
     ["facts --kind no", ["node"]],

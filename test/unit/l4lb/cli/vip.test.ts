@@ -5,6 +5,7 @@ import { keyOfTask } from "../../../../inventory/task.ts";
 import { type SampleState, sampleState } from "../../../support/agent/api-state.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
 import { sampleApi } from "../../../support/agent/sample-api.ts";
+import { composeReplica } from "../../../support/agent/sample-workloads.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { VipNode } from "../../../support/l4lb/vip-node.ts";
 
@@ -43,6 +44,18 @@ describe("virtual IP commands", () => {
     const { status, output } = await run("vip", "show", "app.marathon:80");
     expect(status).to.equal(1);
     expect(output).to.match(/ {2}11\.0\.0\.189: refused: cannot put tcp 11\.0\.0\.189:80: no\n/);
+  });
+
+  it("show the virtual IPs of a service, but not one whose backends belong to another group", async () => {
+    const replicas = ["m1", "n2"].map((owner, index) =>
+      composeReplica(owner, "app", "web.shop", `9.0.${index}.7`, { VIP_0: "11.9.0.1:80" }),
+    );
+    node.applyFacts(...replicas.map((fact) => ({ type: "put" as const, fact })));
+    await node.clock.advance(1000);
+    sample.learn(...replicas, composeReplica("n2", "app", "web.blog", "9.0.1.8", { VIP_0: "11.9.0.1:80" }));
+    const [{ vip, backend }] = JSON.parse((await run("vip", "show", "web.shop", "--json")).output);
+    expect([vip, backend.length]).to.deep.equal(["11.9.0.1:80", 2]);
+    expect((await run("vip", "show", "web.blog")).status).to.equal(1);
   });
 
   it("show a virtual IP's backends, and reject an unknown name", async () => {
@@ -88,7 +101,9 @@ describe("virtual IP commands", () => {
   it("create, list and cancel drains of nodes and tasks", async () => {
     expect((await run("drain", "node", "n2.example")).output).to.equal("node n2 is drained");
     expect((await run("drain", "task", "app.1")).output).to.equal(`task ${keyOfTask(TASK)} is drained`);
-    expect((await run("drain", "ls")).output).to.match(/^DRAINED +ID .*\nnode +n2 .* m1\ntask +F-0000\/app\.1 .* m1$/);
+    expect((await run("drain", "ls")).output).to.match(
+      /^DRAINED +ID .*\nnode +n2 .* m1 +- +-\ntask +F-0000\/app\.1 .* m1 +app\.marathon +app\.1@m1\.example$/,
+    );
     expect((await run("drain", "node", "n2", "--off")).output).to.equal("node n2 is no longer drained");
     expect((await run("drain", "task", "app.1", "--off")).status).to.equal(0);
     expect((await run("drain", "ls")).output).to.equal("nothing is drained");
