@@ -1,5 +1,6 @@
 import { compareWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
+import { isReachable, prefer } from "../../inventory/reachable.ts";
 import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { escapeControls } from "../../lib/text/controls.ts";
@@ -36,6 +37,11 @@ export function ignoreUnknownWorkload(error: unknown): FoundWorkload[] {
 export function ignoreUnlessMisspelled(error: unknown): FoundWorkload[] {
   if (error instanceof NetError && error.remedy?.startsWith("did you mean ")) throw error;
   return ignoreUnknownWorkload(error);
+}
+
+/** Prefers the reachable replicas, and those with a task, because a one-off container of a service has none. */
+export function preferServers(replicas: readonly FoundWorkload[]): readonly FoundWorkload[] {
+  return prefer(prefer(replicas, isReachable), ({ tasks }) => tasks.length > 0);
 }
 
 /** Omits the addresses on another node's local networks, which can belong to other containers on this node. */

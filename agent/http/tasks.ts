@@ -2,7 +2,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import { type Flagged, isReachable } from "../../inventory/reachable.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
 import { redactTask } from "../../inventory/task-shape.ts";
-import type { Inventory } from "../../inventory/workload.ts";
+import { formatService, type Inventory } from "../../inventory/workload.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
@@ -32,8 +32,8 @@ const sortedKeys = memoByObject((tasks: Inventory["registrations"]): readonly st
 
 /**
  * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID, name or group),
- * `name` (task name, discovery name or service) and `node` (ID, name or address). Unreachable tasks are listed only with
- * `all=true`.
+ * `name` (task name, discovery name, service or `SERVICE.GROUP`) and `node` (ID, name or address). Unreachable tasks are
+ * listed only with `all=true`.
  */
 export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage {
   const { framework, name, node, all, limit, after } = readQuery(query, QUERY_KEYS);
@@ -42,7 +42,8 @@ export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage
   const [tasks, { generation }] = [snapshot.inventory.registrations, snapshot];
   const matches = ({ owner, body, group, service }: RegisteredTask): boolean =>
     (framework === undefined || [body.framework.id, body.framework.name, group].includes(framework)) &&
-    (name === undefined || [body.name, discoveryName(body), service].includes(name)) &&
+    (name === undefined ||
+      [body.name, discoveryName(body), service, formatService({ service, group })].includes(name)) &&
     (node === undefined || isOnNode(owner, body, node, snapshot));
   const find = (key: string): RegisteredTask | undefined => {
     const fact = tasks.get(key);

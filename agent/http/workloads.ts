@@ -2,6 +2,7 @@ import { indexDrains } from "../../facts/drained.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { findService, matchWorkloads } from "../../inventory/find.ts";
 import { isReachable } from "../../inventory/reachable.ts";
+import { listNamespaces } from "../../inventory/task-names.ts";
 import type { Workload } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { type PageRequest, paginate, readPage } from "./page.ts";
@@ -26,6 +27,8 @@ export type WorkloadEntry = Pick<
   | "health"
   | "reachable"
 > & {
+  /** Set if the workload has no task, so that no load balancer sends it traffic. */
+  readonly unregistered?: true;
   /** Set if an operator has drained the workload or its node. */
   readonly drained?: true;
   /** Set if the agent of the workload's node is absent, so that the state may be outdated. */
@@ -39,8 +42,8 @@ export interface FoundWorkload extends WorkloadEntry {
   readonly usesHostNetwork: boolean;
   /** The keys of the workload's tasks, as `POST /v1/drains` takes them. */
   readonly tasks: readonly string[];
-  /** `NAME.FRAMEWORK`, from the values of the selector keys `name` and `framework`. */
-  readonly selectorName?: string;
+  /** The namespaces of the workload's named virtual IPs. */
+  readonly namespaces?: readonly string[];
 }
 
 export interface WorkloadPage<Entry = WorkloadEntry> {
@@ -115,6 +118,7 @@ function createEntryBuilder(snapshot: Snapshot): (workload: Workload) => Workloa
     const isReportedByMaster = workload.tasks[0]?.body.observer === "master";
     return {
       ...toWorkloadEntry(workload),
+      ...(workload.tasks.length === 0 && { unregistered: true }),
       ...(workload.tasks.some((task) => drains.since(task.key, task) !== undefined) && { drained: true }),
       ...(!isReportedByMaster && snapshot.nodes.get(workload.node)?.liveness === "unreachable" && { stale: true }),
     };
@@ -129,12 +133,12 @@ function toWorkloadEntry(workload: Workload): WorkloadEntry {
 }
 
 function toFoundWorkload(workload: Workload, entry: WorkloadEntry, self: string): FoundWorkload {
-  const { node, usesHostNetwork, tasks, legacy } = workload;
+  const { node, usesHostNetwork, tasks } = workload;
   return {
     ...entry,
     isLocal: node === self,
     usesHostNetwork,
     tasks: tasks.map(({ key }) => key),
-    ...(legacy && { selectorName: `${legacy.name}.${legacy.framework}` }),
+    ...(tasks[0] && { namespaces: listNamespaces(tasks[0]) }),
   };
 }

@@ -13,7 +13,7 @@ import {
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { discoveryName, keyOfTask } from "../../inventory/task.ts";
-import { shortenId } from "../../inventory/workload.ts";
+import { formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
@@ -32,8 +32,8 @@ export function addTask(program: Command, app: App): void {
   const task = program.command("task").description("inspect the cluster's tasks");
   withApi(task.command("ls"))
     .description("list tasks with their addresses and ports")
-    .option("--framework <framework>", "filter by framework ID or name")
-    .option("--name <name>", "filter by task name or discovery name")
+    .option("--framework <framework>", "filter by framework ID, framework name or group")
+    .option("--name <name>", "filter by task name, discovery name, service or SERVICE.GROUP")
     .option("--node <node>", "filter by node ID, name or address")
     .option("--all", "also list the tasks that this node cannot reach")
     .action((options: Options) => list(app, options));
@@ -100,6 +100,7 @@ function formatTaskDetails(task: TaskEntry): Line[] {
   return [
     `${task.name} (${shortenId(task.id)})`,
     ...fields({
+      service: formatService(task),
       framework: task.framework.name,
       state: formatState(task),
       node: [agent.id, ...agent.addresses].join(" "),
@@ -145,8 +146,12 @@ function formatTasks(tasks: readonly TaskEntry[], nameNode: NodeNamer): Line[] {
       nameNode(agent.addresses[0] ?? agent.id),
       mode === "host" ? "(host mode)" : addresses.map(({ address }) => address).join(" ") || "-",
       ports.map(formatPort).join(" ") || "-",
+      formatService(task),
     ];
   });
-  const header = ["NAME", "FRAMEWORK", "ID", "STATE", "NODE", "ADDRESSES", "PORTS"];
-  return [...(rows.length === 0 ? [] : table(header, rows, { optional: ["ID"] })), formatCount(tasks.length, "task")];
+  const header = ["NAME", "FRAMEWORK", "ID", "STATE", "NODE", "ADDRESSES", "PORTS", "SERVICE"];
+  return [
+    ...(rows.length === 0 ? [] : table(header, rows, { optional: ["ID", "FRAMEWORK"] })),
+    formatCount(tasks.length, "task"),
+  ];
 }

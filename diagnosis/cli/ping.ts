@@ -4,12 +4,12 @@ import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { show } from "../../agent/cli/output.ts";
-import { findReplicas, ignoreUnlessMisspelled, listUsableAddresses } from "../../agent/cli/workloads.ts";
+import { findReplicas, ignoreUnlessMisspelled, listUsableAddresses, preferServers } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { FoundWorkload } from "../../agent/http/workloads.ts";
-import { isReachable, prefer } from "../../inventory/reachable.ts";
 import { type ProbeResult, probe } from "../../kernel/sockets/probe.ts";
 import { isL4lbUnavailable } from "../../l4lb/api/error-cause.ts";
+import { hasVipLabel, listVipLabels } from "../../l4lb/cli/workload-vips.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
@@ -18,7 +18,6 @@ import type { NetworkSpec } from "../../overlay/api/networks.ts";
 import { type NetworkContext, preferOpenAddresses } from "../trace/closed.ts";
 import type { TraceOrigin } from "../trace/origin.ts";
 import { fetchVipTrace } from "../trace/vip.ts";
-import { hasVipLabel, listVipLabels } from "../trace/vip-labels.ts";
 import { type OriginOptions, openOrigin } from "./origin.ts";
 import { FROM_HELP, splitPort } from "./trace.ts";
 
@@ -95,7 +94,7 @@ async function findDestination(app: App, destination: string, options: Options):
   const replicas = found instanceof NetError ? [] : found;
   // A connection to the backends would hide the reason why their virtual IP is missing.
   if (replicas.length > 0 && !replicas.some((replica) => expectsVip(replica, name, port)))
-    return { replicas: prefer(replicas, isReachable) };
+    return { replicas: preferServers(replicas) };
   if (vip instanceof NetError) throw vip;
   const said = vip.hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
   const remedy = (found instanceof NetError && found.remedy) || "see `dcos-net vip ls` and `dcos-net ps`";

@@ -7,6 +7,7 @@ import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import { nameBalancerPort } from "../rules/firewall.ts";
 import { probeHttp } from "../trace/answer.ts";
+import { addClaimHops } from "../trace/claims.ts";
 import { explainConnection } from "../trace/connect.ts";
 import { fetchTraceContext, type TraceContext, takeFirst } from "../trace/context.ts";
 import type { Hop } from "../trace/hop.ts";
@@ -29,23 +30,29 @@ export function addTraceL7(trace: Command, app: App): void {
 async function traceL7(app: App, url: string, options: ApiOptions): Promise<void> {
   const query = new URLSearchParams({ url });
   const { hops, servers, address } = (await queryAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
-  if (servers.length === 0) return showHops(app, options.json === true, hops, []);
+  const fullUrl = /^https?:\/\//.test(url) ? url : `http://${url}`;
+  const { hostname, pathname, port: digits, protocol } = new URL(fullUrl);
+  const port = Number(digits || (protocol === "https:" ? 443 : 80));
+  const finish = async (all: readonly Hop[], missing: Set<string>) => {
+    const claimed = { host: hostname, port, path: pathname, kind: "route" } as const;
+    showHops(app, options.json === true, await addClaimHops(app, options, claimed, all, missing), missing);
+  };
+  if (servers.length === 0) return finish(hops, new Set());
   const context = await fetchTraceContext(app, options);
   const host = createHostOrigin(app.kernel);
   const failures = await Promise.all(
     takeFirst(context, servers, MAX_PROBED_TASKS, "tasks were probed").map((each) => probeTask(context, host, each)),
   );
-  const fullUrl = /^https?:\/\//.test(url) ? url : `http://${url}`;
-  const all: Hop[] = [...traceFirewall(context, new URL(fullUrl)), ...hops, ...failures.flat()];
+  const all: Hop[] = [...traceFirewall(context, port), ...hops, ...failures.flat()];
   // With --api, the load balancer can run on another host.
   if (address !== undefined && options.api === undefined && all.every(({ ok }) => ok))
     all.push(await probeHttp(context, host, fullUrl, address));
-  showHops(app, options.json === true, all, context.missing);
+  await finish(all, context.missing);
 }
 
 /** The trace's own request comes from this host, so it misses a rule that blocks only external clients. */
-function traceFirewall({ findings }: TraceContext, { port, protocol }: URL): Hop[] {
-  const name = nameBalancerPort(Number(port || (protocol === "https:" ? 443 : 80)));
+function traceFirewall({ findings }: TraceContext, port: number): Hop[] {
+  const name = nameBalancerPort(port);
   return findings
     .filter(({ kind, object, owner }) => kind === "l7-port-closed" && object === name && owner === undefined)
     .map(({ cause, remedy }) => ({ hop: "filter", ok: true, warning: true, text: cause, remedy }));

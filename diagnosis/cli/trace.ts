@@ -5,11 +5,16 @@ import { warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { findReplicas, ignoreUnlessMisspelled } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
+import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
+import { listServiceVips } from "../../l4lb/cli/workload-vips.ts";
 import { tryParseIp } from "../../lib/address.ts";
+import { ignoreNetError } from "../../lib/error.ts";
 import { measureRequest } from "../trace/answer.ts";
+import { addClaimHops } from "../trace/claims.ts";
 import { fetchTraceContext } from "../trace/context.ts";
 import { type Destination, type Search, traceDestination } from "../trace/destination.ts";
 import { noteFlowCache } from "../trace/flow-cache.ts";
+import type { Hop } from "../trace/hop.ts";
 import { NameTracer } from "../trace/name.ts";
 import { showHops } from "../trace/output.ts";
 import { traceProxy } from "../trace/proxy.ts";
@@ -20,6 +25,11 @@ import { addTraceL7 } from "./trace-l7.ts";
 
 interface Options extends OriginOptions {
   readonly protocol?: "tcp" | "udp";
+}
+
+interface TracedVip {
+  readonly name: string;
+  readonly body: VipTraceBody;
 }
 
 export const FROM_HELP =
@@ -39,7 +49,7 @@ export function addTrace(program: Command, app: App): void {
     });
   withApi(trace.command("vip"))
     .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
-    .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .argument("<name>", "NAME[:PORT], ADDRESS[:PORT] or a service; the suffix .l4lb.thisdcos.directory is optional")
     .option("--from <container>", `trace ${FROM_HELP}`)
     .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp"]))
     .action((name: string, _: object, command: Command) => {
@@ -80,23 +90,55 @@ async function runTrace(app: App, options: Options, selector: string): Promise<v
     warnOfOthers: (isSelected) => warnOfOtherServices(app, options, destination.host, isSelected),
   };
   const hops = await traceDestination(search).catch((error: unknown) => explainBindError(context, origin, error));
-  const proxy = destination.url === undefined ? [] : traceProxy(origin, new URL(destination.url));
-  showHops(app, options.json === true, [...proxy, ...hops], context.missing, noteFlowCache(app, context, origin));
+  const url = destination.url === undefined ? undefined : new URL(destination.url);
+  const probed = [...(url === undefined ? [] : traceProxy(origin, url)), ...hops];
+  const claimed = { ...destination, path: url?.pathname };
+  const all = context.hasAgent ? await addClaimHops(app, options, claimed, probed, context.missing) : probed;
+  showHops(app, options.json === true, all, context.missing, noteFlowCache(app, context, origin));
 }
 
 async function runVipTrace(app: App, options: Options, selector: string): Promise<void> {
   using origin = await openOrigin(app, options);
   const { endpoint, protocol = options.protocol } = splitProtocol(selector);
   const { name, port } = splitPort(endpoint);
-  const body = await fetchVipTrace((path) => queryAgent(app, options, path), { name, port, protocol });
-  if (isRuledOut(body.hops)) return showHops(app, options.json === true, body.hops, []);
+  const vips = await fetchVipTraces(app, options, name, port, protocol);
+  const isStrict = vips.some((vip) => vip.name !== name);
+  const claimed = { host: name, port: port === undefined ? undefined : Number(port), kind: "vip", isStrict } as const;
+  const finish = async (hops: readonly Hop[], missing: Set<string>, notes: readonly string[] = []) =>
+    showHops(app, options.json === true, await addClaimHops(app, options, claimed, hops, missing), missing, notes);
+  if (vips.every(({ body }) => isRuledOut(body.hops)))
+    return finish(
+      vips.flatMap(({ body }) => body.hops),
+      new Set(),
+    );
   const context = await fetchTraceContext(app, options);
-  const probe = async () =>
-    origin.isContainer && tryParseIp(name) === undefined
+  const probe = async ({ name: host, body }: TracedVip) =>
+    origin.isContainer && tryParseIp(host) === undefined
       ? traceNamedVip(context, origin, body, await NameTracer.open(context, origin))
       : traceVipBackends(context, origin, body);
-  const hops = await probe().catch((error: unknown) => explainBindError(context, origin, error));
-  showHops(app, options.json === true, hops, context.missing, noteFlowCache(app, context, origin));
+  const hops: Hop[] = [];
+  for (const vip of vips)
+    hops.push(...(await probe(vip).catch((error: unknown) => explainBindError(context, origin, error))));
+  await finish(hops, context.missing, noteFlowCache(app, context, origin));
+}
+
+/** Traces the virtual IP that has this name, or else those in the labels of the service that has it. */
+async function fetchVipTraces(
+  app: App,
+  options: Options,
+  word: string,
+  port: string | undefined,
+  protocol: Options["protocol"],
+): Promise<TracedVip[]> {
+  const fetch = async (name: string, wanted: number | string | undefined): Promise<TracedVip> => ({
+    name,
+    body: await fetchVipTrace((path) => queryAgent(app, options, path), { name, port: wanted, protocol }),
+  });
+  const named = await fetch(word, port);
+  if (named.body.services.length > 0) return [named];
+  const replicas = (await findReplicas(app, options, word).catch(ignoreNetError)) ?? [];
+  const declared = listServiceVips(replicas).filter((vip) => Number(port ?? vip.port) === vip.port);
+  return declared.length === 0 ? [named] : Promise.all(declared.map((vip) => fetch(vip.name, vip.port)));
 }
 
 /** Parses a destination such as `https://example.org/`, `web.shop:80` or `10.240.1.7`. */

@@ -1,5 +1,5 @@
 import { hasAnyTask } from "../../agent/cli/other-services.ts";
-import { listUsableAddresses } from "../../agent/cli/workloads.ts";
+import { listUsableAddresses, preferServers } from "../../agent/cli/workloads.ts";
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
 import type { FoundWorkload } from "../../agent/http/workloads.ts";
@@ -8,7 +8,9 @@ import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { selectReach } from "../../inventory/reach.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
 import { keyOfTask, type TaskPort } from "../../inventory/task.ts";
+import { formatService } from "../../inventory/workload.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
+import { hasVipLabel } from "../../l4lb/cli/workload-vips.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
@@ -23,10 +25,12 @@ import { NameTracer, type Resolution } from "./name.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
 import type { Protocol } from "./probe.ts";
 import { fetchVipTrace, traceNamedVip, traceVipBackends } from "./vip.ts";
-import { hasVipLabel } from "./vip-labels.ts";
 
-/** The maximum number of task instances or addresses to trace in each address family. */
-const MAX_TARGETS = 4;
+/** The maximum numbers to trace in each address family. */
+const MAX_ADDRESSES = 4;
+const MAX_REPLICAS = 50;
+/** A failure takes several seconds, so a trace stops after this many. */
+const MAX_FAILED_TARGETS = 8;
 const MAX_PORTS = 3;
 /** The DNS zone for container addresses. */
 const CONTAINER_ZONE = "containerip.dcos.thisdcos.directory";
@@ -68,12 +72,14 @@ export async function traceDestination(search: Search): Promise<Hop[]> {
   const isLocalName = resolvConf !== undefined && (!host.includes(".") || searchHostsFile(hosts, host).length > 0);
   const local = isLocalName ? await names.resolve(host) : undefined;
   if (local?.hop.ok) return traceAddresses(search, [local.hop, ...local.others], local.addresses);
-  const selected = await traceSelector(search, names);
+  const selected = await traceVipOrNode(search, names);
   if (selected !== undefined) return selected;
   const found = await search.findWorkloads(host).catch(asNetError);
-  // Findings print `NAME.FRAMEWORK`, so that form must work whatever DNS returns for it.
-  if (!(found instanceof NetError) && found.some(({ selectorName }) => selectorName === host))
-    return traceWorkloads(search, [], found);
+  const service = found instanceof NetError ? [] : found.filter((replica) => formatService(replica) === host);
+  const traced = await traceTasks(search, names, preferServers(service));
+  if (traced !== undefined) return traced;
+  // Findings print `SERVICE.GROUP`, so that form must work whatever DNS returns for it.
+  if (service.length > 0) return traceWorkloads(search, [], service);
   const inZone = `${host}.${CONTAINER_ZONE}.`;
   const isInZone = ((await names.queryAgent(inZone))?.records.length ?? 0) > 0;
   const lookup = isInZone ? await names.resolve(inZone) : (local ?? (await names.resolve(host)));
@@ -81,8 +87,8 @@ export async function traceDestination(search: Search): Promise<Hop[]> {
   return traceAddresses(search, [lookup.hop, ...lookup.others], lookup.addresses);
 }
 
-/** Traces the name of a virtual IP, a node or a task. Returns undefined for any other name. */
-async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] | undefined> {
+/** Returns undefined for any other name. */
+async function traceVipOrNode(search: Search, names: NameTracer): Promise<Hop[] | undefined> {
   const { context, origin, destination } = search;
   const { host, url } = destination;
   const vip = url === undefined ? await findVip(search, host) : undefined;
@@ -91,16 +97,28 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
     return traceNamedVip(context, origin, vip, names);
   }
   const node = context.nodes.find(({ hostname, id }) => hostname === host || id === host);
-  if (node !== undefined)
-    return traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
+  return node && traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
+}
+
+/**
+ * Traces the tasks that have the name. If it is the name of a service, they must be exactly that service's `replicas`,
+ * because labels can give the tasks of another group the same name.
+ */
+async function traceTasks(search: Search, names: NameTracer, replicas: Replicas): Promise<Hop[] | undefined> {
+  const { origin, destination } = search;
+  const { host } = destination;
   const tasks = await search.listTasks();
+  const own = new Set(replicas.flatMap((replica) => replica.tasks));
   const named = prefer(
-    tasks.filter((task) => isNamed(task, host)),
+    tasks.filter((task) => isNamed(task, host) && (replicas.length === 0 || own.has(keyOfTask(task)))),
     isReachable,
   );
-  if (named.length === 0) return undefined;
-  await search.warnOfOthers(hasAnyTask(named.map(keyOfTask)));
-  const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
+  const isSelected = hasAnyTask(named.map(keyOfTask));
+  if (named.length === 0 || !replicas.every(isSelected)) return undefined;
+  await search.warnOfOthers(isSelected);
+  const services = [...new Set(named.map(formatService))];
+  const owners = services.length > 1 ? `, of the services ${formatList(services)}` : "";
+  const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster${owners}`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.
   const lookup = origin.isContainer && names.hasClusterDns ? await names.resolve(READINESS_NAME, [4]) : undefined;
@@ -126,7 +144,7 @@ async function traceUnresolved(search: Search, lookup: Resolution, found: Replic
 
 async function traceWorkloads(search: Search, hops: readonly Hop[], found: Replicas): Promise<Hop[]> {
   const { destination } = search;
-  const replicas = prefer(found, isReachable);
+  const replicas = preferServers(found);
   const targets = buildWorkloadTargets(search, replicas, await search.listTasks());
   const count = replicas.length === 1 ? "a container" : `${replicas.length} containers`;
   const text = `${destination.host} is ${count} in this cluster`;
@@ -138,15 +156,13 @@ async function traceWorkloads(search: Search, hops: readonly Hop[], found: Repli
 
 /** Targets the replicas' own addresses, or the node of a task that has none. */
 export function buildWorkloadTargets(search: Search, replicas: Replicas, tasks: readonly TaskEntry[]): Target[] {
-  const { context, origin, destination } = search;
+  const { context, origin } = search;
   const tasksByKey = new Map(tasks.map((task) => [keyOfTask(task), task]));
   return replicas.flatMap((replica) => {
     const task = tasksByKey.get(replica.tasks[0] ?? "");
     if (task !== undefined && task.mode !== "container") return buildTaskTargets(search, task, tasks);
     const ips = selectPerFamily(origin, preferOpenAddresses(context, origin, listUsableAddresses(replica)));
-    // `NAME.FRAMEWORK` is a released form, whose exit status must not depend on a port that only an image declares.
-    const ports = replica.selectorName === destination.host ? [] : replica.ports;
-    return ips.map((ip) => buildAddressTarget(search, ip, tasks, ports));
+    return ips.map((ip) => buildAddressTarget(search, ip, tasks, replica.ports));
   });
 }
 
@@ -174,7 +190,7 @@ async function traceAddresses(search: Search, hops: readonly Hop[], ips: readonl
   const all = [...hops];
   const plain: Ip[] = [];
   const vips: (readonly [address: string, body: VipTraceBody])[] = [];
-  for (const ip of limitPerFamily(context, ips, (each) => each)) {
+  for (const ip of limitPerFamily(context, ips, MAX_ADDRESSES, (each) => each)) {
     const vip = await findVip(search, formatIp(ip));
     if (vip === undefined) plain.push(ip);
     else vips.push([formatIp(ip), vip]);
@@ -211,10 +227,10 @@ function mergeVips(bodies: readonly VipTraceBody[]): VipTraceBody {
 }
 
 /** Returns the first items of each address family, with IPv4 first. */
-function limitPerFamily<T>(context: TraceContext, items: readonly T[], ipOf: (item: T) => Ip): T[] {
+function limitPerFamily<T>(context: TraceContext, items: readonly T[], max: number, ipOf: (item: T) => Ip): T[] {
   return [4, 6].flatMap((family) => {
     const matching = items.filter((item) => ipOf(item).family === family);
-    return takeFirst(context, matching, MAX_TARGETS, `IPv${family} addresses were traced`);
+    return takeFirst(context, matching, max, `IPv${family} addresses were traced`);
   });
 }
 
@@ -223,7 +239,12 @@ async function traceTargets(search: Search, hops: readonly Hop[], candidates: re
   const { context, origin, destination } = search;
   const all = [...hops];
   const working: Target[] = [];
-  for (const target of limitPerFamily(context, candidates, ({ ip }) => ip)) {
+  const targets = limitPerFamily(context, candidates, MAX_REPLICAS, ({ ip }) => ip);
+  for (const [index, target] of targets.entries()) {
+    if (index - working.length >= MAX_FAILED_TARGETS) {
+      context.missing.add(`only ${index} of ${targets.length} addresses were traced, because several have failed`);
+      break;
+    }
     const traced = await traceTarget(context, origin, target);
     const hasFallback = target.ip.family === 6 && working.some(({ ip }) => ip.family === 4);
     all.push(...(hasFallback ? traced.map((hop) => allowFallback(hop, isOnOverlay(context, target))) : traced));
@@ -237,7 +258,7 @@ async function traceTargets(search: Search, hops: readonly Hop[], candidates: re
       .map(({ port }) => `http://${formatEndpoint(address, port)}/`);
     return (destination.url === undefined ? guessed : [destination.url]).map((url) => ({ url, address }));
   });
-  const selected = takeFirst(context, requests, 2 * MAX_TARGETS, "HTTP requests were sent");
+  const selected = takeFirst(context, requests, 2 * MAX_REPLICAS, "HTTP requests were sent");
   return [...all, ...(await Promise.all(selected.map(({ url, address }) => probeHttp(context, origin, url, address))))];
 }
 

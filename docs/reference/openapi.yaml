@@ -262,8 +262,8 @@ paths:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: drain, tags: [Tasks and drains], summary: Create or cancel a drain,
-      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. A list of IDs is drained completely or not at all. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: [string, array], items: { type: string } }, drain: { type: boolean }, force: { type: boolean } } } } } },
+      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Instead of `id`, `ids` lists several targets, which are drained completely or not at all. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, drain], properties: { target: { enum: [node, task] }, id: { type: string }, ids: { $ref: "#/components/schemas/Texts" }, drain: { type: boolean }, force: { type: boolean } } } } } },
       responses: { "200": { description: "The first created or canceled drain, with a `receipt` and all of them in `drains`. A cancellation omits the IDs that this node has not drained.", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/compose/projects:
     get: { operationId: composeProjects, tags: [Networks and settings], summary: List the Compose projects of all nodes,
@@ -305,7 +305,7 @@ paths:
     get: { operationId: findWorkloads, tags: [Tasks and drains], summary: Resolve a name to the replicas of one service,
       description: "Returns 404 for an unknown name, and 400 with the candidates for an ambiguous one.",
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
-      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and its `NAME.FRAMEWORK` as `selectorName`." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and the `namespaces` of its named virtual IPs." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/workloads/inspect:
     get: { operationId: inspectWorkloads, tags: [Tasks and drains], summary: Describe the replicas of one service,
       description: "Virtual IPs and routes are those of this node's load balancers. Credentials are hidden.",
@@ -549,6 +549,7 @@ components:
         health: { enum: [healthy, unhealthy, unknown] }
         reachable: { const: false }
         drained: { const: true }
+        unregistered: { const: true, description: "The workload has no task, so no load balancer sends it traffic" }
         stale: { const: true, description: "The agent of the workload's node is absent" }
     Fact: { type: object, required: [kind, owner, key, version, observedAt, body], properties: { kind: { type: string }, owner: { type: string }, key: { type: string }, version: { type: integer }, observedAt: { type: integer }, body: { type: object } } }
     Finding:

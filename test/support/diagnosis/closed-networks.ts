@@ -24,7 +24,6 @@ export const FRONT_ORIGIN = { kernel: createKernel("9.2.0.2"), isContainer: true
 
 /** An unlabeled container that is on both networks. */
 export const API_ON_BOTH = {
-  selectorName: "shop-api-1.docker",
   addresses: ["9.1.0.3", "fd01::3", "9.2.0.3"].map((address) => ({ address, scope: "overlay" })),
   ports: [{ protocol: "tcp", container: 80, vips: [] }],
   tasks: [],

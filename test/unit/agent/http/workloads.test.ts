@@ -24,6 +24,7 @@ describe("the workload routes", () => {
         labels: { "com.docker.compose.project": "shop", "com.docker.compose.service": "db" },
         state: "running",
         health: "unknown",
+        unregistered: true,
       },
     ]);
   });

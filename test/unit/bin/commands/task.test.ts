@@ -54,9 +54,9 @@ describe("dcos-net task", () => {
     const { status, output } = await run();
     expect(status).to.equal(0);
     expect(output.split("\n")).to.deep.equal([
-      "NAME  FRAMEWORK  ID     STATE             NODE      ADDRESSES    PORTS",
-      "app   marathon   app.1  running           10.0.0.1  9.0.1.6      80/tcp(http)",
-      "dns   dns        dns.1  running, healthy  10.0.0.1  (host mode)  31000→53/udp",
+      "NAME  FRAMEWORK  ID     STATE             NODE      ADDRESSES    PORTS         SERVICE",
+      "app   marathon   app.1  running           10.0.0.1  9.0.1.6      80/tcp(http)  app.marathon",
+      "dns   dns        dns.1  running, healthy  10.0.0.1  (host mode)  31000→53/udp  dns.dns",
       "2 tasks",
     ]);
   });
@@ -64,8 +64,9 @@ describe("dcos-net task", () => {
   it("shows a task by ID or name, and suggests a correction for an unknown task", async () => {
     const { status, output } = await request("show", "dns");
     expect(status).to.equal(0);
-    expect(output.split("\n").slice(0, 7)).to.deep.equal([
+    expect(output.split("\n").slice(0, 8)).to.deep.equal([
       "dns (dns.1)",
+      "  service    dns.dns",
       "  framework  dns",
       "  state      running, healthy",
       "  node       S0 10.0.0.1",

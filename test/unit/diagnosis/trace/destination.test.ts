@@ -13,8 +13,4 @@ describe("the targets of a trace to an unlabeled container", () => {
     expect(listTargets("api.shop")).to.deep.equal([["9.2.0.3", { protocol: "tcp", port: 80 }]]);
     expect(listTargets("api.shop", 81)).to.deep.equal([["9.2.0.3", { protocol: "tcp", port: 81 }]]);
   });
-
-  it("have no port for the released form of the name", () => {
-    expect(listTargets("shop-api-1.docker")).to.deep.equal([["9.2.0.3"]]);
-  });
 });
