@@ -202,7 +202,7 @@ describeLab("operator tasks in the web UI", function () {
     await follow(/^no working backends/);
     await shows(/task cart.*not listening/, main().locator(".problems > [aria-current]"));
     await capture("overview");
-    await follow("Task cart");
+    await follow("Task cart.marathon");
     await main().locator("h1 .state.failing").waitFor();
     await capture("task");
     await follow("cart.lab:80");

@@ -36,6 +36,7 @@ const SAVED: v.GenericSchema<unknown, SavedHistory> = v.object({
       key: v.string(),
       id: v.string(),
       name: v.string(),
+      group: v.exactOptional(v.string()),
       addresses: v.array(v.string()),
       where: v.string(),
     }),

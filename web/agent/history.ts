@@ -3,7 +3,8 @@ import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { DrainFact, NodeFact, StatusFact } from "../../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
-import type { Inventory, Workload } from "../../inventory/workload.ts";
+import { POOL_SOURCE } from "../../inventory/task.ts";
+import { formatService, type Inventory, type Workload } from "../../inventory/workload.ts";
 import { buildLink, findingKey, labelWorkload, workloadKey } from "../api/link.ts";
 import type { Condition, EndedWorkload, HistoryEntry, HistoryMinute, HistoryView } from "../api/shape.ts";
 
@@ -186,6 +187,7 @@ export class History {
       key: workloadKey(workload),
       id: workload.runtimeId,
       name: workload.service,
+      group: workload.group,
       addresses: workload.addresses.map(({ address }) => address),
       where: change.where,
       at: this.#now(),
@@ -283,7 +285,7 @@ function workloadChange(workload: Workload, text: string) {
   const where = node === agent?.id && nodeName === node ? (agent.addresses[0] ?? node) : nodeName;
   return {
     kind: "task",
-    object: labelWorkload(workload),
+    object: workload.runtime === POOL_SOURCE ? labelWorkload(workload) : formatService(workload),
     text,
     link: buildLink("tasks", workloadKey(workload)),
     where,
@@ -300,9 +302,10 @@ function isFragment({ legacy, runtime, node, addresses }: Workload, other: Inven
   return runtime !== "cni" || addresses.some(({ address }) => other.claimants(address).some(isReportedBetter));
 }
 
-function drainChange({ body: { target, id } }: DrainFact, text: string, { nodes, inventory }: Snapshot) {
-  const tasks = inventory.registrations;
-  const name = target === "node" ? nodes.get(id)?.fact.body.name : tasks.get(id)?.body.name;
+function drainChange({ body: { target, id, service } }: DrainFact, text: string, { nodes, inventory }: Snapshot) {
+  const task = target === "task" ? inventory.registrations.get(id) : undefined;
+  if (task !== undefined) return { ...workloadChange(inventory.ofTask(task), text), kind: "drain" } as const;
+  const name = target === "node" ? nodes.get(id)?.fact.body.name : service;
   return { kind: "drain", object: name ?? id, text, link: buildLink(`${target}s`, id) } as const;
 }
 

@@ -23,6 +23,7 @@ import { indexTasksById } from "./problems.ts";
 import type { OptionalLink } from "./shape.ts";
 import {
   type Assessment,
+  affectsOwner,
   assessAs,
   assessBackends,
   assessFindings,
@@ -31,7 +32,6 @@ import {
   rankCondition,
   type Verdicts,
 } from "./verdicts.ts";
-import { getWorkloadIndex } from "./workload-index.ts";
 
 /** Stands for the pool of an application that has no backend. No pool can have this name. */
 export const NO_POOL = "-";
@@ -79,10 +79,16 @@ export async function listApplications(state: ApiState, verdicts: Verdicts): Pro
     if (problems.length > 0) for (const { key } of application.tasks) labelProblems.set(key, problems);
   }
   const variants = Map.groupBy(balancers.backends, ({ pool, backend }) => `${pool}\n${backend.name}`);
-  const served = [...variants.values()].flatMap((group) => mergeVariants(group, state, verdicts) ?? []);
+  // A service keeps its backend after all of its routes have been refused.
+  const isCutOff = ({ pool, routes, tasks }: Application): boolean =>
+    routes.length === 0 &&
+    tasks.some(({ key }) => labelProblems.get(key)?.some((each) => each.pool === pool && !each.isNote));
+  const served = [...variants.values()]
+    .flatMap((group) => mergeVariants(group, state, verdicts) ?? [])
+    .filter((each) => !isCutOff(each));
   const servedTasks = new Set(served.flatMap(({ tasks }) => tasks.map(({ key }) => key)));
   const unserved = labeled.filter(({ tasks }) => !tasks.some(({ key }) => servedTasks.has(key)));
-  const applications = [...served, ...unserved.map((each) => describeUnserved(each, balancers, state))].map((each) => {
+  const applications = [...served, ...unserved.map((each) => describeUnserved(each, balancers))].map((each) => {
     const own = each.pool === NO_POOL ? [] : (byObject.get(each.backend) ?? []);
     const all = new Set([...own, ...each.tasks.flatMap(({ key }) => labelProblems.get(key) ?? [])]);
     return addProblems(
@@ -134,12 +140,12 @@ function addProblems(application: Application, problems: readonly SharedProblem[
   return { ...application, assessment, problems };
 }
 
-function describeUnserved(application: LabeledApplication, balancers: Balancers, state: ApiState): Application {
-  const { framework, id, tasks } = application;
+function describeUnserved(application: LabeledApplication, balancers: Balancers): Application {
+  const { group, id, tasks } = application;
   return {
     pool: NO_POOL,
-    backend: `${framework}:${id}`,
-    name: nameService(tasks[0], state) ?? id,
+    backend: `${group}:${id}`,
+    name: formatService(tasks[0]),
     routes: listRequestedHosts(tasks[0]).map(toRoute),
     assessment: assessUnserved(application, balancers),
     servers: [],
@@ -163,7 +169,7 @@ function mergeVariants(group: readonly SharedBackend[], state: ApiState, verdict
   return {
     pool: worst.pool,
     backend: worst.backend.name,
-    name: (tasks[0] && nameService(tasks[0], state)) ?? worst.backend.name,
+    name: tasks[0] === undefined ? worst.backend.name : formatService(tasks[0]),
     routes: [...new Set(variants.flatMap(({ backend }) => backend.reachedBy))].map(toRoute),
     assessment: { ...worst.assessment, state: where + worst.assessment.state },
     servers: worst.servers,
@@ -193,7 +199,7 @@ function assessVariant(
   const assessment = combine(
     assessBackends(wanted.map((server) => server.assessment)),
     assessHaproxy(variant),
-    assessFindings(isLocal ? verdicts.about("hostname", ...hostnames) : []),
+    assessFindings(isLocal ? verdicts.about("hostname", ...hostnames).filter(affectsOwner) : []),
   );
   return { servers, assessment };
 }
@@ -210,11 +216,6 @@ function assessHaproxy({ failure, backend }: SharedBackend): Assessment {
   if (failure !== undefined) return assessAs("degraded", failure);
   const isUpdatePending = servers.some(({ haproxy }) => haproxy === "missing" || haproxy === "differs");
   return isUpdatePending ? assessAs("degraded", "HAProxy update pending") : OK;
-}
-
-function nameService(task: RegisteredTask, state: ApiState): string | undefined {
-  const workload = getWorkloadIndex(state).get(task.key);
-  return workload && formatService(workload);
 }
 
 /** Links a route that has a hostname. A route of a pool definition starts with its listener: `:80 shop.example`. */

@@ -14,7 +14,7 @@ import { buildLink, linkNodes } from "./link.ts";
 import { toProblems } from "./problems.ts";
 import type { Hop, OptionalLink } from "./shape.ts";
 import type { CertificateRow, L7Problem, L7RouteView, L7Row, L7View, ServerRow } from "./shape-l7.ts";
-import { assessAs, assessFindings, combine, OK, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
+import { affectsOwner, assessAs, assessFindings, combine, OK, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, WINDOW_KEYS } from "./window.ts";
 
 const MAX_LISTED_SERVERS = 200;
@@ -76,9 +76,12 @@ export async function l7RouteView(state: ApiState, query: URLSearchParams): Prom
   const routed = applications.filter((application) => application.backend === trace?.backend);
   const found = routed.length > 0 ? routed : claiming;
   const broken = trace?.hops.find(({ ok }) => !ok);
+  const findings = verdicts.about("hostname", host ?? "");
+  const rivals = findings.filter((each) => !affectsOwner(each));
   const assessment = combine(
     ...found.map((each) => each.assessment),
-    assessFindings(verdicts.about("hostname", host ?? "")),
+    assessFindings(findings.filter(affectsOwner)),
+    rivals.length === 0 ? OK : { ...assessAs("degraded", "another group also claims it"), findings: rivals },
     broken === undefined ? OK : assessAs("failing", broken.text),
     found.length === 0 && broken === undefined ? assessAs("unknown", "not served by any load balancer") : OK,
   );

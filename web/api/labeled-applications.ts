@@ -12,7 +12,7 @@ import { type Assessment, assessAs } from "./verdicts.ts";
 
 /** The running tasks of an application that has layer 7 labels. */
 export interface LabeledApplication {
-  readonly framework: string;
+  readonly group: string;
   /** The name by which a load balancer's problems refer to the application. */
   readonly id: string;
   readonly tasks: readonly [RegisteredTask, ...RegisteredTask[]];
@@ -26,9 +26,9 @@ export const listLabeledApplications = memoByObject(
     const applications = new Map<string, LabeledApplication & { tasks: [RegisteredTask, ...RegisteredTask[]] }>();
     for (const task of tasks.select(isLabeled)) {
       const { name: id, claimant } = resolveBalancedApplication(task);
-      const framework = claimant.group;
-      const known = applications.get(`${framework}\n${id}`);
-      if (known === undefined) applications.set(`${framework}\n${id}`, { framework, id, tasks: [task] });
+      const { group } = claimant;
+      const known = applications.get(`${group}\n${id}`);
+      if (known === undefined) applications.set(`${group}\n${id}`, { group, id, tasks: [task] });
       else known.tasks.push(task);
     }
     return [...applications.values()];

@@ -3,6 +3,7 @@ import { memoByObject } from "../../agent/http/page.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
+import { formatService } from "../../inventory/workload.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { buildLink, findingKey, linkPolicy } from "./link.ts";
@@ -35,9 +36,9 @@ function linkSubject({ type, id }: Subject, state: Pick<ApiState, "facts" | "now
       return { text: `Node ${nodes.get(id)?.fact.body.name ?? id}`, link: buildLink("nodes", id) };
     case "task": {
       const [task] = indexTasksById(tasks).get(id) ?? [];
-      if (task !== undefined) return { text: `Task ${task.body.name}`, link: buildLink("tasks", task.key) };
+      if (task !== undefined) return { text: `Task ${formatService(task)}`, link: buildLink("tasks", task.key) };
       const container = getWorkloadIndex(state).sorted.find(({ subject }) => subject === id);
-      return container && { text: `Container ${container.service}`, link: buildLink("tasks", container.key) };
+      return container && { text: `Container ${formatService(container)}`, link: buildLink("tasks", container.key) };
     }
     case "vip": {
       // A subject has no protocol, so the link opens the list.

@@ -1,6 +1,7 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { formatService } from "../../inventory/workload.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
 import { listAddressOwners, parseAddressQuery } from "./address-owners.ts";
@@ -133,8 +134,9 @@ function describeWorkload(entry: IndexedWorkload, { nodes }: Snapshot, verdicts:
 }
 
 function* listEndedCandidates(state: ApiState): Generator<Candidate> {
-  for (const { key, name, id, addresses, where, at } of HISTORY_STATE.get(state).endedWorkloads()) {
-    const text = `${addresses[0] ?? "host network"} on ${where}`;
-    yield [[name, id, ...addresses], () => ({ kind: "ended", name, text, link: buildLink("tasks", key), at })];
+  for (const { key, name, group, id, addresses, where, at } of HISTORY_STATE.get(state).endedWorkloads()) {
+    const text = `${addresses[0] ?? "host network"} on ${where}${group === undefined ? "" : `; group ${group}`}`;
+    const service = group === undefined ? name : formatService({ service: name, group });
+    yield [[name, service, id, ...addresses], () => ({ kind: "ended", name, text, link: buildLink("tasks", key), at })];
   }
 }

@@ -8,7 +8,7 @@ import { buildLink, labelWorkload, linkNodes, linkPolicy } from "./link.ts";
 import type { Condition, GroupSummary, ServiceLink, ServiceRow, ServicesView } from "./shape.ts";
 import { toVerdict, Verdicts } from "./verdicts.ts";
 import { listLocalVips } from "./vip-list.ts";
-import { linkVip } from "./vips.ts";
+import { linkRefusedVips, linkVip } from "./vips.ts";
 import { hasWords, paginateRows, readWindow, WINDOW_KEYS } from "./window.ts";
 import { getWorkloadIndex, type IndexedWorkload, SORT_RANK } from "./workload-index.ts";
 import { assessIndexedWorkload, findNamedIds, listWorkloads } from "./workloads.ts";
@@ -89,7 +89,7 @@ export async function servicesView(state: ApiState, query: URLSearchParams): Pro
   };
 }
 
-/** Finds the layer 7 applications and virtual IPs that have these tasks as backends. Returns them by task key. */
+/** Finds the layer 7 applications and virtual IPs that these tasks serve or request. Returns them by task key. */
 export function indexFrontends(
   taskKeys: ReadonlySet<string>,
   applications: readonly Application[],
@@ -97,6 +97,8 @@ export function indexFrontends(
   verdicts: Verdicts,
 ): ReadonlyMap<string, readonly ServiceLink[]> {
   const index = new Map<string, ServiceLink[]>();
+  /** Replicas share their links, so that a service lists each once. */
+  const refused = new Map<string, ServiceLink>();
   const add = (keys: readonly string[], describe: () => ServiceLink): void => {
     const wanted = new Set(keys.filter((key) => taskKeys.has(key)));
     if (wanted.size === 0) return;
@@ -117,6 +119,11 @@ export function indexFrontends(
   for (const vip of listLocalVips(state, verdicts)) {
     const keys = vip.rows.flatMap(({ members }) => members.map(({ fact }) => fact.key));
     add(keys, () => ({ text: vip.label, link: linkVip(vip), condition: vip.condition }));
+  }
+  for (const key of taskKeys) {
+    const task = state.facts().inventory.registrations.get(key);
+    for (const link of task?.refusals === undefined ? [] : linkRefusedVips(task))
+      add([key], () => refused.getOrInsert(link.link, link));
   }
   return index;
 }

@@ -185,7 +185,6 @@ export interface WorkloadRow extends Verdict {
   readonly group: string;
   readonly instance: string;
   readonly runtime: string;
-  readonly framework: string;
   readonly node: string;
   readonly nodeId: string;
   /** The container's addresses. Empty if the workload uses host networking. */
@@ -243,6 +242,8 @@ export interface EndedWorkload {
   readonly key: string;
   readonly id: string;
   readonly name: string;
+  /** Absent in the history that an earlier release has saved. */
+  readonly group?: string;
   readonly addresses: readonly string[];
   /** The name or address of the workload's node. */
   readonly where: string;
@@ -254,8 +255,6 @@ export interface EndedWorkload {
 export interface WorkloadView {
   readonly task?: WorkloadRow & {
     readonly id: string;
-    /** `SERVICE.GROUP`. */
-    readonly qualifiedName: string;
     readonly mode: string;
     /** The replicated labels, as `NAME=VALUE`, with credentials redacted. */
     readonly labels: readonly string[];

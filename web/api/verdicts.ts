@@ -58,6 +58,11 @@ export function assessFindings(findings: readonly Finding[]): Assessment {
   );
 }
 
+/** A refused claim concerns only the refused service. The owner of the hostname keeps working. */
+export function affectsOwner({ kind }: Finding): boolean {
+  return kind !== "claim-refused";
+}
+
 export function toVerdict({ condition, state, findings: [first] }: Assessment): Verdict {
   return { condition, state, ...(first && condition !== "ok" && { finding: findingKey(first) }) };
 }

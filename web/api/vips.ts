@@ -1,11 +1,16 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { listRefusedClaims, OWNERSHIP } from "../../bindings/api/claims.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { type Claim, keyOfClaim } from "../../inventory/claims/claim.ts";
 import { isReachable } from "../../inventory/reachable.ts";
+import type { RegisteredTask } from "../../inventory/task.ts";
+import { formatService } from "../../inventory/workload.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { requireVips } from "../../l4lb/api/vips.ts";
 import type { BackendCounters, ServiceCounters } from "../../l4lb/dataplane.ts";
+import { listVipBids } from "../../l4lb/declare.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { collectBackends, type VipBackend, type VipRow } from "../../l4lb/row.ts";
 import { backendName, serviceName } from "../../l4lb/service.ts";
@@ -13,7 +18,7 @@ import { formatIp } from "../../lib/address.ts";
 import { memoLast, memoWeak } from "../../lib/collections/memo.ts";
 import { buildLink } from "./link.ts";
 import { toProblems } from "./problems.ts";
-import type { BackendRow, Condition, Hop, VipRowView, VipsView, VipView } from "./shape.ts";
+import type { BackendRow, Condition, Hop, ServiceLink, VipRowView, VipsView, VipView } from "./shape.ts";
 import { type Assessment, assessAs, assessBackends, combine, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
 import { assessServingMembers, countTasks, type ListedVip, listLocalVips } from "./vip-list.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
@@ -24,6 +29,28 @@ type CounterLookup = (service: string) => ReadonlyMap<string, BackendCounters>;
 
 export function linkVip({ name, protocol }: ListedVip): string {
   return buildLink("vips", name, protocol);
+}
+
+/** Links the virtual IPs that a task's labels request, but that send it no traffic. */
+export function linkRefusedVips(task: RegisteredTask): ServiceLink[] {
+  return listVipBids(task, false).flatMap(({ claim, isImplicit }): ServiceLink | [] => {
+    if (isImplicit || !task.refusals?.has(keyOfClaim(claim))) return [];
+    const { label, name, protocol } = readClaim(claim);
+    return { text: `${label} (refused)`, link: buildLink("vips", name, protocol), condition: "failing" };
+  });
+}
+
+/** Returns the fields by which {@link ListedVip} identifies a claimed virtual IP. */
+function readClaim({ name, target }: Claim): Pick<ListedVip, "label" | "name" | "protocol"> {
+  const [label = "", protocol = ""] = name.split("/");
+  return { label, protocol, name: `${target.split("/")[0]}${label.slice(label.lastIndexOf(":"))}` };
+}
+
+function listRefusals(state: ApiState, vip: string, protocol: string): string[] {
+  const ownership = OWNERSHIP.read(state);
+  return (ownership === undefined ? [] : listRefusedClaims(ownership))
+    .filter((claim) => claim.kind === "vip" && readClaim(claim).name === vip && readClaim(claim).protocol === protocol)
+    .map(({ service, cause, remedy }) => `${service} is refused: ${cause}; ${remedy}`);
 }
 
 export function groupAddresses({ rows }: ListedVip): string[] {
@@ -81,7 +108,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
     scheduler: service?.scheduler ?? "",
     affinity: service?.affinity ?? 0,
     findings: toProblems(group?.findings ?? [], state),
-    problems: group?.rows.flatMap(({ problems }) => problems) ?? [],
+    problems: [...(group?.rows.flatMap(({ problems }) => problems) ?? []), ...listRefusals(state, vip, protocol)],
     addresses: (group?.rows ?? []).map((row) => ({
       ip: formatIp(row.service.ip),
       ...vips.stateOf(row.service),
@@ -190,7 +217,7 @@ function toBackendRow(
       const node = snapshot.inventory.ofTask(fact).node;
       return {
         key: fact.key,
-        name: fact.body.name,
+        name: formatService(fact),
         node: snapshot.nodes.get(node)?.fact.body.name ?? node,
         nodeId: node,
         fact: toFactSource(fact, snapshot),

@@ -164,11 +164,11 @@ function listNetworkNames({ addresses }: Workload): string[] {
 
 /** The terms include the workload's hostnames, which a node without a load balancer also finds. */
 function listSearchTerms(workload: Workload): string[] {
-  const { group, addresses, ports, usesHostNetwork, tasks, legacy } = workload;
+  const { group, addresses, ports, usesHostNetwork, tasks } = workload;
   const l7Labels = tasks.flatMap(({ body }) => Object.entries(body.l7?.values ?? {}));
   return [
     ...listNames(workload),
-    ...[group, legacy?.framework ?? group],
+    group,
     ...addresses.map(({ address }) => address),
     ...ports.flatMap(({ vips }) => vips),
     ...ports.flatMap(({ host, container }) => (usesHostNetwork ? container : host) ?? []).map(String),

@@ -47,7 +47,6 @@ export async function workloadView(state: ApiState, query: URLSearchParams): Pro
     task: {
       ...toWorkloadRow(workload, snapshot, verdicts),
       id: runtimeId,
-      qualifiedName: formatService(workload),
       mode: tasks[0]?.body.mode ?? "container",
       labels: Object.entries(labels).map(([name, value]) => `${name}=${value}`),
       names: listTaskNames(workload, state),

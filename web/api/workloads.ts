@@ -78,7 +78,7 @@ export async function workloadsView(state: ApiState, query: URLSearchParams): Pr
 }
 
 export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: Verdicts): WorkloadRow {
-  const { service, group, instance, runtime, node, nodeName, addresses, ports, tasks, legacy } = workload;
+  const { service, group, instance, runtime, node, nodeName, addresses, ports, tasks } = workload;
   const entry = summarizeWorkload(workload);
   const drained = findDrain(`task/${entry.key}`, snapshot) ?? findDrain(`node/${node}`, snapshot);
   return {
@@ -87,7 +87,6 @@ export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: 
     group,
     instance,
     runtime,
-    framework: legacy?.framework ?? group,
     ...toVerdict(assessIndexedWorkload(entry, verdicts)),
     node: nodeName,
     nodeId: node,

@@ -28,7 +28,7 @@ function Body({ address, answers }: ViewProps) {
     <>
       {task !== undefined && <Details task={task} />}
       {task?.denials !== undefined && (
-        <Denials list={task.denials} command={COMMANDS.serviceDenials(task.qualifiedName)} />
+        <Denials list={task.denials} command={COMMANDS.serviceDenials(`${task.name}.${task.group}`)} />
       )}
       {ended !== undefined && <Ended task={ended} />}
       <section>
@@ -45,7 +45,7 @@ function Details({ task }: { readonly task: NonNullable<WorkloadView["task"]> })
     <>
       <h1>
         <UserText text={name} /> <VerdictText condition={task.condition} state={task.state} />
-        <a href={linkTo(["traffic"], { service: task.qualifiedName })}>Show traffic</a>
+        <a href={linkTo(["traffic"], { service: `${name}.${task.group}` })}>Show traffic</a>
       </h1>
       <Findings all={task.findings} />
       <dl class="facts" aria-label="Workload details">
@@ -148,11 +148,12 @@ function Details({ task }: { readonly task: NonNullable<WorkloadView["task"]> })
   );
 }
 
-function Ended({ task: { name, id, addresses, where, at } }: { readonly task: EndedWorkload }) {
+function Ended({ task: { name, group, id, addresses, where, at } }: { readonly task: EndedWorkload }) {
   return (
     <>
       <h1>
-        <UserText text={name} /> <State is="unknown">ended {formatDate(at)}</State>
+        <UserText text={group === undefined ? name : `${name}.${group}`} />{" "}
+        <State is="unknown">ended {formatDate(at)}</State>
       </h1>
       <dl class="facts">
         <dt>ID</dt>

@@ -39,7 +39,7 @@ describe("the change history", () => {
     view.apply([{ type: "put", fact: taskFact("n1", { ...task, health: "healthy" }, 3) }]);
     view.apply([{ type: "remove", owner: "n1", name: "task/F-0000/app.1" }]);
     const changes = ["ended", "healthy again", "unhealthy", "started"];
-    expect(reported()).to.deep.equal(changes.map((change) => `app ${change} n1.example`));
+    expect(reported()).to.deep.equal(changes.map((change) => `app.marathon ${change} n1.example`));
   });
 
   it("records a container once, whether or not it has a task", () => {
@@ -49,7 +49,7 @@ describe("the change history", () => {
     const [web, db] = [endpointFact("n1", short), endpointFact("n1", "db")];
     for (const fact of [{ ...web, body: { ...web.body, name: "web" } }, task, db]) view.apply([{ type: "put", fact }]);
     for (const { kind, key } of [task, web, db]) view.apply([{ type: "remove", owner: "n1", name: `${kind}/${key}` }]);
-    const changes = ["db ended", "web ended", "db started", "web started"];
+    const changes = ["db.docker ended", "web.docker ended", "db.docker started", "web.docker started"];
     expect(reported()).to.deep.equal(changes.map((change) => `${change} n1.example`));
     expect(history.endedWorkloads().map(({ key }) => key)).to.deep.equal([db.key, task.key]);
   });
@@ -60,11 +60,11 @@ describe("the change history", () => {
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
     view.apply([{ type: "owner", owner: "n2", liveness: "alive" }]);
     expect(reported()).to.deep.equal([
-      "app reachable again n2.example",
+      "app.marathon reachable again n2.example",
       "n2.example reachable again",
-      "app unreachable n2.example",
+      "app.marathon unreachable n2.example",
       "n2.example unreachable",
-      "app started n2.example",
+      "app.marathon started n2.example",
     ]);
   });
 
@@ -93,7 +93,7 @@ describe("the change history", () => {
     view.apply([{ type: "put", fact: taskFact("n1", sampleTask()) }]);
     now += 5 * MINUTE;
     view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
-    expect(reported(START)).to.deep.equal(["app started n1.example"]);
+    expect(reported(START)).to.deep.equal(["app.marathon started n1.example"]);
     const { minutes } = history.view(undefined, 10, () => true);
     expect(minutes.map(({ changes, bad }) => [changes, bad])).to.deep.equal([
       [1, 0],
@@ -115,7 +115,7 @@ describe("the change history", () => {
     view.apply([{ type: "put", fact: taskFact("n1", sampleTask()) }]);
     history.add({ kind: "repair", object: "Overlay", text: "repaired", condition: "degraded", at: now - 1000 });
     expect(reported(START)).to.deep.equal(["Overlay repaired"]);
-    expect(reported()).to.deep.equal(["app started n1.example", "Overlay repaired"]);
+    expect(reported()).to.deep.equal(["app.marathon started n1.example", "Overlay repaired"]);
   });
 
   it("retains a bounded number of entries and ended tasks", () => {

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import type { ApiState } from "../../../../agent/http/state.ts";
+import { createBidReader } from "../../../../bindings/bids.ts";
 import { DEFINITION_FEATURE } from "../../../../cluster/definition/support.ts";
 import type { NodeFact } from "../../../../facts/fact.ts";
 import { limitDescription } from "../../../../l7lb/api/balancer-description.ts";
@@ -9,7 +10,10 @@ import { NetError } from "../../../../lib/error.ts";
 import { l7RouteView, l7View } from "../../../../web/api/l7.ts";
 import { overviewView } from "../../../../web/api/overview.ts";
 import { searchView } from "../../../../web/api/search.ts";
+import { servicesView } from "../../../../web/api/services.ts";
+import { vipView } from "../../../../web/api/vips.ts";
 import { sampleTask } from "../../../support/cluster/facts.ts";
+import { composeTask } from "../../../support/services/tasks.ts";
 import { retry } from "../../../support/wait.ts";
 import { PageCluster } from "../../../support/web/page-cluster.ts";
 
@@ -111,6 +115,34 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
     const { attentionItems } = await overviewView(state, query());
     const hostnames = attentionItems.filter(({ kind }) => kind === "hostname").map(({ object }) => object);
     expect(hostnames).to.deep.equal(["admin.test", "shop.test"]);
+  });
+
+  it("shows a refused service as not served, and the owner as working", async () => {
+    cluster.view.followClaims({ readBids: createBidReader(false) });
+    const labels = { HAPROXY_0_VHOST: "shop.test", VIP_0: "11.9.0.1:80" };
+    const backends = ["shop", "staging"].map((project, index) => {
+      const address = `9.0.1.${200 + index}`;
+      const task = composeTask(project, "web", labels, { name: "app", address });
+      cluster.add(task);
+      const reachedBy = project === "shop" ? ["shop.test"] : [];
+      return { ...backend({ task: task.id, ip: address }), name: `web.${project}:0`, reachedBy };
+    });
+    const problem = { object: "web.staging", at: "HAPROXY_0_VHOST", problem: "is refused", remedy: "share it" };
+    const state = withBalancers({ a1: report(backends, [problem]) });
+    expect(await listRows(state)).to.deep.equal([
+      ["web.staging", "failing", "not served: HAPROXY_0_VHOST is refused", 0],
+      ["web.shop", "ok", "ok", 1],
+    ]);
+    const { rows } = await servicesView(state, query({ group: "staging" }));
+    expect(rows[0]?.frontends.map(({ text, condition }) => [text, condition])).to.deep.equal([
+      ["shop.test", "failing"],
+      ["11.9.0.1:80 (refused)", "failing"],
+    ]);
+    await retry(async () => {
+      const { backends: served, problems } = vipView(state, query({ vip: "11.9.0.1:80" }));
+      expect(served.flatMap(({ tasks }) => tasks.map(({ name }) => name))).to.deep.equal(["web.shop"]);
+      expect(problems.join()).to.match(/^web.staging is refused: .* belongs to web.shop/);
+    });
   });
 
   it("assumes the default group for a container that has only a hostname label", async () => {

@@ -95,7 +95,7 @@ describe("the states in the web UI", () => {
     const state = stateWith([finding("elsewhere", { severity: "degraded", area: "application", subjects })]);
     expect(await listImpairedTasks(state)).to.deep.equal(["a2 failing elsewhere object"]);
     expect((await overviewView(state, query())).problems[0]?.links.map(({ text }) => text)).to.deep.equal([
-      "Task cart",
+      "Task cart.marathon",
     ]);
   });
 
