@@ -2,7 +2,8 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { RELEASE_CLAIMS } from "../../agent/contracts/claims.ts";
 import type { Feature } from "../../agent/feature.ts";
-import { getJson } from "../../agent/http/route-builders.ts";
+import { readChoice, readQuery } from "../../agent/http/query.ts";
+import { get, ok } from "../../agent/http/route-builders.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import { startController } from "../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../lib/scheduling/rest.ts";
@@ -47,7 +48,12 @@ export const claimsFeature: Feature = {
     const release = (group: string): void => recorder.release(group);
     return { state: { ...OWNERSHIP.provide(() => ownership), ...RELEASE_CLAIMS.provide(() => release) } };
   },
-  routes: (state) => [getJson("/v1/claims/refused", () => listRefusedClaims(OWNERSHIP.get(state)))],
+  routes: (state) => [
+    get("/v1/claims/refused", ({ query }) => {
+      const all = readChoice("all", readQuery(query, ["all"]).all, ["true", "false"]);
+      return ok(listRefusedClaims(OWNERSHIP.get(state), all === "true"));
+    }),
+  ],
   findings: {
     rules: CLAIM_RULES,
     observe(state) {

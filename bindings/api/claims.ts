@@ -11,7 +11,7 @@ export const OWNERSHIP = new StateSlot<OwnershipReader>("claims");
 export interface RefusedClaim extends Claim {
   /** For example, `hostname shop.example.com`. */
   readonly title: string;
-  /** `SERVICE.GROUP` of the refused service and of the owner. */
+  /** `SERVICE.GROUP` of the refused service and of the owner. For a binding, `owner` lists its groups. */
   readonly service: string;
   readonly owner: string;
   /** False if the owner has no task, and the claim is only reserved for its return. */
@@ -22,17 +22,17 @@ export interface RefusedClaim extends Claim {
   readonly remedy: string;
 }
 
-/** The load balancers report the labels that a binding excludes, so this list omits them. */
-export function listRefusedClaims(ownership: OwnershipReader): RefusedClaim[] {
+/** The load balancers report the labels that a binding excludes, so the list has them only with `includesBound`. */
+export function listRefusedClaims(ownership: OwnershipReader, includesBound = false): RefusedClaim[] {
   const entries = ownership.listRefused().flatMap(({ refusal, ...bid }): RefusedClaim | [] => {
-    const [{ claim, claimant, isImplicit = false }, { owner }] = [bid, refusal];
-    if (owner === undefined) return [];
+    const [{ claim, claimant, isImplicit = false }, { owner, binding }] = [bid, refusal];
+    if (owner === undefined && !includesBound) return [];
     return {
       ...claim,
       title: formatClaim(claim),
       service: formatService(claimant),
-      owner: formatService(owner),
-      isOwnerRunning: (ownership.find({ claim, claimant: owner })?.tasks ?? 0) > 0,
+      owner: binding === undefined ? formatService(owner) : binding.frameworks.join(", "),
+      isOwnerRunning: owner === undefined || (ownership.find({ claim, claimant: owner })?.tasks ?? 0) > 0,
       isImplicit,
       cause: explainRefusal(claim, refusal),
       remedy: suggestRemedy(bid, refusal),

@@ -257,6 +257,8 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`target`, `frameworks`, the frameworks `before` the change, and the nodes that did not respond (`pendingOn`) or lack the feature (`unsupportedOn`)." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/claims/refused:
     get: { operationId: refusedClaims, tags: [Virtual IPs], summary: List the claims that another group owns,
+      description: "`all=true` includes the claims that a binding excludes.",
+      parameters: [{ name: all, in: query, schema: { type: boolean } }],
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has the `kind` and `name` of the claim, the refused `service`, the `owner`, and the `target` for `binding add`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
