@@ -32,7 +32,9 @@ export async function addClaimHops(
   hops: readonly Hop[],
   missing: Set<string>,
 ): Promise<Hop[]> {
-  const claims = (await queryAgent(app, options, "/v1/claims/refused").catch(asNetError)) as RefusedClaim[] | NetError;
+  const claims = (await queryAgent(app, options, "/v1/claims/refused?all=true").catch(asNetError)) as
+    | RefusedClaim[]
+    | NetError;
   if (claims instanceof NetError) {
     if (claims.code !== "unsupported") missing.add(`the owners of names are unknown: ${claims.said ?? claims.code}`);
     return [...hops];

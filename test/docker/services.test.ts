@@ -1,4 +1,7 @@
 import { expect } from "chai";
+import type { ChangedDrains } from "../../agent/http/drains.ts";
+import type { TraceOutput } from "../../diagnosis/trace/output.ts";
+import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { byLevel, itAtFullLevel } from "../support/level.ts";
 import { describeComposePrograms } from "../support/machine/compose-host.ts";
@@ -63,6 +66,49 @@ describeComposePrograms("services of several projects", (program, engine) => {
       }
     });
   }
+
+  itAtFullLevel(
+    "are one object in `trace`, `traffic` and `drain`, although their containers have one name",
+    async () => {
+      const [host, [a]] = ["store.example", world.hosts];
+      const root: Request = { to: "host", host, path: "/", password: undefined };
+      const deploy = (project: string, service: string, node: number, hasPlainName: boolean) => {
+        const place = { runtime: "compose", project, service, node, replicas: 1, hasPlainName } as const;
+        return world.apply({
+          do: "deploy",
+          old: undefined,
+          next: { ...place, id: project, route: { host, path: "/", password: undefined } },
+        });
+      };
+      const expectReceivers = (count: number) =>
+        retry(async () =>
+          expect((await world.send([root])).flat().map(({ length }) => length)).to.deep.equal([count, count]),
+        );
+      const query = async <T>(command: string): Promise<T> => JSON.parse(await a.must(`dcos-net ${command} --json`));
+      const trace = async (word: string, kind: string) =>
+        (await query<TraceOutput>(`trace ${word}`)).hops.flatMap(({ hop, text }) => (hop === kind ? text : []));
+      await deploy("store", "app", 0, true);
+      await deploy("store", "app", 1, false);
+      await expectReceivers(2);
+      await deploy("trial", "app", 1, true);
+      await retry(async () => {
+        expect(await trace("app.store:80", "connect")).to.have.length(2);
+        for (const word of ["app.trial:80", `l7 http://${host}/`])
+          expect((await trace(word, "claim")).join()).to.match(/^app.trial is refused: .* belongs to app.store/);
+      });
+      await retry(async () => {
+        const { pairs } = await query<TrafficReport>("traffic --service app --direction in");
+        expect([...new Set(pairs.map(({ server }) => server.name))]).to.have.members(["app.store", "app.trial"]);
+      });
+      expect((await query<ChangedDrains>("drain task app.store --wait")).drains).to.have.length(2);
+      await expectReceivers(0);
+      await a.must("dcos-net drain task app.store --off");
+      await expectReceivers(2);
+      await a.must(`dcos-net binding add ${host} trial`);
+      expect((await trace("app.store:80", "claim")).join()).to.include('is bound to group "trial"');
+      await a.must(`dcos-net binding rm ${host}`);
+    },
+  );
 
   itAtFullLevel("fail `publish` for a second claim, and follow the printed remedies", async () => {
     const [host, remedies] = ["copy.example", Remedies.on(world.hosts[0])];

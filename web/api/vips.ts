@@ -48,7 +48,7 @@ function readClaim({ name, target }: Claim): Pick<ListedVip, "label" | "name" | 
 
 function listRefusals(state: ApiState, vip: string, protocol: string): string[] {
   const ownership = OWNERSHIP.read(state);
-  return (ownership === undefined ? [] : listRefusedClaims(ownership))
+  return (ownership === undefined ? [] : listRefusedClaims(ownership, true))
     .filter((claim) => claim.kind === "vip" && readClaim(claim).name === vip && readClaim(claim).protocol === protocol)
     .map(({ service, cause, remedy }) => `${service} is refused: ${cause}; ${remedy}`);
 }
