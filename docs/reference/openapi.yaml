@@ -257,14 +257,16 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`target`, `frameworks`, the frameworks `before` the change, and the nodes that did not respond (`pendingOn`) or lack the feature (`unsupportedOn`)." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/claims/refused:
     get: { operationId: refusedClaims, tags: [Virtual IPs], summary: List the claims that another group owns,
+      description: "`all=true` includes the claims that a binding excludes.",
+      parameters: [{ name: all, in: query, schema: { type: boolean } }],
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has the `kind` and `name` of the claim, the refused `service`, the `owner`, and the `target` for `binding add`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: drain, tags: [Tasks and drains], summary: Create or cancel a drain,
-      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean }, force: { type: boolean } } } } } },
-      responses: { "200": { description: "The created or canceled drain, with a `receipt`", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
+      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Instead of `id`, `ids` lists several targets, which are drained completely or not at all. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, drain], properties: { target: { enum: [node, task] }, id: { type: string }, ids: { $ref: "#/components/schemas/Texts" }, drain: { type: boolean }, force: { type: boolean } } } } } },
+      responses: { "200": { description: "The first created or canceled drain, with a `receipt` and all of them in `drains`. A cancellation omits the IDs that this node has not drained.", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/compose/projects:
     get: { operationId: composeProjects, tags: [Networks and settings], summary: List the Compose projects of all nodes,
       parameters: [{ name: node, in: query, schema: { type: string, enum: [self] } }],
@@ -274,9 +276,9 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, project], properties: { action: { type: string, enum: [record, check, forget] }, project: { type: string }, directory: { type: string }, overrideFile: { type: string }, files: { type: array, items: { type: string } }, selection: { type: array, items: { type: string } }, options: { type: array, items: { type: string } }, here: { type: array, items: { type: string } }, unpinned: { type: array, items: { type: string } }, defined: { type: array, items: { type: string } }, localNetworks: { type: array, items: { type: string } }, digests: { type: array, items: { type: string } }, fingerprint: { type: string }, force: { type: boolean } } } } } },
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains/connections:
-    get: { operationId: drainConnections, tags: [Tasks and drains], summary: Count the connections to a drained node,
-      description: "Only TCP connections through load balancers count. Returns 404 if the node is not drained. A count can miss a connection that is being opened, so wait for `isComplete` twice in a row.",
-      parameters: [{ name: node, in: query, required: true, schema: { type: string }, example: n2-92aff8eb199b }],
+    get: { operationId: drainConnections, tags: [Tasks and drains], summary: Count the connections to a drained node or task,
+      description: "Only TCP connections through load balancers count. Give either `node` or `task`, which is the `id` of a drain or `SERVICE.GROUP`. Returns 404 if there is no such drain. A count can miss a connection that is being opened, so wait for `isComplete` twice in a row.",
+      parameters: [{ name: node, in: query, schema: { type: string }, example: n2-92aff8eb199b }, { name: task, in: query, schema: { type: string } }],
       responses: { "200": { $ref: "#/components/responses/Object", description: "`isComplete`, the total `connections`, the `nodes` that have some (with the counts `l4` and `l7`), and in `unknown` the nodes without a count." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/tasks:
     get: { operationId: tasks, tags: [Tasks and drains], summary: List tasks,
@@ -305,7 +307,7 @@ paths:
     get: { operationId: findWorkloads, tags: [Tasks and drains], summary: Resolve a name to the replicas of one service,
       description: "Returns 404 for an unknown name, and 400 with the candidates for an ambiguous one.",
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
-      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and its `NAME.FRAMEWORK` as `selectorName`." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and the `namespaces` of its named virtual IPs." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/workloads/inspect:
     get: { operationId: inspectWorkloads, tags: [Tasks and drains], summary: Describe the replicas of one service,
       description: "Virtual IPs and routes are those of this node's load balancers. Credentials are hidden.",
@@ -362,7 +364,7 @@ paths:
         { name: protocol, in: query, schema: { enum: [tcp, udp, http] } },
         { name: minutes, in: query, schema: { type: integer, minimum: 1, maximum: 60, default: 5 } },
         { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 1000, default: 100 } }],
-      responses: { "200": { description: "The sum of the nodes' traffic over `seconds`. `pairs` lists those with problems first, `other` is the rest of `total`, and `history` has each minute of the last hour. `incomplete` lists the nodes whose traffic is missing.", content: { application/json: { schema: { type: object, required: [seconds, total, pairs, other, history, nodes, incomplete], properties: { seconds: { type: integer }, total: { $ref: "#/components/schemas/TrafficCounts" }, pairs: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [client, server, protocol, port], properties: { client: { $ref: "#/components/schemas/TrafficParty" }, server: { $ref: "#/components/schemas/TrafficParty" }, protocol: { type: string }, port: { type: integer }, vip: { type: string }, policies: { $ref: "#/components/schemas/Texts", description: The policies that refused the traffic } } } }, other: { $ref: "#/components/schemas/TrafficCounts" }, history: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [at], properties: { at: { type: string } } } }, nodes: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [id, name, since] } }, incomplete: { type: array, items: { type: object, required: [id, name, state, cause], properties: { state: { enum: [no-response, not-counting, overflowed] } } } }, services: { type: array, items: { type: object, required: [name, framework], properties: { name: { type: string }, framework: { type: string }, project: { type: string }, service: { type: string }, group: { type: string }, qualifiedName: { type: string }, pool: { type: string } } } } } } } } }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { description: "The sum of the nodes' traffic over `seconds`. `pairs` lists those with problems first, `other` is the rest of `total`, and `history` has each minute of the last hour. `incomplete` lists the nodes whose traffic is missing.", content: { application/json: { schema: { type: object, required: [seconds, total, pairs, other, history, nodes, incomplete], properties: { seconds: { type: integer }, total: { $ref: "#/components/schemas/TrafficCounts" }, pairs: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [client, server, protocol, port], properties: { client: { $ref: "#/components/schemas/TrafficParty" }, server: { $ref: "#/components/schemas/TrafficParty" }, protocol: { type: string }, port: { type: integer }, vip: { type: string }, policies: { $ref: "#/components/schemas/Texts", description: The policies that refused the traffic } } } }, other: { $ref: "#/components/schemas/TrafficCounts" }, history: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [at], properties: { at: { type: string } } } }, nodes: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [id, name, since] } }, incomplete: { type: array, items: { type: object, required: [id, name, state, cause], properties: { state: { enum: [no-response, not-counting, overflowed] } } } }, services: { type: array, items: { type: object, required: [name, service, group], properties: { name: { type: string }, service: { type: string }, group: { type: string }, pool: { type: string } } } } } } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/facts:
     get: { operationId: facts, tags: [Health and diagnosis], summary: List this node's copy of the replicated cluster state,
       description: "Password hashes are redacted, and unreachable tasks are omitted. Pages work as in `GET /v1/tasks`.",
@@ -517,7 +519,7 @@ components:
         scheduler: { type: string }
         affinity: { type: integer }
         problems: { $ref: "#/components/schemas/Texts" }
-    Drain: { type: object, required: [target, id, since, owner], properties: { target: { enum: [node, task] }, id: { type: string }, since: { type: string }, owner: { type: string } } }
+    Drain: { type: object, required: [target, id, since, owner], properties: { target: { enum: [node, task] }, id: { type: string }, since: { type: string }, owner: { type: string }, service: { type: string, description: "`SERVICE.GROUP` of a task" }, instance: { type: string, description: "`INSTANCE@NODE` of a task that has not ended" } } }
     Task:
       type: object
       required: [id, framework, name, agent, addresses, mode, runtime, ports, state, health, owner, observedAt]
@@ -549,6 +551,7 @@ components:
         health: { enum: [healthy, unhealthy, unknown] }
         reachable: { const: false }
         drained: { const: true }
+        unregistered: { const: true, description: "The workload has no task, so no load balancer sends it traffic" }
         stale: { const: true, description: "The agent of the workload's node is absent" }
     Fact: { type: object, required: [kind, owner, key, version, observedAt, body], properties: { kind: { type: string }, owner: { type: string }, key: { type: string }, version: { type: integer }, observedAt: { type: integer }, body: { type: object } } }
     Finding:

@@ -1,4 +1,5 @@
 import { LIMIT } from "../../facts/limit.ts";
+import { COMPOSE_PROJECT } from "../../inventory/identity.ts";
 import {
   flag,
   integer,
@@ -15,6 +16,7 @@ import {
 } from "../../lib/formats/shape.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
 import { POLICY_LIMIT } from "../fields.ts";
+import type { Origin } from "../model.ts";
 import { type Denial, type Party, partyKey, type WorkloadParty } from "./denial.ts";
 
 /** Denials as nodes send and store them. Each party is listed once, because its labels are most of the size. */
@@ -61,6 +63,7 @@ const workloadParty = object<WorkloadParty>({
   network: maybe(name),
   groups: list(name, MAX_ENTRIES),
   labels: textRecord(name, MAX_ENTRIES),
+  origin: maybe(object<Origin>({ runtime: name, name, imageLabels: maybe(textRecord(name, MAX_ENTRIES)) })),
 });
 const nodeParty = object<Party & { kind: "node" }>({ kind: oneOf("node"), node: name, name });
 const addressParty = object<{ kind: "external" | "unknown"; address: string }>({
@@ -71,8 +74,16 @@ const addressParty = object<{ kind: "external" | "unknown"; address: string }>({
 const party: Parser<Party> = (value, at) => {
   const kind = readField(value, "kind");
   if (kind === "external" || kind === "unknown") return addressParty(value, at);
-  return kind === "node" ? nodeParty(value, at) : workloadParty(value, at);
+  return kind === "node" ? nodeParty(value, at) : regroup(workloadParty(value, at));
 };
+
+/** In the records of release 0.5.0, the label `dcos.framework` replaces a Compose container's project as its group. */
+function regroup(party: WorkloadParty): WorkloadParty {
+  const { serviceGroup, labels } = party;
+  const project = labels[COMPOSE_PROJECT];
+  const isRelabeled = serviceGroup !== undefined && serviceGroup === labels["dcos.framework"];
+  return project && isRelabeled ? { ...party, serviceGroup: project } : party;
+}
 
 const packedDenial = object<PackedDenial>({
   outcome: oneOf("refused", "audited"),

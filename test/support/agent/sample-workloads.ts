@@ -1,8 +1,9 @@
-import type { Fact } from "../../../facts/fact.ts";
+import type { Fact, TaskFact } from "../../../facts/fact.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { endpointFact } from "../cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../cluster/facts.ts";
+import { composeTask } from "../services/tasks.ts";
 import { type SampleState, sampleState } from "./api-state.ts";
 import { type Outcome, runCommand } from "./command-line.ts";
 import { sampleApi } from "./sample-api.ts";
@@ -22,6 +23,19 @@ export const API_TASK: Task = sampleTask({
   identity: { labels: { [COMPOSE_PROJECT]: "shop", [COMPOSE_SERVICE]: "api" } },
   l7: { values: { HAPROXY_0_VHOST: "api.example", HAPROXY_0_AUTH: "realm:user:$6$salt$secret" } },
 });
+
+/** Returns the registration of a Compose container. `qualified` is `SERVICE.PROJECT`. */
+export function composeReplica(
+  node: string,
+  name: string,
+  qualified: string,
+  address: string,
+  labels: Readonly<Record<string, string>> = {},
+): TaskFact {
+  const [service = "", project = ""] = qualified.split(".");
+  const container = { name, address, agent: { id: node, addresses: [] } };
+  return taskFact(node, composeTask(project, service, { VIP_0: "/front:80", ...labels }, container));
+}
 
 export interface SampleWorkloads {
   readonly sample: () => SampleState;
