@@ -1,10 +1,12 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import { RELEASE_CLAIMS } from "../../agent/contracts/claims.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { readChoice, readQuery } from "../../agent/http/query.ts";
 import { get, ok } from "../../agent/http/route-builders.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
+import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
+import { composeKind } from "../../cluster/definition/kinds/compose.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { startController } from "../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../lib/scheduling/rest.ts";
 import { listRefusedClaims, OWNERSHIP } from "../api/claims.ts";
@@ -45,8 +47,8 @@ export const claimsFeature: Feature = {
       isSynced,
       onChange: (key) => recorder.notice(key) && controller.request(),
     });
-    const release = (group: string): void => recorder.release(group);
-    return { state: { ...OWNERSHIP.provide(() => ownership), ...RELEASE_CLAIMS.provide(() => release) } };
+    context.own(onProjectRemoved(source.definition, (project) => recorder.release(project)));
+    return { state: OWNERSHIP.provide(() => ownership) };
   },
   routes: (state) => [
     get("/v1/claims/refused", ({ query }) => {
@@ -62,3 +64,15 @@ export const claimsFeature: Feature = {
     },
   },
 };
+
+/** Notifies when `compose remove` has run on a project's last host. */
+function onProjectRemoved(definition: ClusterDefinition, notify: (project: string) => void): Cancel {
+  const list = () => definition.list(composeKind).values();
+  const listProjects = () => new Set(list().flatMap(({ claims }) => claims.map(({ project }) => project)));
+  let known = listProjects();
+  return definition.subscribe(composeKind, () => {
+    const before = known;
+    known = listProjects();
+    for (const project of before.difference(known)) notify(project);
+  });
+}

@@ -86,6 +86,7 @@ atFullLevel(() => {
             service: "backup",
             serviceGroup: "ops",
             labels: CLIENTS["registered"],
+            origin: { runtime: "docker", name: "registered" },
           },
         ]);
         expect(await lab.command(2, "facts", "--json")).not.to.contain("not-replicated");
