@@ -174,7 +174,7 @@ describeLab("operator tasks in the web UI", function () {
     await shows(/Ended workload job had \S+ on n2, until /);
     await capture("search");
     await follow("job");
-    await shows(new RegExp(`job ended .* Last addresses ${former}`));
+    await shows(new RegExp(`job.lab ended .* Last addresses ${former}`));
   });
 
   it("explains why a name does not resolve", async () => {
@@ -202,7 +202,7 @@ describeLab("operator tasks in the web UI", function () {
     await follow(/^no working backends/);
     await shows(/task cart.*not listening/, main().locator(".problems > [aria-current]"));
     await capture("overview");
-    await follow("Task cart.marathon");
+    await follow("Task cart.lab");
     await main().locator("h1 .state.failing").waitFor();
     await capture("task");
     await follow("cart.lab:80");
@@ -218,7 +218,7 @@ describeLab("operator tasks in the web UI", function () {
     await main().locator("h1 .state.failing").waitFor();
     await shows(/task cart.*not listening/, main().locator(".problems"));
     await shows(/The request fails at the task hop.*dcos-net trace l7 cart\.test/);
-    expect((await lab.tryCommand(1, "trace", "l7", "cart.test")).stdout).to.include("routes to lab:cart.0");
+    expect((await lab.tryCommand(1, "trace", "l7", "cart.test")).stdout).to.include("routes to cart.lab:0");
     await capture("hostname");
     await openTab("Layer 7");
     await shows(/ ok web\.test no certificate 1 of 1 n1 n2 /, row("web"));

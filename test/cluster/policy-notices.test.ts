@@ -64,7 +64,8 @@ describeLab("clients that a policy refuses", function () {
       expect([...new Set(notices)]).to.have.members(expected);
     });
     await retry(() => expect(lab.findings(1).map(({ kind }) => kind)).to.include("client-fails"));
-    expect([...others]).to.deep.equal(["notice client-fails :99"]);
+    // A timer collects these, so they can lag behind the query above.
+    await retry(() => expect([...others]).to.deep.equal(["notice client-fails :99"]));
     for (const host of [1, 2]) expect(await lab.command(host, "status")).to.match(/^healthy(?!, but)/);
   }
 

@@ -49,7 +49,8 @@ const KEPT = {
     })),
   "ipam show": (networks: readonly LeaseLine[]) =>
     networks.map(({ network, used, holders }) => ({ network, used, holders: holders.map(({ id }) => id) })),
-  "drain ls": (drains: unknown) => drains,
+  "drain ls": (drains: readonly Record<string, unknown>[]) =>
+    drains.map(({ target, id, since, owner }) => ({ target, id, since, owner })),
   "pool list": (pools: unknown) => pools,
   "policy show": (policies: unknown) => policies,
   "binding ls": (bindings: unknown) => bindings,

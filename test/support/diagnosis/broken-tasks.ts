@@ -6,8 +6,8 @@ export type BrokenTask = readonly [fault: string, said: object, named: RegExp, a
 
 /** Faults that a trace detects without sending a packet. */
 export const BROKEN_TASKS: readonly BrokenTask[] = [
-  ["a task that has not started", { ...TRIAL, state: "preparing" }, /^task: task trial of lab is preparing/],
-  ["a task that has ended", { ...TRIAL, state: "terminal" }, /^task: task trial of lab is terminal/],
+  ["a task that has not started", { ...TRIAL, state: "preparing" }, /^task: task trial of trial.lab is preparing/],
+  ["a task that has ended", { ...TRIAL, state: "terminal" }, /^task: task trial of trial.lab is terminal/],
   ["a task that is stopping", { ...TRIAL, state: "killing" }, /^task: .*trial: its framework is stopping it/],
   ["a task that is unhealthy", { ...TRIAL, health: "unhealthy" }, /^task: .*trial: its health check fails/],
   ["a weight of 0", { ...TRIAL, ports: [{ ...TRIAL.ports[0], weight: 0 }] }, /^task: .*its label L4LB_WEIGHT is 0/],
