@@ -42,6 +42,8 @@ export interface FoundWorkload extends WorkloadEntry {
   readonly usesHostNetwork: boolean;
   /** The keys of the workload's tasks, as `POST /v1/drains` takes them. */
   readonly tasks: readonly string[];
+  /** `NAME.FRAMEWORK`, from the values of the selector keys `name` and `framework`. */
+  readonly selectorName?: string;
   /** The namespaces of the workload's named virtual IPs. */
   readonly namespaces?: readonly string[];
 }
@@ -133,12 +135,13 @@ function toWorkloadEntry(workload: Workload): WorkloadEntry {
 }
 
 function toFoundWorkload(workload: Workload, entry: WorkloadEntry, self: string): FoundWorkload {
-  const { node, usesHostNetwork, tasks } = workload;
+  const { node, usesHostNetwork, tasks, legacy } = workload;
   return {
     ...entry,
     isLocal: node === self,
     usesHostNetwork,
     tasks: tasks.map(({ key }) => key),
+    ...(legacy && { selectorName: `${legacy.name}.${legacy.framework}` }),
     ...(tasks[0] && { namespaces: listNamespaces(tasks[0]) }),
   };
 }

@@ -307,7 +307,7 @@ paths:
     get: { operationId: findWorkloads, tags: [Tasks and drains], summary: Resolve a name to the replicas of one service,
       description: "Returns 404 for an unknown name, and 400 with the candidates for an ambiguous one.",
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
-      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, and the `namespaces` of its named virtual IPs." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, its `NAME.FRAMEWORK` as `selectorName`, and the `namespaces` of its named virtual IPs." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/workloads/inspect:
     get: { operationId: inspectWorkloads, tags: [Tasks and drains], summary: Describe the replicas of one service,
       description: "Virtual IPs and routes are those of this node's load balancers. Credentials are hidden.",

@@ -53,7 +53,7 @@ describeLab("label claims in a running cluster", function () {
     const refusal = async (...args: string[]) => (await lab.tryCommand(1, "binding", "add", ...args)).stderr;
     expect(await refusal("10.77.0.2", "blue")).to.include("is an address of node n2, so no label can use it");
     expect(await refusal("9.1.0.0/16", "blue")).to.include("so no label can use it");
-    expect(await refusal("x.example.com", "red,blue")).to.include("separate framework names with spaces");
+    expect(await refusal("x.example.com", "red,blue")).to.include("separate group names with spaces");
     expect(await cli(1, "binding ls")).to.include("there are no bindings");
   });
 
@@ -64,7 +64,7 @@ describeLab("label claims in a running cluster", function () {
       await eventuallyEquals(HANG_MS, () => served(host), "192.0.2.9:80");
       await warns(
         host,
-        'task lab-blog.0 of blue: VIP label "10.77.0.2:8080" is refused: 10.77.0.2 is an address of node n2',
+        'task lab-blog.0 of blog.blue: VIP label "10.77.0.2:8080" is refused: 10.77.0.2 is an address of node n2',
       );
       expect(await warnings(host))
         .to.include("fd77::1 is an address of node n1")
@@ -83,7 +83,7 @@ describeLab("label claims in a running cluster", function () {
     await lab.onHost(1, "sh", "-ec", `${bridge}; ip route add 10.99.0.0/24 via 192.0.2.9`);
     await warns(2, "192.0.2.9 is a gateway of node n1");
     expect(await served(2)).to.equal("");
-    expect(await cli(2, "binding add 192.0.2.9 blue")).to.include('192.0.2.9/32 is bound to framework "blue"');
+    expect(await cli(2, "binding add 192.0.2.9 blue")).to.include('192.0.2.9/32 is bound to group "blue"');
     await fetches("blog", "http://192.0.2.9/");
     await cli(1, "config set l4lb_label_ranges 203.0.113.0/24");
     await warns(2, "192.0.2.9 is outside l4lb_label_ranges (203.0.113.0/24)");
@@ -95,24 +95,25 @@ describeLab("label claims in a running cluster", function () {
     await warns(1, "is refused", false);
   });
 
-  it("reports a hostname of two frameworks until a binding decides it", async () => {
+  it("gives a hostname to the first group, until a binding transfers or shares it", async () => {
     const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "shop.example" };
     const request = ["--header", "Host: shop.example", "http://10.77.0.1/"];
     declare("shop", "sales", [], labels);
-    declare("blog", "marketing", [], labels);
-    await warns(1, 'shop.example: several frameworks route this hostname: /blog of framework "marketing", /shop of');
-    await fetches("blog", ...request);
-    expect((await api<HealthBody>(1, "/health")).problems).to.deep.equal([]);
-    await cli(2, "binding add shop.example sales");
     await fetches("shop", ...request);
-    await warns(1, 'framework "marketing" may not route shop.example');
+    declare("blog", "marketing", [], labels);
+    await warns(1, "the hostname shop.example belongs to shop.sales, whose group claimed it first");
+    await fetches("shop", ...request);
     await cli(2, "binding add shop.example marketing");
+    await fetches("blog", ...request);
+    await warns(1, 'shop.example is bound to group "marketing"');
+    await cli(2, "binding add shop.example sales");
+    for (const name of ["shop", "blog"]) await fetches(name, ...request);
     await warns(1, "shop.example", false);
     expect(JSON.parse(await cli(1, "binding ls --json"))).to.deep.equal([
       { target: "shop.example", frameworks: ["marketing", "sales"] },
     ]);
     for (const [line, message] of [
-      ["binding rm shop.example Sales", 'the binding has no framework "Sales"'],
+      ["binding rm shop.example Sales", 'the binding has no group "Sales"'],
       ["binding rm other.example", "the binding does not exist"],
       ["binding add 10.1.2.3/8 sales", "the subnet has host bits set"],
     ] as const)

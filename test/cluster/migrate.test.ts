@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { expect } from "chai";
 import { PUBLISHER_UNIT } from "../../dcos/host/publisher.ts";
 import type { MigrationPlan } from "../../dcos/migrate/plan.ts";
@@ -95,7 +95,10 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
 
   /** Lists the files that a migration may touch, with their modes, owners, link targets and hashes. */
   function listFiles(host: Host): Promise<string> {
-    const find = "find /etc/dcos-net /etc/systemd/system /etc/modules-load.d /opt /run/test/units/*.enabled";
+    // The hosts also see the test machine's own programs in /opt, which can have gigabytes.
+    const foreign = readdirSync("/opt").filter((name) => !/cni|dcos|mesosphere/.test(name));
+    const roots = "/etc/dcos-net /etc/systemd/system /etc/modules-load.d /opt /run/test/units/*.enabled";
+    const find = `find ${roots} ${foreign.map((name) => `-path '/opt/${name}' -prune -o`).join(" ")}`;
     return run(host, `(${find} -printf '%p %y %m %U:%G %l\\n' -type f -exec md5sum {} + 2>/dev/null || true) | sort`);
   }
 

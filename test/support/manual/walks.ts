@@ -90,7 +90,7 @@ const SET_UP: Walk = {
     "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
     curl: { prints: GREETING, verify: "ip route get 10.240.0.1 | grep dcos-wg" },
     "dcos-net ps": { prints: /db\.hello .* node-a.*web\.hello .* node-b/s },
-    "dcos-net trace l7": { prints: /hello.web/ },
+    "dcos-net trace l7": { prints: /web\.hello/ },
   },
 };
 
@@ -307,7 +307,7 @@ const TROUBLESHOOTING: readonly Walk[] = [
     replace: COMPOSE_1,
     steps: {
       "dcos-net trace --from": { prints: /all hops are ok/ },
-      "dcos-net trace l7": { prints: /hello.web/ },
+      "dcos-net trace l7": { prints: /web\.hello/ },
     },
   },
   {
