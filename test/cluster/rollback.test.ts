@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { KEYS, SCHEMA } from "../../bin/features.ts";
 import type { RollbackReport } from "../../bin/rollback.ts";
@@ -157,7 +158,12 @@ async function readStoredData(host: UpgradeHost, hasLayer7: boolean): Promise<ob
   return {
     nodes: (await host.get<NodeEntry[]>("/v1/nodes")).map(({ id, vtep, subnets }) => ({ id, vtep, subnets })),
     leases: await host.shell.must("grep . /var/lib/cni/networks/dcos/9.*"),
-    drains: await host.get("/v1/drains"),
+    drains: (await host.get<DrainEntry[]>("/v1/drains")).map(({ target, id, since, owner }) => ({
+      target,
+      id,
+      since,
+      owner,
+    })),
     pool: hasLayer7 && (await host.shell.must("dcos-net pool show edge --json")),
   };
 }

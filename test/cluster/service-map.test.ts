@@ -110,7 +110,7 @@ describeLab("the service map", function () {
     expect(report.pairs.map(({ client }) => client.name)).to.deep.equal(["job.lab", "web.lab"]);
     expect(report.total.receivedBytes).to.be.closeTo(DOWNLOAD_BYTES, DOWNLOAD_BYTES / 2);
     expect(report.incomplete).to.deep.equal([]);
-    expect(report.services).to.deep.include({ name: "web.lab", framework: "lab" });
+    expect(report.services).to.deep.include({ name: "web.lab", service: "web", group: "lab" });
     expect(await lab.command(2, "traffic", "--vip", "web.lab")).to.match(
       /^shop\.lab +web\.lab +tcp\/80 +web\.lab:80 +20 +0 /m,
     );
@@ -130,7 +130,7 @@ describeLab("the service map", function () {
       ["job.lab", "db.lab", "tcp/81", "–", "0", "3"],
       ["web.lab", "db.lab", "tcp/80", "–", "1", "0"],
     ]);
-    expect(await map.locator(".card .name").allInnerTexts()).to.deep.equal(["db", "job", "web"]);
+    expect(await map.locator(".card .name").allInnerTexts()).to.deep.equal(["db", "job.lab", "web"]);
   });
 
   it("answers the question: how much traffic?", async () => {
