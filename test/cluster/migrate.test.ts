@@ -93,13 +93,13 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     return run(host, `ip link show vtep1024 | grep -o 'mtu [0-9]*'; sysctl net.ipv4.conf.vtep1024.rp_filter; ${rules}`);
   }
 
-  /** Lists the files that a migration may touch, with their modes, owners, link targets and hashes. */
+  /** Lists the files that a migration may touch, with their modes, owners, link targets and checksums. */
   function listFiles(host: Host): Promise<string> {
     // The hosts also see the test machine's own programs in /opt, which can have gigabytes.
     const foreign = readdirSync("/opt").filter((name) => !/cni|dcos|mesosphere/.test(name));
     const roots = "/etc/dcos-net /etc/systemd/system /etc/modules-load.d /opt /run/test/units/*.enabled";
     const find = `find ${roots} ${foreign.map((name) => `-path '/opt/${name}' -prune -o`).join(" ")}`;
-    return run(host, `(${find} -printf '%p %y %m %U:%G %l\\n' -type f -exec md5sum {} + 2>/dev/null || true) | sort`);
+    return run(host, `(${find} -printf '%p %y %m %U:%G %l\\n' -type f -exec cksum {} + 2>/dev/null || true) | sort`);
   }
 
   /** Asserts that every target responds again and that no request has failed. */
