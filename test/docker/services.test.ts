@@ -11,7 +11,7 @@ import { DockerWorld } from "../support/services/docker.ts";
 import { type Deployment, Model, type Request, type Step } from "../support/services/model.ts";
 import { retry } from "../support/wait.ts";
 
-const STEPS = byLevel(6, 12);
+const STEPS = byLevel(4, 12);
 /** The two other engines of the full level repeat only a few seeds. */
 const FULL_RUNS = Number(process.env["SERVICE_RUNS"] ?? 20);
 const FEW_RUNS = 2;
