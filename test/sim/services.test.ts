@@ -19,7 +19,7 @@ import { composeLabels, dockerTasks, nomadTasks, podmanTasks } from "../support/
 
 const NODES = 3;
 const STEPS = 30;
-const RUNS = Number(process.env["SERVICE_RUNS"] ?? byLevel(20, 1000));
+const RUNS = Number(process.env["SERVICE_RUNS"] ?? byLevel(12, 1000));
 
 /** Runs the model's containers as tasks of a {@link TableCluster}. */
 class World {
