@@ -1,4 +1,3 @@
-import { readReleaseHistory, recordDefaults } from "./config/release-history.ts";
 import type { AgentEnvironment, Feature, StopReason } from "./feature.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { holdRunDir, recordPid } from "./run-dir.ts";
@@ -24,10 +23,6 @@ export async function startAgent(
   try {
     // The lock does without the PID file if the run directory is full.
     await retries.attempt("write the PID file", () => recordPid(files, config.run_dir, process.pid));
-    const { defaults } = readReleaseHistory(files, config);
-    await retries.attempt("record the release of the defaults", () =>
-      recordDefaults(files, config.state_dir, defaults),
-    );
     await lifecycle.start(beforeReady);
   } catch (error) {
     lock.release();

@@ -5,7 +5,6 @@ import { callSubscriber } from "../lib/scheduling/subscribers.ts";
 import { withTimeLimit } from "../lib/scheduling/time-limit.ts";
 import { removeUnused } from "./cleanup/resource.ts";
 import { isDcosMode } from "./config/dcos-mode.ts";
-import { keepsResources } from "./config/keep-disabled.ts";
 import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { createFeatureClock } from "./feature-clock.ts";
 
@@ -137,8 +136,8 @@ export class FeatureRunner {
   }
 
   listUnusedTables(): readonly string[] {
-    const { name, tables = [] } = this.#feature;
-    if (this.#isRemoved) return keepsResources(this.#context.config, name) ? [] : tables;
+    const { tables = [] } = this.#feature;
+    if (this.#isRemoved) return tables;
     return tables.filter((table) => this.running?.usesTable?.(table) === false);
   }
 
@@ -207,8 +206,7 @@ export class FeatureRunner {
       context.notifyStateChanged();
     }
     if (feature.disable !== undefined) await feature.disable(context);
-    else if (!keepsResources(context.config, feature.name))
-      await removeUnused((await feature.resources?.(context, context.log)) ?? [], context.log);
+    else await removeUnused((await feature.resources?.(context, context.log)) ?? [], context.log);
     this.#isRemoved = true;
   }
 

@@ -2,7 +2,6 @@ import type { Command } from "commander";
 import type { Kernel } from "../kernel/kernel.ts";
 import type { Cancel } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
-import type { Release } from "../lib/releases.ts";
 import type { Services } from "../lib/services.ts";
 import type { Files } from "../lib/storage/files.ts";
 import type { Host } from "./cleanup/host.ts";
@@ -10,6 +9,7 @@ import type { ManagedResource } from "./cleanup/resource.ts";
 import type { Output } from "./cli/output.ts";
 import type { Config, Settings } from "./config/config.ts";
 import type { SettingGroup } from "./config/kinds.ts";
+import type { RetiredSettings } from "./config/retired.ts";
 import type { RunningSettings } from "./config/running-settings.ts";
 import type { Schema } from "./config/schema.ts";
 import type { Extension } from "./extension-point.ts";
@@ -18,7 +18,6 @@ import type { BoundProcess } from "./host/port-holder.ts";
 import type { ApiExtension } from "./http/routes.ts";
 import type { ApiState } from "./http/state.ts";
 import type { SlotValues } from "./http/state-slot.ts";
-import type { RollbackContext, RollbackEffect } from "./rollback/effects.ts";
 import type { AgentStatus } from "./status/status-file.ts";
 
 /**
@@ -29,12 +28,12 @@ import type { AgentStatus } from "./status/status-file.ts";
 export interface Feature<Running extends RunningFeature = RunningFeature> extends ApiExtension {
   /** The name in logs and findings. */
   readonly name: string;
-  /** The first release with this feature. */
-  readonly since: Release;
   /** The feature starts after these features, and runs only while they do. The DC/OS mode has no `nftables`. */
   readonly needs?: readonly (Feature | "nftables")[];
   /** The feature's settings. Add their type to `Schema` by declaration merging. */
   readonly settings?: SettingGroup;
+  /** The keys that are no settings, but that a file may still have. */
+  readonly retiredSettings?: RetiredSettings;
   /** Throws a NetError if the values are unusable, although each has the right type. */
   parseSettings?(config: Config): unknown;
   /** Evaluated after every change of the settings. If omitted, the feature runs always, or while `isInUse`. */
@@ -60,8 +59,6 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
    * removes the feature's unused `resources`. If the hook throws, `status` reports the error and the agent retries.
    */
   disable?(context: FeatureContext): Promise<void>;
-  /** Set if 0.1.0 left the resources of the disabled feature in place. `keep_disabled` preserves that behavior. */
-  readonly canKeepResources?: boolean;
   /**
    * The feature's nftables tables, as `NAME` in the inet family and otherwise as `FAMILY NAME`. The agent keeps them
    * absent while the feature does not use them.
@@ -69,10 +66,6 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   readonly tables?: readonly string[];
   /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
-  /** Lists the effects of a rollback to a release before `since`, apart from removing `resources`. Changes nothing. */
-  rollback?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
-  /** Like `rollback`, for a release that has the feature and has not started yet. */
-  handOver?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
   readonly status?: StatusSection;
   readonly findings?: FeatureFindings;
   /** Loads the feature's commands. The agent never calls this hook. */
@@ -196,9 +189,6 @@ export interface App {
   exitCode: number;
   /** Loads the settings on first use. Throws a NetError that lists every invalid setting. */
   settings(): Settings;
-  /**
-   * Returns the settings together with any validation errors. Throws only if the file cannot be read. `withOptions`
-   * applies command-line options, which can change the directories that reveal the host's previous release.
-   */
-  inspectSettings(withOptions?: (settings: Settings) => Settings): Settings;
+  /** Returns the settings together with any validation errors. Throws only if the file cannot be read. */
+  inspectSettings(): Settings;
 }

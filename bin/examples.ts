@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { Examples } from "../agent/feature.ts";
+import { PREVIOUS_VERSION } from "../history/previous-release/release.ts";
 
 const EXAMPLES: Examples = {
   init: [
@@ -63,7 +64,7 @@ const EXAMPLES: Examples = {
     "dcos-net facts --api 127.0.0.1:62080 --kind task",
   ],
   cleanup: ["dcos-net cleanup --dry-run", "dcos-net cleanup", "dcos-net cleanup --state --force"],
-  rollback: ["dcos-net rollback 0.4.0 --dry-run", "dcos-net rollback a5a9f4e --yes"],
+  rollback: [`dcos-net rollback ${PREVIOUS_VERSION} --dry-run`],
   preflight: [
     "dcos-net preflight",
     "dcos-net preflight --mode dcos",

@@ -36,6 +36,7 @@ import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
 import { inspectFeature } from "../diagnosis/workloads/feature.ts";
 import { dnsFeature } from "../dns/agent/feature.ts";
 import { drainFeature } from "../drain/agent/feature.ts";
+import { historyFeature } from "../history/feature.ts";
 import { isolationFeature } from "../isolation/agent/feature.ts";
 import { cniDnsOptOutFeature } from "../l4lb/agent/cni-dns.ts";
 import { l4lbFeature } from "../l4lb/agent/feature.ts";
@@ -72,6 +73,7 @@ export const FEATURES: readonly Feature[] = [
   reachabilityFeature,
   cniDnsOptOutFeature,
   staleDirectRoutesFeature,
+  historyFeature,
   settingsFeature,
   vipPoolsFeature,
   networkFeature,

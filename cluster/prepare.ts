@@ -10,6 +10,7 @@ import type { Services } from "../lib/services.ts";
 import type { FileLock, Files } from "../lib/storage/files.ts";
 import { readTextFile } from "../lib/storage/text-file.ts";
 import {
+  DCOS_NETWORK,
   DEFAULT_NETWORK,
   type OverlayNetwork,
   parseOverlayNetwork,
@@ -150,7 +151,7 @@ function isWildcard(address: string): boolean {
 export function loadOverlayNetwork(config: MemberSettings, log: Log): OverlayNetwork {
   const { overlay_network_file: path } = config;
   if (config.dcos_overlay === "off") return parseOverlayNetwork(DISABLED_NETWORK);
-  if (path === "") return parseOverlayNetwork(DEFAULT_NETWORK);
+  if (path === "") return parseOverlayNetwork(config.migration_mode === "none" ? DEFAULT_NETWORK : DCOS_NETWORK);
   const content = readTextFile(path);
   if (content !== undefined) {
     const warn = (problem: string): void => log.warn("odd overlay configuration", { problem });
@@ -158,7 +159,7 @@ export function loadOverlayNetwork(config: MemberSettings, log: Log): OverlayNet
     for (const problem of findDuplicateKeys(content, path)) warn(problem);
     return network;
   }
-  const remedy = "create the file, or leave overlay_network_file empty to use the default DC/OS overlays";
+  const remedy = "create the file, or leave overlay_network_file empty to use the default overlays";
   throw new NetError("not-found", {
     tried: `read overlay configuration ${path}`,
     said: "the file does not exist",

@@ -53,14 +53,12 @@ export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings, 
   readonly data_dir: string;
   readonly cluster_secret_file: string;
   readonly old_cluster_secret_file: string;
-  readonly secret_passphrase: "on" | "off";
   readonly cluster_identity: string;
   readonly join: string;
   readonly join_defaults: string;
   readonly advertise_address: string;
   readonly gossip_address: string;
   readonly gossip_port: number;
-  readonly change_majority: "warn" | "required";
   readonly overlay_network_file: string;
   readonly overlay_subnets: "by-role" | "yes" | "no";
   readonly overlay_store: string;

@@ -51,11 +51,9 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);
-    const needsMajority = () => config.change_majority === "required";
     const definition = new ClusterDefinition({
       self: id,
       stateDir: config.state_dir,
-      needsMajority,
       files,
       clock,
       log,

@@ -1,5 +1,3 @@
-// Every command looks for these files when it loads the settings, so this module must not import the cluster code.
-
 export function snapshotPath(stateDir: string): string {
   return `${stateDir}/facts.snapshot`;
 }
@@ -11,4 +9,9 @@ export function staticSnapshotPath(stateDir: string): string {
 
 export function nodeIdPath(stateDir: string): string {
   return `${stateDir}/node-id`;
+}
+
+/** Exists on a host whose static cluster was built on the DC/OS ranges, although its nodes file may not name them. */
+export function dcosRangesPath(stateDir: string): string {
+  return `${stateDir}/dcos-ranges`;
 }

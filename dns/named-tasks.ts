@@ -2,7 +2,7 @@ import type { Bid } from "../inventory/claims/claim.ts";
 import { claimantOf, type RegisteredTask } from "../inventory/task.ts";
 import { isDefaultNamespace, listTaskNames, ownsName, toNameClaim, weighNamespace } from "../inventory/task-names.ts";
 import type { Changes, Entry, Replacement } from "../lib/collections/delta.ts";
-import type { ReverseName, Subject } from "./naming.ts";
+import type { Subject } from "./naming.ts";
 
 /** A task under one of the names that it owns. `body` has that name and its namespace. */
 export interface NamedTask extends Pick<RegisteredTask, "key" | "body" | "reachable"> {
@@ -60,6 +60,6 @@ export function nameChanges(changes: Changes<RegisteredTask>): Changes<NamedTask
   return { added, changed, removed };
 }
 
-export function toSubject({ body, isAlias }: NamedTask, reverseName?: ReverseName): Subject {
-  return { kind: "task", task: body, reverseName: isAlias ? "none" : reverseName };
+export function toSubject({ body, isAlias }: NamedTask): Subject {
+  return { kind: "task", task: body, isAlias };
 }

@@ -11,7 +11,6 @@ import {
   LOCAL_ZONES,
   type NamedNode,
   type NamedVip,
-  type ReverseName,
   type Subject,
 } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
@@ -34,7 +33,6 @@ export interface NamesOptions extends ClusterAddressOptions {
   readonly forwarded: readonly Name[];
   /** Zones to serve in addition to the DC/OS zones. */
   readonly zones: readonly Zone[];
-  readonly reverseName?: ReverseName | undefined;
 }
 
 /** The origin of a task's records in {@link Zones} is this prefix followed by the task key. */
@@ -64,11 +62,7 @@ export class Names {
     this.#options = options;
     this.zones = new Zones([...LOCAL_ZONES.map(createDcosZone), ...options.zones]);
     this.#reverse = new ReverseNames(this.zones, options.forwarded);
-    this.#taskRecords = new TaskRecords(
-      this.zones,
-      (key, records) => this.#putTaskRecords(key, records),
-      options.reverseName,
-    );
+    this.#taskRecords = new TaskRecords(this.zones, (key, records) => this.#putTaskRecords(key, records));
     this.ranges(options.ranges);
     this.finishRanges();
     this.zones.put("fixed", generateRecords({ kind: "fixed" }));
@@ -121,7 +115,7 @@ export class Names {
       // The task may have changed or ended since the first step.
       const registered = this.#tasks?.get(key);
       const [task] = registered === undefined ? [] : listNamedTasks(registered);
-      const all = task && isReachable(task) ? buildContainerPtrRecords(task.body, this.#options.reverseName) : [];
+      const all = task && isReachable(task) ? buildContainerPtrRecords(task.body) : [];
       const records = all.filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${ADDED_ORIGIN}${key}`, records);
       yield;
@@ -164,9 +158,8 @@ export class Names {
   *sources(snapshot: Snapshot): Generator<RecordSource> {
     yield { subject: { kind: "fixed" }, fact: undefined };
     yield* this.#clusterSources(snapshot);
-    const { reverseName } = this.#options;
     for (const fact of snapshot.inventory.registrations.values())
-      for (const task of listNamedTasks(fact)) yield { subject: toSubject(task, reverseName), fact };
+      for (const task of listNamedTasks(fact)) yield { subject: toSubject(task), fact };
     for (const vip of this.#vips.values()) yield { subject: { kind: "vip", vip }, fact: undefined };
     for (const subjects of this.#mesos.values()) for (const subject of subjects) yield { subject, fact: undefined };
     for (const alias of this.#options.custom) yield { subject: { kind: "custom", alias }, fact: undefined };

@@ -49,15 +49,12 @@ export interface CustomAlias {
   readonly target: Name;
 }
 
-/** The name that a reverse lookup of a task returns: the one that its replicas share, or its own. */
-export type ReverseName = "service" | "instance";
-
 /** The input to a naming rule. */
 export type Subject =
   | { readonly kind: "fixed" }
   | { readonly kind: "cluster"; readonly cluster: Cluster }
   | { readonly kind: "node"; readonly node: NamedNode }
-  | { readonly kind: "task"; readonly task: Task; readonly reverseName?: ReverseName | "none" | undefined }
+  | { readonly kind: "task"; readonly task: Task; readonly isAlias?: boolean | undefined }
   | { readonly kind: "vip"; readonly vip: NamedVip }
   | { readonly kind: "mesos"; readonly record: DnsRecord; readonly domain: Name }
   | { readonly kind: "custom"; readonly alias: CustomAlias };
@@ -119,8 +116,8 @@ export const NAMING_RULES: readonly NamingRule[] = [
     buildNodeRecords(node).flatMap(({ name, data }) => ("address" in data ? [buildPtrRecord(data.address, name)] : [])),
   ),
   ...(["agentip", "containerip", "autoip"] as const).flatMap(buildTaskRules),
-  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task, reverseName }) =>
-    buildContainerPtrRecords(task, reverseName),
+  defineRule("container-reverse", "task", "<address>.in-addr.arpa", ({ task, isAlias }) =>
+    isAlias ? [] : buildContainerPtrRecords(task),
   ),
   defineRule("vip", "vip", `<name>.<framework>.${VIP_ZONE}`, ({ vip }) =>
     buildAddressRecords(vipName(vip), vip.addresses),
@@ -265,10 +262,10 @@ function serviceLabel(label: string): string {
 }
 
 /** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
-export function buildContainerPtrRecords(task: Task, reverseName: ReverseName | "none" = "service"): DnsRecord[] {
-  if (reverseName === "none" || task.state !== "running" || task.mode !== "container") return [];
-  const { shared, instance, framework } = labelsOf(task);
-  const name = `${reverseName === "instance" ? instance : shared}.${framework}.containerip.${DCOS}`;
+export function buildContainerPtrRecords(task: Task): DnsRecord[] {
+  if (task.state !== "running" || task.mode !== "container") return [];
+  const { instance, framework } = labelsOf(task);
+  const name = `${instance}.${framework}.containerip.${DCOS}`;
   return task.addresses.flatMap(({ address, path }) => (path === "conflict" ? [] : buildPtrRecord(address, name)));
 }
 

@@ -4,7 +4,7 @@ import { splitWords } from "../lib/text/words.ts";
 import { type Endpoint, tryParseUpstream } from "./endpoint.ts";
 import { type ForwardZone, tryParseForwardZone } from "./forward/route.ts";
 import { isUnder, type Name, parseName } from "./name.ts";
-import type { CustomAlias, ReverseName } from "./naming.ts";
+import type { CustomAlias } from "./naming.ts";
 import { backupPathIn, DEFAULT_RESOLV_CONF, type ResolvConfPaths } from "./resolv-conf-file.ts";
 
 /** Listen addresses are limited because each worker polls all of its sockets. */
@@ -31,7 +31,6 @@ interface RawSettings {
   readonly dns_cluster_id: string;
   readonly dns_search: string;
   readonly dns_notrack: "on" | "off";
-  readonly dns_reverse_name?: ReverseName;
   readonly migration_mode?: string;
   readonly state_dir: string;
 }
@@ -52,7 +51,6 @@ export interface DnsSettings {
   readonly excluded: readonly Ip[];
   /** Addresses exempt from connection tracking. */
   readonly untracked: readonly Ip[];
-  readonly reverseName?: ReverseName | undefined;
   /** True if the server must not access nftables. */
   readonly avoidsNftables?: boolean;
   readonly workers: number;
@@ -100,7 +98,6 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     excluded,
     untracked: config.dns_notrack === "on" ? addresses : [],
     ...(config.migration_mode === "dcos" && { avoidsNftables: true }),
-    reverseName: config.dns_reverse_name,
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
     cacheBytes: config.dns_cache_bytes,
     upstreams: upstreams.length === 0 ? undefined : upstreams,

@@ -1,7 +1,7 @@
 import { isReachable } from "../inventory/reachable.ts";
 import type { Changes } from "../lib/collections/delta.ts";
 import { type NamedTask, toSubject } from "./named-tasks.ts";
-import { generateRecords, isInstanceName, listSharedNames, type ReverseName } from "./naming.ts";
+import { generateRecords, isInstanceName, listSharedNames } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { ZoneLookup } from "./zones.ts";
 
@@ -19,22 +19,16 @@ interface Group {
 export class TaskRecords {
   readonly #zones: Pick<ZoneLookup, "get">;
   readonly #put: (key: string, records: readonly DnsRecord[]) => void;
-  readonly #reverseName: ReverseName | undefined;
   readonly #groups = new Map<string, Group>();
 
-  constructor(
-    zones: Pick<ZoneLookup, "get">,
-    put: (key: string, records: readonly DnsRecord[]) => void,
-    reverseName?: ReverseName,
-  ) {
-    this.#reverseName = reverseName;
+  constructor(zones: Pick<ZoneLookup, "get">, put: (key: string, records: readonly DnsRecord[]) => void) {
     this.#zones = zones;
     this.#put = put;
   }
 
   /** Returns the records that a task currently has. */
   list(fact: NamedTask): DnsRecord[] {
-    const records = generateRecords(toSubject(fact, this.#reverseName));
+    const records = generateRecords(toSubject(fact));
     if (isReachable(fact)) return records;
     const isUsed = this.#groups.get(groupName(fact))?.isUsed === true;
     // The address of an unreachable task may belong to another task by now, so it has no reverse name.

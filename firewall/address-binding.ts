@@ -36,7 +36,6 @@ const DISCOVERY = ["nd-neighbor-solicit", "nd-neighbor-advert", "mld-listener-re
 export const ADDRESS_BINDING: FirewallTable = {
   family: "bridge",
   name: "dcos_bind",
-  since: "0.3.0",
   sets: [
     { name: "bound_ports", key: ["ifname"] },
     { name: "macs", key: ["ifname", "ether_addr"] },

@@ -12,7 +12,6 @@ import {
 import { addDirectSet, changeElement, type DirectSet } from "../kernel/packet-path/rules/sets.ts";
 import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
 import { NetError } from "../lib/error.ts";
-import type { Release } from "../lib/releases.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
 /**
@@ -21,8 +20,6 @@ import { networkComment, type Owner, ownerComment } from "./owner.ts";
  * deleted when its last element is removed.
  */
 export interface FirewallTable {
-  /** The first release with this table. */
-  readonly since: Release;
   readonly family: "ip" | "ip6" | "bridge";
   readonly name: string;
   readonly sets: readonly FirewallSet[];

@@ -30,7 +30,6 @@ const TO_HOST = [is(DESTINATION_TYPE, "local"), goto(TRANSLATE_CHAIN)];
 export const DOCKER_PORTS: FirewallTable = {
   family: "ip",
   name: "dcos_docker_ports",
-  since: "0.4.0",
   sets: [
     ...HOST_PORTS[4].sets.filter(({ name }) => PORT_MAPS.includes(name)),
     { name: "links", key: serviceType(4), data: ["ipv4_addr", "inet_service"] },
@@ -58,7 +57,6 @@ export const DOCKER_PORTS: FirewallTable = {
 export const DOCKER_HOLD: FirewallTable = {
   family: "ip",
   name: "dcos_docker_hold",
-  since: "0.4.0",
   sets: [{ name: "bridges", key: ["ifname"] }],
   listChains: () => [
     {

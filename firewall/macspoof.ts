@@ -9,7 +9,6 @@ import type { Owner } from "./owner.ts";
 export const MAC_SPOOF: FirewallTable = {
   family: "bridge",
   name: "dcos_macspoof",
-  since: "eb7dac5",
   sets: [
     { name: "guarded", key: ["ifname"] },
     { name: "allowed", key: ["ifname", "ether_addr"] },

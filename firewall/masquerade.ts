@@ -28,7 +28,6 @@ function buildTable(family: Family): FirewallTable {
   return {
     family: IP_KEYWORD[family],
     name: "dcos_masquerade",
-    since: "eb7dac5",
     sets: [{ name: "containers", key: [ADDRESS_TYPE[family]], data: "verdict" }],
     listChains: () => [
       { name: "postrouting", hook: HOOKS.masquerade.postrouting, rules: [[dispatch([SOURCE[family]], "containers")]] },

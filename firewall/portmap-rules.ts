@@ -68,7 +68,6 @@ function buildTable(family: Family): FirewallTable {
   return {
     family: IP_KEYWORD[family],
     name: "dcos_host_ports",
-    since: "eb7dac5",
     sets: [
       { name: "ports", key: PORT, data: target },
       { name: "bound", key: service, data: target },

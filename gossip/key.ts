@@ -23,7 +23,7 @@ export const FINGERPRINT_BYTES = 4;
 const MIN_SECRET = 16;
 /** The length of 128 random bits in base64. */
 const MIN_RANDOM_SECRET = 22;
-/** Marks a passphrase. Stretching must be explicit, because older releases derive their key without it. */
+/** Marks a passphrase. */
 const PASSPHRASE_PREFIX = new TextEncoder().encode("scrypt:");
 /** Protocol input. These parameters use 32 MiB of memory. */
 const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 };
@@ -31,7 +31,7 @@ const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 };
 /**
  * Derives the cluster key from the secret and the optional cluster identity (HKDF-SHA-256, RFC 5869). A different or
  * missing identity produces a different key. Throws a NetError `invalid` if the secret is shorter than 16 bytes.
- * If `isLiteral` is true, the passphrase prefix is an ordinary part of the secret, as it was before 0.3.0.
+ * If `isLiteral` is true, the passphrase prefix is an ordinary part of the secret.
  */
 export function deriveClusterKey(secret: Uint8Array, identity: string | undefined, isLiteral = false): ClusterKey {
   const isStretched = !isLiteral && isPassphrase(secret);

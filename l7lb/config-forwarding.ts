@@ -35,7 +35,7 @@ export function renderTrustedProxies({ mode, port }: Frontend, forwarding: Forwa
 
 /** Removes the headers with which a client could claim another address, host or scheme. */
 export function renderUntrustedHeaders(forwarding: Forwarding | undefined): Directive[] {
-  if (forwarding?.dropsUntrusted !== true) return [];
+  if (forwarding === undefined) return [];
   const condition = trustsHeaders(forwarding) ? directive` unless ${IS_PROXIED}` : directive``;
   // CGI and its successors treat `_` in a header name as `-`.
   return [directive`  http-request del-header '^(?:x[-_]forwarded|forwarded$|x[-_]real[-_]ip$)' -m reg${condition}`];

@@ -36,8 +36,6 @@ export interface Forwarding {
   readonly proxyProtocolPorts?: readonly number[];
   /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does. */
   readonly keepsProto: boolean;
-  /** Removes all forwarding headers that do not come from a trusted proxy. */
-  readonly dropsUntrusted?: boolean;
 }
 
 /** Limits on the workers that still serve connections from before a reload. A value of 0 means no limit. */

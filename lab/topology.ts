@@ -1,4 +1,4 @@
-import { DEFAULT_NETWORK } from "../cluster/allocation/network.ts";
+import { DCOS_NETWORK } from "../cluster/allocation/network.ts";
 import { tryParsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 
@@ -109,12 +109,13 @@ export function selectOverlays(overlays: readonly LabOverlay[], ipv4Only: boolea
 export function renderNodesFile(nodes: readonly LabNode[], overlays: readonly LabOverlay[], ipv4Only: boolean): string {
   // Explicit indexes keep the other nodes' addresses stable if a node is removed from the file.
   const indexed = nodes.map((node, index) => ({ ...node, index }));
-  return `${JSON.stringify({ overlays: selectOverlays(overlays, ipv4Only), nodes: indexed }, null, 2)}\n`;
+  const file = { vtep_subnet: DCOS_NETWORK.vtep_subnet, overlays: selectOverlays(overlays, ipv4Only), nodes: indexed };
+  return `${JSON.stringify(file, null, 2)}\n`;
 }
 
 /** Generates `dcos_overlay_network` with the same overlays and tunnel endpoints as {@link renderNodesFile}. */
 export function renderOverlayNetworkFile(overlays: readonly LabOverlay[], ipv4Only: boolean): string {
-  const { vtep_subnet, vtep_subnet6, vtep_mac_oui } = DEFAULT_NETWORK;
+  const { vtep_subnet, vtep_subnet6, vtep_mac_oui } = DCOS_NETWORK;
   const endpoints = ipv4Only ? { vtep_subnet, vtep_mac_oui } : { vtep_subnet, vtep_subnet6, vtep_mac_oui };
   return `${JSON.stringify({ ...endpoints, overlays: selectOverlays(overlays, ipv4Only) }, null, 2)}\n`;
 }

@@ -8,6 +8,7 @@ import { DEFAULT_ENCRYPTION_PORT } from "../cluster/definition/kinds/encryption.
 import { saveEncryption } from "../cluster/encryption/saved-mode.ts";
 import { parseNodesFile } from "../cluster/networks/nodes-file.ts";
 import { assessHealth, inspectHealth } from "../diagnosis/assess.ts";
+import { DCOS_VIP_POOL } from "../lib/dcos/config.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/storage/text-file.ts";
 import { spawnDaemon } from "./daemon.ts";
@@ -84,8 +85,8 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
         await startZooKeeper(context, layout, UNDERLAY_BRIDGE);
         out.note(`ZooKeeper is listening at ${ZOOKEEPER_URL}`);
       }
-      for (const { name } of options.encrypt === true ? nodes : []) {
-        const setting = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
+      for (const { name } of options.cluster === undefined ? [] : nodes) {
+        const setting = { mode: options.encrypt === true ? "required" : "off", port: DEFAULT_ENCRYPTION_PORT } as const;
         await saveEncryption(files, nodeLayout(layout, name).stateDir, setting);
       }
       const agents = await Promise.all(nodes.map((node) => startAgent(context, layout, node, plan.settings(node))));
@@ -122,6 +123,8 @@ function planCluster(layout: LabLayout, nodes: readonly LabNode[], options: LabU
   parseNodesFile(nodesFile, "the requested topology");
   if (options.docker) requireDocker();
   const extra = (node: LabNode) => ({
+    // A lab has no route to the Internet, and the short DC/OS addresses are easier to tell from its hosts' addresses.
+    l4lb_pool: DCOS_VIP_POOL,
     ...(options.docker && dockerSettings(nodeLayout(layout, node.name))),
     ...(options.nat && options.encrypt === true && node === nodes.at(-1) && { behind_nat: "yes" }),
     ...(options.l7 && { l7: "on", l7_certificates: layout.certificates }),

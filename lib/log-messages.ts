@@ -41,7 +41,6 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   "last view of the cluster not used": "cannot load the saved cluster state",
   "last view of the cluster not saved": "cannot save the cluster state",
   "static cluster": "started with a static nodes file",
-  "passphrase not stretched": "the cluster secret is used without scrypt key derivation",
   "gossip from a stranger was refused": "gossip from an unauthenticated or incompatible sender was rejected",
 
   // cnm-driver/ and containers/

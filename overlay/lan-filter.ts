@@ -3,7 +3,15 @@ import { HOOKS } from "../kernel/packet-path/hooks.ts";
 import { DESTINATION, DESTINATION_PORT, INPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
 import { accept, drop, goto, hasState, inSet, is, notInSet } from "../kernel/packet-path/rules/statements.ts";
 import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
-import { FAMILIES, firstAddress, formatPrefix, hostPrefix, type Prefix, parsePrefix } from "../lib/address.ts";
+import {
+  contains,
+  FAMILIES,
+  firstAddress,
+  formatPrefix,
+  hostPrefix,
+  type Prefix,
+  parsePrefix,
+} from "../lib/address.ts";
 import { mergePrefixes } from "../lib/net/address-runs.ts";
 import { listTunnelRanges } from "./encryption/routing.ts";
 import { addLinkSet, addRangeSet, defineChain, type FamilyKey, onlyIf, REQUEST, selectKey } from "./filter-commands.ts";
@@ -11,7 +19,7 @@ import { type HostLinks, isPhysical, listUplinks } from "./underlay.ts";
 
 // Subnets are text in these types, because the reconciler compares its inputs as JSON.
 
-/** The settings of a node whose `lan_access` is closed. */
+/** The exceptions to the rule that other machines reach only published ports. */
 export interface LanSettings {
   /** The subnets that the filter does not apply to. */
   readonly clients: readonly string[];
@@ -41,10 +49,13 @@ export function planLanFilter(settings: LanSettings, self: ClusterNode, host: Ho
   const bridges = new Set(
     [...managed, ...listBridges(managed)].flatMap(({ name, kind }) => (kind === "bridge" ? name : [])),
   );
+  const own = [...self.subnets.values()].flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat());
   const local = host.addresses
     .filter(({ dev, scope }) => scope === "global" && bridges.has(dev) && !links.has(dev))
     // The devices for DNS and virtual IPs can be bridges too, and have only single addresses.
     .filter(({ address }) => address.length < hostPrefix(address.ip).length)
+    // A deleted overlay bridge must count as drift, and not as a change of the filter.
+    .filter(({ address }) => !own.some((subnet) => contains(subnet, address.ip)))
     .map(({ address }) => ({ ip: firstAddress(address), length: address.length }));
   return { ...settings, links: [...links].sort(), subnets: [...listTunnelRanges(self), ...local].map(formatPrefix) };
 }

@@ -1,11 +1,11 @@
 import { CLUSTER_SETTINGS } from "../agent/config/cluster.ts";
 import { MIGRATION_SETTINGS } from "../agent/config/dcos.ts";
-import { isForCompatibility, listInheritedSettings } from "../agent/config/inherited.ts";
 import type { Setting, SettingValue } from "../agent/config/kinds.ts";
 import type { Key } from "../agent/config/schema.ts";
 import { TASKS_SETTINGS } from "../agent/config/tasks.ts";
 import { FEATURES, KEYS, SCHEMA } from "../bin/features.ts";
 import { PRESETS, type Preset } from "../bin/membership/presets.ts";
+import { RETIRED_SETTINGS } from "../history/retired-settings.ts";
 import { groupBySection } from "./feature-sections.ts";
 import { formatCode, formatDescription, formatTable, GENERATED_NOTICE } from "./markdown.ts";
 
@@ -30,16 +30,10 @@ const PRESETS_INTRODUCTION = `## Presets
 \`dcos-net init --preset NAME\` writes these values. \`{address}\` stands for the host's address.
 `;
 
-const COMPATIBILITY_INTRODUCTION = `## Compatibility settings
+const RETIRED_INTRODUCTION = `## Retired keys
 
-These settings exist only so that an [upgraded host](../operations/upgrade.md) can keep its behavior. On a
-terminal, \`dcos-net config show\` omits those that have their default value.
-`;
-
-const INHERITED_INTRODUCTION = `### Inherited values
-
-An upgraded host can inherit these values instead of the defaults; \`dcos-net config show\` gives a release as their
-source. To adopt a default, set it like any other value.
+The agent ignores these keys, and removes them from its file when it is upgraded. If a file still has a value that asks
+for another behavior, \`status\` shows a notice.
 `;
 
 /** Renders docs/reference/settings.md from the declarations of the settings and presets. */
@@ -50,30 +44,27 @@ export function settingsPage(): string {
     MIGRATION_SETTINGS,
     ...FEATURES.map(({ settings }) => settings ?? {}),
   ];
-  const sections = groupBySection(({ settings = {} }) => listOrdinaryKeys(settings), {
+  const sections = groupBySection(({ settings = {} }) => listKeysOf(settings), {
     // This section takes all remaining keys, so that no setting can be missing from the page.
-    Node: listOrdinaryKeys(SCHEMA).filter((key) => !groups.some((group) => key in group)),
-    Cluster: listOrdinaryKeys(CLUSTER_SETTINGS),
-    "Containers and tasks": listOrdinaryKeys(TASKS_SETTINGS),
-    "DC/OS hosts": listOrdinaryKeys(MIGRATION_SETTINGS),
+    Node: listKeysOf(SCHEMA).filter((key) => !groups.some((group) => key in group)),
+    Cluster: listKeysOf(CLUSTER_SETTINGS),
+    "Containers and tasks": listKeysOf(TASKS_SETTINGS),
+    "DC/OS hosts": listKeysOf(MIGRATION_SETTINGS),
   });
   return [
     INTRODUCTION,
     ...sections.map(([title, keys]) => `## ${title}\n\n${formatSettings(keys)}`),
     PRESETS_INTRODUCTION,
     formatPresets(),
-    COMPATIBILITY_INTRODUCTION,
-    formatSettings(KEYS.filter((key) => isForCompatibility(SCHEMA[key]))),
-    INHERITED_INTRODUCTION,
-    formatInheritedValues(),
+    RETIRED_INTRODUCTION,
+    formatRetired(),
   ].join("\n");
 }
 
-function listOrdinaryKeys(group: object): Key[] {
-  return KEYS.filter((key) => key in group && !isForCompatibility(SCHEMA[key]));
+function listKeysOf(group: object): Key[] {
+  return KEYS.filter((key) => key in group);
 }
 
-/** Sorts by name, because the declarations are ordered by release. */
 function formatSettings(keys: readonly Key[]): string {
   const rows = keys.toSorted().map((key) => {
     const setting: Setting = SCHEMA[key];
@@ -124,13 +115,15 @@ function formatPresets(): string {
   return formatTable(["Setting", ...presets.map(([name]) => formatCode(name))], rows);
 }
 
-function formatInheritedValues(): string {
-  const rows = listInheritedSettings(SCHEMA)
-    .toSorted((a, b) => (a.key < b.key ? -1 : 1))
-    .map(({ key, value, keeps }) => [
-      formatCode(key),
-      formatValue(value) || "empty",
-      formatDescription(`the inherited value of ${key}`, `${keeps}.`).replace(/^./, (first) => first.toUpperCase()),
-    ]);
-  return formatTable(["Setting", "Inherited value", "Preserved behavior"], rows);
+function formatRetired(): string {
+  const rows = Object.entries(RETIRED_SETTINGS).map(([key, { behavior, replacement }]) => [
+    formatCode(key),
+    ...[behavior, replacement].map((text) => (text ? formatDescription(key, `${capitalize(text)}.`) : "")),
+  ]);
+  return formatTable(["Key", "Behavior", "If you need another behavior"], rows);
+}
+
+/** A setting's name keeps its case. */
+function capitalize(text: string): string {
+  return text.replace(/^[a-z](?![\w]*_)/, (first) => first.toUpperCase());
 }

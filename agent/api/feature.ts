@@ -6,7 +6,6 @@ import { PROCESS_METRICS } from "./metrics.ts";
 /** The HTTP server for the web UI and for the routes and metrics of all features. */
 export const apiFeature: Feature = {
   name: "api",
-  since: "eb7dac5",
   isEnabled: (config) => config.api_address !== "",
   checks: async (context) => [() => buildAccessPolicy(context)],
   async start(context) {

@@ -18,7 +18,7 @@ export function hasTable({ config, kernel }: TableHost, name: string, family: Ta
 export function listTable(
   host: TableHost,
   name: string,
-  traits: Pick<ManagedResource, "since" | "isProtection">,
+  traits: Pick<ManagedResource, "isProtection"> = {},
   family: Table["family"] = "inet",
 ): ManagedResource[] {
   const remove = (): void => new ManagedTable(host.kernel.nftables, name, { family }).remove();

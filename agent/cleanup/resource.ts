@@ -1,13 +1,10 @@
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
-import type { Release } from "../../lib/releases.ts";
 
 /** A resource that dcos-net created on this host. Discovering a resource has no side effects. */
 export interface ManagedResource {
   /** The display name, such as `link vtep1024`. */
   readonly what: string;
-  /** The first release that can run with this resource. A rollback to an earlier release removes it. */
-  readonly since: Release;
   /** The reason the resource is still needed. If set, only a forced cleanup removes the resource. */
   readonly inUse?: string;
   /** Set if the resource filters the traffic of overlay containers, so that it must outlive all of them. */

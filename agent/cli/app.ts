@@ -5,8 +5,6 @@ import { linuxFiles } from "../../kernel/system/file.ts";
 import { setProxyEnvironment } from "../../lib/clients/proxy-fallback.ts";
 import { DEFAULT_CONFIG_FILE, inspectConfig, requireValid, type Settings } from "../config/config.ts";
 import { CONFIG_VARIABLE, readConfigSources } from "../config/config-sources.ts";
-import { withInheritedValues } from "../config/inherited.ts";
-import { readReleaseHistory } from "../config/release-history.ts";
 import { buildSchema } from "../config/schema.ts";
 import type { App, Feature } from "../feature.ts";
 import type { Output } from "./output.ts";
@@ -34,9 +32,8 @@ export function createApp(features: readonly Feature[], out: Output, env: App["e
       settings ??= requireValid(this.inspectSettings());
       return settings;
     },
-    inspectSettings(withOptions = (loaded) => loaded) {
-      const local = withOptions(inspectConfig(this.schema, readConfigSources(this.configFile, env)));
-      return withInheritedValues(local, readReleaseHistory(this.files, local.config).defaults);
+    inspectSettings() {
+      return inspectConfig(this.schema, readConfigSources(this.configFile, env));
     },
   };
 }

@@ -16,7 +16,6 @@ interface RunningCluster extends RunningFeature {
 /** Membership, facts and task sources, from gossip or from a nodes file. */
 export const clusterFeature: Feature<RunningCluster> = {
   name: "cluster",
-  since: "eb7dac5",
   checks: async (context) => (await import("./checks.ts")).listClusterChecks(context),
   async start(context) {
     const source = await openSource(context);

@@ -5,7 +5,8 @@ import { DocumentError, formatTextPosition } from "../../lib/formats/encoding.ts
 import { isObject } from "../../lib/formats/object.ts";
 import { findDcosModeConflict } from "./dcos-mode.ts";
 import type { Setting } from "./kinds.ts";
-import { isKey, type Key, listKeys, type Schema, suggestKey } from "./schema.ts";
+import { judgeRetired, type RetiredValue } from "./retired.ts";
+import { isKey, type Key, listKeys, listRetired, type Schema, suggestKey } from "./schema.ts";
 
 /** Used if `--config` is absent. The file is optional. */
 export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
@@ -14,7 +15,7 @@ const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
 
 /** A validated value for every key. */
 export type Config = { readonly [K in Key]: Schema[K]["fallback"] };
-/** The source of each value: `default`, `cluster`, a release, the file path, an environment variable or a flag. */
+/** The source of each value: `default`, `cluster`, the file path, an environment variable or a flag. */
 export type Origins = Readonly<Record<Key, string>>;
 
 export interface ConfigSources {
@@ -32,12 +33,13 @@ export interface Settings {
   readonly origins: Origins;
   /** Error messages, each starting with its location. */
   readonly problems: readonly string[];
-  /** Warnings, each starting with its location, about input that is accepted only for backward compatibility. */
+  /** Warnings, each starting with its location, about input that has no effect. */
   readonly warnings: readonly string[];
+  readonly retired: readonly RetiredValue[];
 }
 
 /** Environment variable that overrides a key: `DCOS_NET_RUN_DIR` for `run_dir`. */
-export function environmentVariable(key: Key): string {
+export function environmentVariable(key: string): string {
   return `${ENVIRONMENT_PREFIX}${key.toUpperCase()}`;
 }
 
@@ -45,7 +47,7 @@ export function environmentVariable(key: Key): string {
  * Returns the environment variable with which a systemd unit can change a setting's default. A value in the
  * configuration file overrides that variable.
  */
-function defaultEnvironmentVariable(key: Key): string {
+function defaultEnvironmentVariable(key: string): string {
   return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
 }
 
@@ -73,7 +75,7 @@ export function readConfigFromEnv(schema: Schema, env: ConfigSources["env"]): Co
 export function inspectConfig(schema: Schema, { text, file, env }: ConfigSources): Settings {
   const { given, positionOf, problems, warnings = [] } = openFile(schema, text, file);
   for (const key of Object.keys(given)) {
-    if (!isKey(schema, key))
+    if (!isKey(schema, key) && !listRetired(schema).has(key))
       problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`);
   }
   const values: Partial<Record<Key, string | number>> = {};
@@ -93,12 +95,17 @@ export function inspectConfig(schema: Schema, { text, file, env }: ConfigSources
     values[key] = conflict?.replacement ?? wanted;
     origins[key] = isGiven && conflict === undefined ? origin : "default";
   }
-  return { schema, config: values as Config, origins: origins as Origins, problems, warnings };
+  const retired = [...listRetired(schema)].flatMap(([key, setting]) => {
+    const [value, origin] = findRawValue(key, given, file, env);
+    return value === undefined ? [] : judgeRetired(setting, key, value, origin);
+  });
+  const notes = [...warnings, ...retired.map(({ origin, explanation }) => `${origin}: ${explanation}`)];
+  return { schema, config: values as Config, origins: origins as Origins, problems, warnings: notes, retired };
 }
 
 /** Returns a key's raw value and its source. The value is undefined if the key is not set. */
 function findRawValue(
-  key: Key,
+  key: string,
   given: Readonly<Record<string, unknown>>,
   file: string,
   env: ConfigSources["env"],

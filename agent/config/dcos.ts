@@ -1,5 +1,5 @@
 import { hasDcosMasters } from "../../cluster/settings.ts";
-import { choice, list, since, text } from "./kinds.ts";
+import { choice, list, text } from "./kinds.ts";
 
 /**
  * How much of DC/OS networking the agent replaces. `dcos`: only the DC/OS daemon. `full`: also the bridges and CNI
@@ -8,7 +8,7 @@ import { choice, list, since, text } from "./kinds.ts";
 export type MigrationMode = "dcos" | "full";
 
 /** Settings for hosts that were migrated from DC/OS. `dcos-net migrate` sets them. */
-export const MIGRATION_SETTINGS = since("0.3.0", {
+export const MIGRATION_SETTINGS = {
   migration_mode: choice(["none", "dcos", "full"], "none", {
     doc:
       "Mode of a host migrated from DC/OS: `dcos` replaces only the DC/OS daemon, and `full` also its bridges " +
@@ -38,4 +38,4 @@ export const MIGRATION_SETTINGS = since("0.3.0", {
     managed: { by: "the migration", remedy: "run `dcos-net migrate finish` or `dcos-net migrate finish --undo`" },
   }),
   dcos_overlay: choice(["on", "off"], "on", "Whether DC/OS has an overlay network. If off, its overlays are disabled."),
-});
+};

@@ -1,6 +1,5 @@
 import { isNetwork, type Prefix, tryParsePrefix } from "../../lib/address.ts";
 import { NO, normalizeNumber, normalizeWord, YES } from "../../lib/formats/scalars.ts";
-import type { Release } from "../../lib/releases.ts";
 import { tryParseDuration } from "../../lib/text/duration.ts";
 import { splitWords } from "../../lib/text/words.ts";
 
@@ -34,8 +33,6 @@ interface SettingTraits {
   readonly managed?: { readonly by: string; readonly remedy: string };
   /** Makes `config set` require `--force`. Completes the sentence "changing KEY ...". */
   readonly hazard?: string;
-  /** Set if the default could break a host that worked with an earlier release. */
-  readonly inherited?: InheritedValue;
   /** Recognizes the setting's file by any of its top-level keys, if a user passes it as the configuration file. */
   readonly file?: { readonly keys: readonly string[]; readonly what: string; readonly remedy?: string };
   /** The values that the DC/OS mode supports. The first one replaces an unsupported default. */
@@ -45,29 +42,7 @@ interface SettingTraits {
 /** The documentation of a setting, alone or with other traits. */
 type About = string | SettingTraits;
 
-/** The default of a host that was upgraded from 0.1.0. Every other configuration source overrides it. */
-export interface InheritedValue {
-  readonly value: SettingValue;
-  /** The behavior that the value preserves. `preflight` prints it. */
-  readonly keeps: string;
-  /** Set if hosts that were upgraded from 0.3.0 inherit the value too. */
-  readonly alsoFrom?: "0.3.0";
-  /** Set if new hosts have a use for the setting too. Otherwise, it is listed as a compatibility setting. */
-  readonly isOrdinary?: true;
-}
-
-export interface ReleasedSetting<T extends SettingValue = SettingValue> extends Setting<T> {
-  /** A release refuses to start if its file contains a later setting, so a rollback removes the setting. */
-  readonly since: Release;
-}
-
-export type SettingGroup = Readonly<Record<string, ReleasedSetting>>;
-
-/** Declares the settings that one release introduced. */
-export function since<Group extends Record<string, Setting>>(release: Release, group: Group) {
-  const entries = Object.entries(group).map(([key, setting]) => [key, { ...setting, since: release }]);
-  return Object.fromEntries(entries) as { readonly [K in keyof Group]: ReleasedSetting<Group[K]["fallback"]> };
-}
+export type SettingGroup = Readonly<Record<string, Setting>>;
 
 function toTraits(about: About): SettingTraits {
   return typeof about === "string" ? { doc: about } : { ...about, ...(about.scope && { reload: "live" }) };

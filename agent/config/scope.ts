@@ -1,6 +1,5 @@
 import { NetError } from "../../lib/error.ts";
 import type { Settings } from "./config.ts";
-import { isInheritedOrigin } from "./inherited.ts";
 import type { SettingValue } from "./kinds.ts";
 import { isKey, type Key, listKeys, type Schema, suggestKey } from "./schema.ts";
 
@@ -34,9 +33,12 @@ export function requireClusterKey(schema: Schema, key: string, tried: string): K
 
 /** Returns true if the node's file, environment or command line sets the key. */
 export function isSetLocally({ origins }: Pick<Settings, "origins">, key: Key): boolean {
-  return (
-    origins[key] !== "default" && !isInheritedOrigin(origins[key]) && !origins[key].startsWith("DCOS_NET_DEFAULT_")
-  );
+  return origins[key] !== "default" && !origins[key].startsWith("DCOS_NET_DEFAULT_");
+}
+
+/** Returns true if a setting with this origin takes precedence over the configuration file. */
+export function overridesFile(origin: string): boolean {
+  return /^(?:--|DCOS_NET_(?!DEFAULT_))/.test(origin);
 }
 
 /** Merges the cluster's values into a node's settings. */

@@ -9,7 +9,6 @@ export const CONTROLLER_STATE = new StateSlot<readonly ControllerReport[]>("cont
 /** Shows the agent's internal state to developers. */
 export const debugFeature: Feature = {
   name: "debug",
-  since: "0.5.0",
   start: async ({ clock }) => ({ state: CONTROLLER_STATE.provide(() => listControllers(clock)) }),
   routes: (state) => [
     getJson("/v1/debug/controllers", (_, caller) =>

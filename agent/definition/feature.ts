@@ -20,7 +20,6 @@ const FINDINGS: FeatureFindings<DefinitionObservations> = {
  */
 export const definitionFeature: Feature = {
   name: "definition",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { source } = context.get(clusterFeature);
@@ -42,6 +41,5 @@ export const definitionFeature: Feature = {
   routes: definitionRoutes,
   metrics: DEFINITION_METRICS,
   findings: FINDINGS,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   commands: () => require("./commands.ts") as typeof import("./commands.ts"),
 };

@@ -16,7 +16,6 @@ const FINDINGS: FeatureFindings<ErrorObservations> = {
  */
 export const errorsFeature: Feature = {
   name: "errors",
-  since: "0.4.0",
   async start(context) {
     const errors = new UnexpectedErrors(context);
     const record = (error: unknown): void => errors.record(error);

@@ -41,7 +41,6 @@ const FINDINGS: FeatureFindings<ListenerObservations> = {
 /** Reports on the connection limits of all listeners. */
 export const listenersFeature: Feature = {
   name: "listeners",
-  since: "0.3.0",
   start: async ({ clock }) => ({ state: { ...LISTENER_STATE.provide(() => reportListeners(clock.monotonic())) } }),
   metrics: METRICS,
   findings: FINDINGS,

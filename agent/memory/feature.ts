@@ -7,7 +7,6 @@ import { releaseAfterLoads } from "./release.ts";
 /** Returns garbage and compiled code to the operating system. */
 export const memoryFeature: Feature = {
   name: "memory",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { view } = context.get(clusterFeature).source.facts;

@@ -10,7 +10,6 @@ const POLL_MS = 1000;
 /** Lets the agent rest while nothing changes, and wakes it when something does. */
 export const restFeature: Feature = {
   name: "rest",
-  since: "0.4.0",
   needs: [clusterFeature],
   async start({ clock, kernel, config, retries, get, own }) {
     const { rest } = clock;

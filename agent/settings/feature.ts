@@ -15,7 +15,6 @@ const findings: FeatureFindings<SettingsObservations> = {
 /** Cluster-wide settings, and the findings about this node's settings. */
 export const settingsFeature: Feature = {
   name: "settings",
-  since: "0.3.0",
   needs: [clusterFeature],
   start: async (context) =>
     new (await import("./start.ts")).SharedSettings({ ...context, source: context.get(clusterFeature).source }),

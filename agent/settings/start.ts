@@ -143,6 +143,7 @@ export class SharedSettings implements RunningFeature {
       problem: settings.problem,
       pendingRestart: settings.pendingRestart,
       ignored: this.#ignored,
+      retired: settings.local.retired,
     };
   }
 }

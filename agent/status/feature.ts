@@ -5,7 +5,6 @@ import { StatusWriter } from "./writer.ts";
 /** The status file, which lets `dcos-net status` work without the API. */
 export const statusFeature: Feature = {
   name: "status",
-  since: "eb7dac5",
   needs: [clusterFeature],
   start: async (context) => new StatusWriter({ ...context, source: context.get(clusterFeature).source }),
 };

@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import { findConfigFile } from "../../agent/cli/app.ts";
 import { createDaemonLog } from "../../agent/cli/daemon.ts";
 import { requireValid, type Settings } from "../../agent/config/config.ts";
 import { readClusterValues } from "../../agent/config/effective-settings.ts";
@@ -9,8 +10,8 @@ import type { Key } from "../../agent/config/schema.ts";
 import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { findNotifySocket } from "../../agent/host/systemd.ts";
-import { undoRollback } from "../../agent/rollback/undo.ts";
 import { failOverHost, readUsableSettings } from "../../dns/cli/dns-failover.ts";
+import { migrate } from "../../history/migrations/migrate.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { Rest } from "../../lib/scheduling/rest.ts";
@@ -74,10 +75,16 @@ async function handleFailure(app: App, error: unknown): Promise<void> {
 
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
-  const stored = withOptions(app.inspectSettings(), options).config;
-  await undoRollback(app.files, stored, createDaemonLog(stored, "agent"));
+  const load = (): Settings => withOptions(app.inspectSettings(), options);
+  await migrate({
+    files: app.files,
+    env: app.env,
+    load,
+    configFile: findConfigFile(app),
+    log: createDaemonLog(load().config, "agent"),
+  });
   const settings = new RunningSettings(
-    () => requireValid(app.inspectSettings((loaded) => withOptions(loaded, options))),
+    () => requireValid(load()),
     (local) => (options.nodes === undefined ? readClusterValues(app.files, local) : new Map()),
   );
   const { config } = settings;

@@ -4,7 +4,8 @@ import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { isTerminal, show } from "../../agent/cli/output.ts";
 import type { SettingValue } from "../../agent/config/kinds.ts";
-import { isKey } from "../../agent/config/schema.ts";
+import { judgeRetired } from "../../agent/config/retired.ts";
+import { isKey, listRetired } from "../../agent/config/schema.ts";
 import { listClusterKeys } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
 import type { SettingChange } from "../../agent/http/settings.ts";
@@ -70,7 +71,22 @@ function usageError(said: string, remedy: string): UsageError {
   return new UsageError("invalid", { tried: "change the settings", said, remedy });
 }
 
-async function change(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {
+/** Omits the retired keys that ask for what the product does anyway, so that a set-up script can keep setting them. */
+function omitFulfilled(app: App, assignments: readonly Assignment[]): Assignment[] {
+  const present = app.inspectSettings().retired.map(({ key }) => key);
+  return assignments.filter(([key, value]) => {
+    const setting = listRetired(SCHEMA).get(key);
+    if (setting === undefined || (value === undefined && present.includes(key))) return true;
+    const { isHarmless, explanation } = judgeRetired(setting, key, value, "");
+    if (value !== undefined && !isHarmless) throw usageError(explanation, "nothing was changed");
+    app.out.note(explanation);
+    return false;
+  });
+}
+
+async function change(app: App, given: readonly Assignment[], options: Options): Promise<void> {
+  const assignments = omitFulfilled(app, given);
+  if (assignments.length === 0) return show(app.out, options.json === true, { changes: [] }, () => []);
   const keys = assignments.map(([key]) => key);
   const repeated = keys.find((key, index) => keys.indexOf(key) !== index);
   if (repeated !== undefined) throw usageError(`${repeated} is given twice`, "give each setting once");
@@ -94,7 +110,9 @@ async function changeCluster(app: App, [key, value]: Assignment, options: Option
     throw error;
   })) as SettingChange;
   show(app.out, options.json === true, result, formatChange);
-  if (options.json !== true && isTerminal(app.out) && hasLocalValue)
+  const { overriddenOn, receipt } = result;
+  if (receipt?.storedOn.length === overriddenOn.length && value !== undefined) app.exitCode = EXIT.bad;
+  else if (options.json !== true && isTerminal(app.out) && hasLocalValue)
     app.out.note(`This is the value for all nodes. ${localHint}`);
 }
 

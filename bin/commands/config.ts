@@ -1,11 +1,10 @@
 import { basename } from "node:path";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { isTerminal, show, table } from "../../agent/cli/output.ts";
+import { show, table } from "../../agent/cli/output.ts";
 import { environmentVariable } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
-import { isForCompatibility } from "../../agent/config/inherited.ts";
 import { isKey, type Key, suggestKey } from "../../agent/config/schema.ts";
 import type { Scope } from "../../agent/config/scope.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
@@ -25,17 +24,13 @@ export function addConfig(program: Command, app: App): void {
   config
     .command("show")
     .description("list the settings with their values and sources")
-    .option("--all", "on a terminal, also list the unused settings that only preserve earlier behavior")
+    .addOption(new Option("--all").hideHelp())
     .option("--json", "print JSON")
-    .action(({ all = false, json = false }: { all?: boolean; json?: boolean }) => {
+    .action(({ json = false }: { json?: boolean }) => {
       // Tolerate invalid settings, because users run this command to diagnose them.
       const { config: values, origins, problems, warnings } = readEffectiveSettings(app.files, app.inspectSettings());
       for (const problem of [...problems, ...warnings]) app.out.note(`! ${problem}`);
-      const isComplete = all || json || !isTerminal(app.out);
-      const keys = KEYS.filter(
-        (key) => isComplete || !isForCompatibility(SCHEMA[key]) || values[key] !== SCHEMA[key].fallback,
-      );
-      const settings = keys.map((key) => ({
+      const settings = KEYS.map((key) => ({
         key,
         value: withoutPassword(values[key]),
         unit: SCHEMA[key].unit,
@@ -51,8 +46,6 @@ export function addConfig(program: Command, app: App): void {
           ]),
         ),
       );
-      if (keys.length < KEYS.length)
-        app.out.note(`To list ${KEYS.length - keys.length} more settings that preserve earlier behavior, add --all.`);
       if (problems.length > 0) app.exitCode = EXIT.bad;
     });
   config

@@ -5,7 +5,7 @@ import type { Key } from "../../agent/config/schema.ts";
 import { isSetLocally } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
 import type { RestoreSummary } from "../../cluster/backup/restore.ts";
-import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
+import { ENCRYPTION_OFF } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { selectOwnAddresses } from "../../cluster/membership/own-address.ts";
@@ -19,8 +19,7 @@ import { formatJoinDefaults } from "../membership/join-defaults.ts";
 import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { findPreset, PRESETS, type Preset, type PresetName } from "../membership/presets.ts";
-import { askOnTerminal, isInteractive } from "../membership/questions.ts";
-import { listRangeWarnings, planRanges, type RangePlan, rejectConfiguredRanges } from "../membership/range-plan.ts";
+import { listRangeWarnings, planRanges, type RangePlan } from "../membership/range-plan.ts";
 import {
   checkSameBackup,
   describeSavedCluster,
@@ -60,9 +59,7 @@ export interface InitOptions extends TokenOptions, TokenLimits, MesosOptions {
   readonly preset?: PresetName;
   readonly advertiseAddr?: string;
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
-  readonly privateRanges?: true;
   readonly encrypt?: boolean;
-  readonly prompt?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -71,7 +68,7 @@ export function addInit(program: Command, app: App): void {
   addTokenOptions(program.command("init"), "join token from `token generate`", "a new token")
     .description("create a cluster on this host and print the join command for other hosts")
     .addOption(
-      new Option("--preset <kind>", "use private ranges and the recommended settings for this kind of cluster").choices(
+      new Option("--preset <scheduler>", "connect the cluster to this scheduler; `docker` is the default").choices(
         Object.keys(PRESETS),
       ),
     )
@@ -82,24 +79,26 @@ export function addInit(program: Command, app: App): void {
     .addOption(mesosAgentOption())
     .option(
       "--advertise-addr <address>",
-      "address that other hosts connect to; required if this host has several addresses; with --encrypt, can be the public address or hostname of a host with 1:1 NAT",
+      "address that other hosts connect to; required if this host has several addresses; can be the public address or hostname of a host with 1:1 NAT",
     )
-    .option("--private-ranges", "use free private address ranges instead of the DC/OS defaults, which are public")
     .option(
       "--avoid <subnets...>",
       "subnets that the cluster must not use, such as networks on other hosts",
       repeatable(parsePrefix),
     )
-    .option("--encrypt", "encrypt the traffic between nodes with WireGuard (encryption mode `required`)")
+    .option("--no-encrypt", "send the traffic between nodes as plaintext instead of through WireGuard")
+    // These options select the default.
+    .addOption(new Option("--encrypt").hideHelp())
+    .addOption(new Option("--private-ranges").hideHelp())
+    .addOption(new Option("--no-prompt").hideHelp())
     .addOption(
       new Option(
         "--restore <file>",
         "rebuild a lost cluster from a file of `dcos-net backup`, or - for standard input",
-      ).conflicts(["privateRanges", "avoid", "encrypt"]),
+      ).conflicts(["avoid", "encrypt"]),
     )
     .addOption(ttlOption("join token lifetime, such as 30m, 2h or 1d"))
     .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
-    .option("--no-prompt", "do not ask for the preset and for encryption on a terminal")
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
     .addHelpText(
@@ -108,28 +107,24 @@ export function addInit(program: Command, app: App): void {
 This command checks the kernel, generates the cluster secret, writes the settings, starts the agent
 and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
 containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
-On a terminal, the command asks for the preset and for encryption, unless you pass a token, --preset,
---private-ranges, --encrypt or --json. After two minutes without an answer, it uses neither.
-Your own settings and options take precedence over a preset. Hosts that join get the preset's
-settings too, except those for masters.
+The cluster uses free private ranges and requires encryption. Your own settings and options take
+precedence over a preset. Hosts that join get the preset's settings too, except those for masters.
 Repeat the command with the same options to complete an interrupted setup or start a stopped agent.
-A different token, --ttl, --uses, --avoid or address is rejected, and nothing is changed. The same
-applies to --private-ranges and --preset if the cluster was created without their settings.`,
+A different token, --ttl, --uses, --avoid, --preset or address is rejected, and nothing is changed.`,
     )
     .action(({ restore, ...options }: InitOptions & { readonly restore?: string }) =>
       init(app, options, restore === undefined ? undefined : describeSavedCluster(readBackupArgument(restore))),
     );
 }
 
-export async function init(app: App, given: InitOptions, saved: SavedCluster | undefined): Promise<void> {
+export async function init(app: App, options: InitOptions, saved: SavedCluster | undefined): Promise<void> {
   const { files, out } = app;
-  const { json = false, dryRun = false } = given;
-  const token = readChosenToken(app, given);
+  const { json = false, dryRun = false } = options;
+  const token = readChosenToken(app, options);
   const host = openHost(app, OPERATION);
   const tokens = new JoinTokens(files, host.config.state_dir, Date.now);
   const existing = findExistingSetup(app, host);
   if (existing !== undefined) checkSameBackup(existing.record, saved, OPERATION);
-  const options = (existing ?? saved ?? token) === undefined ? await withAnswers(app, given) : given;
   const wasComplete = existing?.record.isComplete === true;
   const { address, publicAddress, ranges, plan, settings } = existing
     ? await planRepeat(app, existing, options)
@@ -175,13 +170,6 @@ export async function init(app: App, given: InitOptions, saved: SavedCluster | u
   await markComplete(files, config);
 }
 
-/** Asks a person for the preset and for encryption, unless an option has made either choice. */
-async function withAnswers(app: App, options: InitOptions): Promise<InitOptions> {
-  const { preset, privateRanges, encrypt, json, prompt } = options;
-  const isPlain = (preset ?? privateRanges ?? encrypt ?? json) === undefined && prompt !== false;
-  return isPlain && isInteractive() ? { ...options, ...(await askOnTerminal(app)) } : options;
-}
-
 /** Restores the backup before the agent starts, so that the agent never allocates from other ranges. */
 async function startFirstNode(
   app: App,
@@ -214,17 +202,11 @@ function listWarnings(
 ): string[] {
   const warnings = saved ? listOverlapWarnings(app, saved) : listRangeWarnings(config, plan);
   const encryption = saved?.encryption ?? readSavedEncryption(app.files, config.state_dir);
-  if (options.encrypt !== true && encryption?.mode !== "required")
+  if (options.encrypt === false || (encryption ?? (saved && ENCRYPTION_OFF))?.mode === "off")
     warnings.push("traffic between nodes is plaintext; to encrypt it, run `dcos-net encryption set required`");
   const savedDefaults = saved?.backup.joinDefaults;
   if (options.preset !== undefined && savedDefaults !== undefined && findPreset(savedDefaults) !== options.preset)
     warnings.push(`--preset ${options.preset} replaces the saved cluster's settings for new hosts: ${savedDefaults}`);
-  if (options.preset === undefined && saved === undefined) {
-    const presets = Object.keys(PRESETS).map((name) => `--preset ${name}`);
-    warnings.push(
-      `no preset was given; for a new cluster, ${presets.join(" or ")} selects private ranges and the recommended settings`,
-    );
-  }
   return warnings;
 }
 
@@ -248,12 +230,16 @@ async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, 
     const remedy = "use the original --ttl and --uses, or pass the new values to `dcos-net token create`";
     throw alreadyMemberError(OPERATION, `its token was created with ${original}`, remedy);
   }
-  if (options.encrypt === true && readSavedEncryption(app.files, host.config.state_dir)?.mode !== "required") {
-    const remedy = "run `dcos-net encryption set required`";
-    throw alreadyMemberError(OPERATION, "the cluster does not require encryption", remedy);
+  const isEncrypted = readSavedEncryption(app.files, host.config.state_dir)?.mode === "required";
+  const isWritten = remaining === undefined;
+  if (isWritten && options.encrypt === !isEncrypted) {
+    const difference = `the cluster ${isEncrypted ? "requires" : "does not require"} encryption`;
+    throw alreadyMemberError(
+      OPERATION,
+      difference,
+      `run \`dcos-net encryption set ${isEncrypted ? "off" : "required"}\``,
+    );
   }
-  if (options.privateRanges && !record.privateRanges)
-    throw alreadyMemberError(OPERATION, "the cluster was created without --private-ranges");
   const explicit = readMesosOptions(options);
   checkSameSettings(host, explicit, OPERATION);
   const presetSettings = options.preset === undefined ? {} : listSettings(PRESETS[options.preset]);
@@ -283,7 +269,8 @@ function rejectMissingSettings(app: App, { config, configFile }: NewHost, preset
 
 /** Returns a preset's settings for the first node. */
 function listSettings({ master, everyNode }: Preset): Settings {
-  return { ...master, ...everyNode, join_defaults: formatJoinDefaults(everyNode) };
+  const joinDefaults = formatJoinDefaults(everyNode);
+  return { ...master, ...everyNode, ...(joinDefaults !== "" && { join_defaults: joinDefaults }) };
 }
 
 function listAvoided({ avoid = [] }: InitOptions): string[] {
@@ -299,15 +286,11 @@ async function planCluster(app: App, host: NewHost, options: InitOptions, saved:
   // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
   const preset = options.preset && PRESETS[options.preset];
-  const privateRanges = options.privateRanges === true || preset?.privateRanges === true;
-  if (options.privateRanges) rejectConfiguredRanges(app, OPERATION);
-  const ranges = saved ? SAVED_RANGES : planRanges(app, host, options.avoid ?? [], privateRanges);
+  const ranges = saved ? SAVED_RANGES : planRanges(app, host, options.avoid ?? []);
   for (const reason of ranges.reasons) out.note(reason);
   const explicit = readMesosOptions(options);
-  const presetSettings = preset
-    ? { ...ranges.kept, ...ranges.settings, ...listSettings(preset) }
-    : saved && listSavedSettings(app, saved);
-  const defaults = planDefaults(app, address, presetSettings ?? {}, explicit);
+  const scheduler = preset ? listSettings(preset) : saved && listSavedSettings(app, saved);
+  const defaults = planDefaults(app, address, { ...ranges.kept, ...ranges.settings, ...scheduler }, explicit);
   const secret = planSecretFile(app, `${host.dir}/secret`);
   const needed = {
     cluster_secret_file: secret.path,
@@ -326,7 +309,6 @@ async function planCluster(app: App, host: NewHost, options: InitOptions, saved:
     avoid: listAvoided(options),
     ttl,
     uses,
-    ...(privateRanges && { privateRanges }),
     ...(saved && { backup: saved.digest }),
   } as const;
   const plan: SetupPlan = { settings, others: [secret, ...ranges.files, ...encryption], record };
@@ -335,8 +317,8 @@ async function planCluster(app: App, host: NewHost, options: InitOptions, saved:
 
 /** Selects the node's addresses and plans its encryption. Throws a NetError if the host is unsuitable. */
 export async function planConnectivity(app: App, host: NewHost, options: InitOptions, saved: SavedCluster | undefined) {
-  const mode =
-    options.encrypt === true ? ({ mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const) : saved?.encryption;
+  const chosen = { ...ENCRYPTION_OFF, mode: options.encrypt === false ? "off" : "required" } as const;
+  const mode = saved ? saved.encryption : chosen;
   const addresses = await selectAddresses(app, host, { ...options, encrypt: mode?.mode === "required" });
   return { ...addresses, encryption: planEncryption(app, host.config, OPERATION, mode) };
 }
@@ -351,7 +333,7 @@ async function selectAddresses({ kernel, out }: App, { config }: NewHost, { adve
     throw new NetError("invalid", {
       tried: "choose an address to advertise",
       said: `${publicAddress.slice(0, 60)} is not a local address; this host has ${address}`,
-      remedy: `if NAT forwards that address to this host, add --encrypt; otherwise run: ${command} ${address}`,
+      remedy: `if NAT forwards that address to this host, the cluster must be encrypted; otherwise run: ${command} ${address}`,
     });
   }
   out.note(`${publicAddress} is not a local address, so it must forward the cluster's ports to ${address}`);

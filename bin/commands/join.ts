@@ -29,18 +29,13 @@ import {
 } from "../membership/existing.ts";
 import { parseJoinDefaults, readOfferedDefaults } from "../membership/join-defaults.ts";
 import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
-import { checkOlderMember, planNat } from "../membership/nat.ts";
+import { planNat } from "../membership/nat.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
 import { verifyByMembership, verifyByToken } from "../membership/same-cluster.ts";
 import { markComplete, type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";
-import {
-  checkRanges,
-  formatSeeds,
-  parseSharedSettings,
-  selectPassphraseSetting,
-} from "../membership/shared-settings.ts";
+import { checkRanges, formatSeeds, parseSharedSettings, planLiteralSecret } from "../membership/shared-settings.ts";
 import {
   applyPlan,
   defaultTaskSettings,
@@ -117,8 +112,9 @@ async function join(app: App, address: string, options: Options): Promise<void> 
     const own = { needed: { ...addressSettings, ...explicit }, offered: defaults.settings };
     const checked = await planJoin(app, host, seed, trial, own, publicAddress);
     const secret = dryRun ? "" : await requestSecret(app, trial);
-    if (!dryRun) await checkOlderMember(trial, secret);
-    return { offer: trial.offer, plan: withSecret(checked, secret), settings: defaults.report };
+    const literal = planLiteralSecret(host.config, trial.offer, secret);
+    const plan = withSecret({ ...checked, others: [...checked.others, ...literal] }, secret);
+    return { offer: trial.offer, plan, settings: defaults.report };
   });
   const output = { member: offer.node, files: describeFiles(plan), settings };
   if (dryRun) return show(out, json, output, ({ files }) => [...formatReport(host, settings), ...formatFiles(files)]);
@@ -193,7 +189,6 @@ async function planJoin(
     cluster_secret_file: path,
     join,
     ...shared,
-    ...selectPassphraseSetting(offer),
     ...own.needed,
     ...natSettings,
   };

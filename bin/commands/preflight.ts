@@ -3,20 +3,20 @@ import { type Command, Option } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
 import { type Cell, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { CheckResult } from "../../agent/cli/preflight-check.ts";
-import type { Config, Origins } from "../../agent/config/config.ts";
+import type { Config, Settings } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
-import { readReleaseHistory } from "../../agent/config/release-history.ts";
 import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { readCluster } from "../../cluster/static/nodes.ts";
 import { checkFirewall, preflight } from "../../diagnosis/preflight.ts";
 import type { RequiredPorts } from "../../firewall/host/closed.ts";
+import { findLastRelease } from "../../history/migrations/last-release.ts";
+import { openUpgradeContext } from "../../history/previous-release/preflight/context.ts";
+import { assessUpgrade, formatUpgrade } from "../../history/previous-release/preflight/report.ts";
 import { DCOS_ROLES } from "../../lib/dcos/names.ts";
 import { messageOf } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
-import { openUpgradeContext } from "../upgrade/context.ts";
-import { assessUpgrade, formatUpgrade } from "../upgrade/report.ts";
 
 export function addPreflight(program: Command, app: App): void {
   program
@@ -33,7 +33,7 @@ export function addPreflight(program: Command, app: App): void {
     .option("--json", "print JSON")
     .action(async ({ json = false, mode: chosenMode }: { json?: boolean; mode?: MigrationMode }) => {
       requireRoot("test the kernel's features");
-      const { config, origins } = readEffectiveSettings(app.files, app.inspectSettings());
+      const { config, retired } = readEffectiveSettings(app.files, app.inspectSettings());
       const mode = chosenMode ?? selectDefaultMode(app, config);
       if (chosenMode === undefined && mode === "dcos")
         app.out.note("Testing the DC/OS mode. To test the full mode, add --mode full.");
@@ -41,7 +41,7 @@ export function addPreflight(program: Command, app: App): void {
       // The firewall check uses nftables, so it needs the full mode and a recent kernel (the first result).
       if (mode === "full" && results[0]?.works === true)
         results.push(checkFirewall(app.kernel, config.host_firewall === "on", readRequiredPorts(app, config)));
-      const upgrade = await checkUpgrade(app, config, origins);
+      const upgrade = await checkUpgrade(app, config, retired);
       const all = [...results, ...upgrade.results];
       show(app.out, json, all, () => [...formatResults(results), ...upgrade.lines]);
       if (all.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;
@@ -52,13 +52,13 @@ export function addPreflight(program: Command, app: App): void {
 async function checkUpgrade(
   { files, kernel }: App,
   config: Config,
-  origins: Origins,
+  retired: Settings["retired"],
 ): Promise<{ results: readonly CheckResult[]; lines: readonly string[] }> {
-  const { last } = readReleaseHistory(files, config);
+  const last = findLastRelease(files, config);
   if (last === undefined || Bun.semver.order(last, VERSION) >= 0) return { results: [], lines: [] };
   // The checks are imported lazily, because they load the code of several features.
-  const { UPGRADE_CHECKS } = await import("../upgrade/checks.ts");
-  const results = await assessUpgrade(openUpgradeContext({ config, files, kernel }, last), origins, UPGRADE_CHECKS);
+  const { UPGRADE_CHECKS } = await import("../../history/previous-release/preflight/checks.ts");
+  const results = await assessUpgrade(openUpgradeContext({ config, files, kernel }, last, retired), UPGRADE_CHECKS);
   return { results, lines: ["", `Upgrade from ${last} to ${VERSION}:`, ...formatUpgrade(results)] };
 }
 
@@ -73,7 +73,11 @@ function readRequiredPorts({ files, out }: App, config: Config): RequiredPorts {
   const ports = { vxlan: config.vxlan_port, gossip: config.gossip_port, dns: config.dns_port };
   if (config.cluster_secret_file !== "" || files.stat(config.nodes_file) === undefined) return ports;
   try {
-    return { ...ports, vxlan: readCluster(config.nodes_file, config.node || hostname()).port, gossip: undefined };
+    return {
+      ...ports,
+      vxlan: readCluster(config.nodes_file, config.node || hostname(), config.state_dir).port,
+      gossip: undefined,
+    };
   } catch (error) {
     out.note(`! ${messageOf(error)}`);
     return ports;

@@ -120,7 +120,7 @@ function recoverOptions({ settings, setup }: Membership): InitOptions {
   return {
     ttl: setup?.ttl ?? HOUR_MS,
     ...(setup?.uses !== undefined && { uses: setup.uses }),
-    ...(preset && { preset }),
+    preset,
     ...(address !== undefined && { advertiseAddr: String(address) }),
     ...(mesos_master !== undefined && { mesosMaster: String(mesos_master) }),
     ...(mesos_agent !== undefined && { mesosAgent: String(mesos_agent) }),

@@ -18,18 +18,17 @@ const POLL_MS = 200;
  * the mode is `required` and this host cannot encrypt.
  */
 export function planEncryption(
-  { files, kernel, out }: App,
+  { kernel, out }: App,
   { state_dir: stateDir }: Config,
   tried: string,
   setting: EncryptionSetting = ENCRYPTION_OFF,
 ): PlannedFile[] {
   const path = savedEncryptionPath(stateDir);
-  // An interrupted setup for another cluster may have left the file.
-  if (setting.mode === "off" && files.stat(path) === undefined) return [];
   const problem = setting.mode === "off" ? undefined : findEncryptionProblem(kernel);
   if (problem !== undefined && setting.mode === "required") {
     const said = `the cluster requires encryption, but ${problem.cause}`;
-    throw new NetError("unsupported", { tried, said, remedy: problem.remedy });
+    const optOut = tried === "join" ? "" : "; or pass --no-encrypt if the network between your hosts is trusted";
+    throw new NetError("unsupported", { tried, said, remedy: `${problem.remedy}${optOut}` });
   }
   if (problem !== undefined) out.note(`this host's traffic will be plaintext: ${problem.cause}; ${problem.remedy}`);
   return [{ path, content: formatSavedEncryption(setting), mode: 0o600, isUnchanged: false }];

@@ -1,5 +1,6 @@
 import type { Key } from "../../agent/config/schema.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
+import { isObsoleteDefault } from "../../history/retired-settings.ts";
 import { SCHEMA } from "../features.ts";
 import type { Settings } from "./settings-file.ts";
 
@@ -10,17 +11,9 @@ const SWITCH = /^(?:on|off)$/;
  * to overwrite, or a server to which the host would send its Mesos or Nomad credentials.
  */
 const ALLOWED: ReadonlyMap<string, RegExp> = new Map<Key, RegExp>([
-  ["change_majority", /^required$/],
   ["docker", SWITCH],
   ["docker_tasks", SWITCH],
-  ["lan_access", /^closed$/],
   ["dns_resolv_conf", /^\/etc\/resolv\.conf$/],
-  ["dns_reverse_name", /^instance$/],
-  ["l7_application_ids", /^marathon$/],
-  ["l7_application_port", /^0$/],
-  ["l7_forwarded_headers", /^trusted$/],
-  ["l7_group_label", /^optional$/],
-  ["shortcut", /^on$/],
   ["mesos_agent", /^https?:\/\/\{address\}:[1-9]\d{0,4}$/],
   ["nomad_address", /^http:\/\/127\.0\.0\.1:4646$/],
 ]);
@@ -41,13 +34,15 @@ export function parseJoinDefaults(text: string, warn: (message: string) => void)
   const entries = text.split(",").flatMap((entry) => {
     const [key = "", value = ""] = entry.split(/=(.*)/);
     if (ALLOWED.get(key)?.test(value) === true) return [[key, SCHEMA[key as Key].accept(value)]];
-    warn(`skipped ${entry} in the cluster's join_defaults: this release does not accept it from another node`);
+    if (!isObsoleteDefault(entry))
+      warn(`skipped ${entry} in the cluster's join_defaults: this release does not accept it from another node`);
     return [];
   });
-  return { ...Object.fromEntries(entries), join_defaults: text };
+  const passed = text.split(",").filter((entry) => !isObsoleteDefault(entry));
+  return { ...Object.fromEntries(entries), ...(passed.length > 0 && { join_defaults: passed.join(",") }) };
 }
 
-/** Returns the settings that a member recommends. A member that runs a release before 0.5.0 sends none. */
+/** Returns the settings that a member recommends. */
 export function readOfferedDefaults({ settings }: JoinResponse, warn: (message: string) => void): Settings {
   const text = SCHEMA.join_defaults.accept(settings["join_defaults"] ?? "");
   if (text === undefined) warn(`skipped the cluster's join_defaults, which is not a ${SCHEMA.join_defaults.type}`);

@@ -2,17 +2,16 @@ import type { App } from "../../agent/feature.ts";
 import { lookUpHost } from "../../agent/host/host-lookup.ts";
 import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
 import type { NatObstacle } from "../../cluster/join/protocol.ts";
-import { type ReturnPath, testReturnPath, testReturnPathByGossip } from "../../cluster/join/return-path.ts";
+import { type ReturnPath, testReturnPath } from "../../cluster/join/return-path.ts";
 import { lookUpSourceAddress } from "../../cluster/membership/own-address.ts";
 import { isNamedSeed } from "../../cluster/membership/seeds.ts";
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
-import { deriveClusterKey } from "../../gossip/key.ts";
 import { formatIp } from "../../lib/address.ts";
 import { type ErrorCode, NetError } from "../../lib/error.ts";
 import { FEATURES } from "../features.ts";
 import { type Contact, requestCallback } from "./contact.ts";
 import type { Settings } from "./settings-file.ts";
-import { parseSharedSettings, selectPassphraseSetting } from "./shared-settings.ts";
+import { parseSharedSettings } from "./shared-settings.ts";
 
 const OLDER_MEMBER: NatObstacle = {
   cause: "that node runs an older release, which cannot reach hosts behind NAT",
@@ -52,18 +51,6 @@ export async function planNat(app: App, contact: Contact, publicAddress: string)
   rejectIfBlocked(`this host (${address}) is behind the same NAT as ${member}`);
   app.out.note(`this host is behind the same NAT as ${member}`);
   return { behind_nat: "yes" };
-}
-
-/** Tests the return path from a member of an older release. That test needs the secret, which a trial offer lacks. */
-export async function checkOlderMember(contact: Contact, secret: string): Promise<void> {
-  const { offer, endpoint, address } = contact;
-  if (offer.nat !== undefined) return;
-  const isLiteral = "secret_passphrase" in selectPassphraseSetting({ ...offer, secret });
-  const identity = parseSharedSettings(offer).cluster_identity || undefined;
-  const key = deriveClusterKey(Uint8Array.fromBase64(secret), identity, isLiteral);
-  if ((await testReturnPathByGossip(pathOf(contact), offer.node, key)) !== false) return;
-  const situation = `this host is behind NAT: it reaches ${parseEndpoint(endpoint).host}, but cannot be reached at ${address}`;
-  throw natError("unsupported", situation, OLDER_MEMBER);
 }
 
 /** Rejects a member that is itself behind NAT without knowing it. Its peers would use its private address. */

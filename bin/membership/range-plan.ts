@@ -7,10 +7,9 @@ import { loadOverlayNetwork } from "../../cluster/prepare.ts";
 import { listConfiguredUpstreams } from "../../dns/host-upstreams.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { formatPrefix, hostPrefix, type Prefix } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
 import { createLog, formatList } from "../../lib/log.ts";
 import type { NewHost } from "./new-host.ts";
-import { chooseRanges, type RangePurpose, renderOverlayNetwork } from "./ranges.ts";
+import { chooseRanges, describeRanges, formatPool, type RangePurpose, renderOverlayNetwork } from "./ranges.ts";
 import { type PlannedFile, planFile, type Settings } from "./settings-file.ts";
 import type { SetupPlan } from "./start.ts";
 
@@ -33,45 +32,29 @@ export interface RangePlan {
   readonly reasons: readonly string[];
 }
 
-/** Selects the ranges of a new cluster. Private ranges replace only the ranges that the operator has not configured. */
-export function planRanges(
-  app: App,
-  { config, dir }: NewHost,
-  avoid: readonly Prefix[],
-  isPrivate: boolean,
-): RangePlan {
-  const kept = isPrivate ? listConfiguredKeys(app) : [];
+/** Selects private ranges for a new cluster, wherever the operator has configured none. */
+export function planRanges(app: App, { config, dir }: NewHost, avoid: readonly Prefix[]): RangePlan {
+  const kept = listConfiguredKeys(app);
   const used = [
     ...avoid.map((prefix) => ({ prefix, by: "another host (--avoid)" })),
     ...listUsedRanges(app.kernel),
-    ...(isPrivate ? listResolvers(config) : []),
+    ...listResolvers(config),
     ...kept.flatMap((key) => RANGE_SETTINGS[key].read(config).map((prefix) => ({ prefix, by: key }))),
   ];
   const configured = kept.flatMap((key): readonly RangePurpose[] => RANGE_SETTINGS[key].purposes);
-  const ranges = chooseRanges(used, isPrivate, configured);
+  const ranges = chooseRanges(used, configured);
   const content = renderOverlayNetwork(ranges);
   const path = `${dir}/overlay.json`;
   const conflict = "the file already defines different overlays";
   return {
     settings: {
-      ...(!kept.includes("l4lb_pool") && { l4lb_pool: ranges.pool }),
+      ...(ranges.pool && { l4lb_pool: formatPool(ranges.pool) }),
       ...(content !== undefined && { overlay_network_file: path }),
     },
     kept: Object.fromEntries(kept.map((key) => [key, config[key]])),
     files: content === undefined ? [] : [planFile(app.files, { path, content, mode: 0o644 }, conflict)],
-    reasons: ranges.reasons,
+    reasons: describeRanges(ranges),
   };
-}
-
-/** Throws a NetError `conflict` for the operation `tried` if a setting contradicts `--private-ranges`. */
-export function rejectConfiguredRanges(app: App, tried: string): void {
-  const [key] = listConfiguredKeys(app);
-  if (key === undefined) return;
-  throw new NetError("conflict", {
-    tried,
-    said: `--private-ranges selects the address ranges, but ${key} is already set (${app.settings().origins[key]})`,
-    remedy: `remove ${key}, or omit --private-ranges`,
-  });
 }
 
 /** Returns the warnings about the ranges that the cluster will use once the plan is applied. */

@@ -45,8 +45,7 @@ export function describeSavedCluster(backup: ClusterBackup): SavedCluster {
 
 /** Returns the first node's settings from the preset that the saved cluster was created with. */
 export function listSavedSettings({ out }: App, { backup: { joinDefaults = "" } }: SavedCluster): Settings {
-  const preset = findPreset(joinDefaults);
-  return { ...(preset && PRESETS[preset].master), ...parseJoinDefaults(joinDefaults, out.note) };
+  return { ...PRESETS[findPreset(joinDefaults)].master, ...parseJoinDefaults(joinDefaults, out.note) };
 }
 
 /** Describes how this host's cluster, whose backup is `current`, has been used since `init`, if at all. */

@@ -84,8 +84,6 @@ const setupSchema = v.looseObject({
   isComplete: v.boolean(),
   /** The sorted subnets of `init --avoid`. */
   avoid: v.optional(v.pipe(v.array(v.string()), v.readonly())),
-  /** Set by `init --private-ranges`. */
-  privateRanges: v.optional(v.literal(true)),
   /** The digest of the backup of `init --restore`. */
   backup: v.optional(v.string()),
   /** The values of `init --ttl`, in milliseconds, and `init --uses`. */

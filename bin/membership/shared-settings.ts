@@ -1,12 +1,14 @@
+import type { Config } from "../../agent/config/config.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
 import { SHARED_SETTINGS, secretFingerprint } from "../../cluster/join/response.ts";
 import type { UsedRange } from "../../cluster/networks/free-range.ts";
+import { formatLiteralSecrets, literalSecretsPath } from "../../cluster/trust/literal-secrets.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { isPassphrase } from "../../gossip/key.ts";
 import { formatPrefix, overlaps, type Prefix, parseIp, parsePrefix, prefixesBetween } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { SCHEMA } from "../features.ts";
-import type { Settings } from "./settings-file.ts";
+import type { PlannedFile, Settings } from "./settings-file.ts";
 
 type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeof SCHEMA)[K]["fallback"] };
 
@@ -27,12 +29,17 @@ export function parseSharedSettings({ settings, release }: JoinResponse): Shared
   return Object.fromEntries(entries) as SharedSettings;
 }
 
-/** Returns the setting that a new host needs if the cluster uses a secret with the passphrase prefix literally. */
-export function selectPassphraseSetting(offer: JoinResponse): Settings {
-  const secret = Uint8Array.fromBase64(offer.secret);
+/** Plans the record that a new host needs if the cluster does not stretch its secret, despite the prefix. */
+export function planLiteralSecret(
+  { state_dir: stateDir }: Pick<Config, "state_dir">,
+  offer: JoinResponse,
+  encoded: string,
+): PlannedFile[] {
+  const secret = Uint8Array.fromBase64(encoded);
   const identity = parseSharedSettings(offer).cluster_identity;
-  const isLiteral = isPassphrase(secret) && secretFingerprint(secret, identity, true) === offer.fingerprint;
-  return isLiteral ? { secret_passphrase: "off" } : {};
+  if (!isPassphrase(secret) || secretFingerprint(secret, identity, true) !== offer.fingerprint) return [];
+  const content = formatLiteralSecrets([secret]);
+  return [{ path: literalSecretsPath(stateDir), content, mode: 0o600, isUnchanged: false }];
 }
 
 /** Builds the `join` setting: the contacted member first, then other seed nodes as fallbacks. */

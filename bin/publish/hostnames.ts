@@ -38,7 +38,6 @@ export function listRequests(tasks: readonly Task[], config: Config): Request[] 
   const options = {
     groups: parseGroups(config.l7_groups),
     strict: config.l7_strict === "on",
-    isGroupOptional: config.l7_group_label === "optional",
   };
   const all = tasks
     .filter(({ state }) => state === "running")

@@ -22,9 +22,6 @@ export function planSettings(
   const wasDeclined = config.l7_acme === "" && origins.l7_acme !== "default";
   const desired: Partial<Config> = {
     l7: "on",
-    l7_group_label: "optional",
-    // The application ID port would serve every application to clients that do not know its hostname.
-    ...(isNew && origins.l7_application_port === "default" && { l7_application_port: 0 }),
     ...planAcme(config, options, isNew && !wasDeclined),
   };
   const changes = Object.entries(desired).filter(([key, value]) => config[key as keyof Config] !== value);

@@ -3,7 +3,6 @@ import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
-import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
@@ -47,8 +46,7 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
   const changes = planSettings(settings, options);
   const config: Config = { ...settings.config, ...changes };
   requireHaproxy(config.l7_haproxy);
-  const isRunning = settings.config.l7 === "on" || (keepsResources(config, "l7") && hasBalancer(app, config));
-  if (!isRunning) requireFreePorts(config);
+  if (settings.config.l7 !== "on") requireFreePorts(config);
   const self = await querySelf(app);
   const acme = config.l7_acme === "" ? undefined : resolveDirectoryUrl(config.l7_acme);
   if (acme !== undefined && (changes.l7 ?? changes.l7_acme) !== undefined)
@@ -78,13 +76,6 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
 
 export async function withdraw(app: App, options: PublishOptions): Promise<void> {
   const { config } = app.inspectSettings();
-  if (keepsResources(config, "l7") && hasBalancer(app, config)) {
-    throw new NetError("conflict", {
-      tried: "disable the load balancer",
-      said: "keep_disabled includes l7, so HAProxy would keep serving its current routes",
-      remedy: "remove l7 from the setting keep_disabled, and repeat this command",
-    });
-  }
   const change = await changeNodeSettings(app, { l7: "off" }, options);
   requireApplied(change);
   const hasStopped = (): boolean => options.dryRun === true || !hasBalancer(app, config);

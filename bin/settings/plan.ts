@@ -3,15 +3,13 @@ import { UsageError } from "../../agent/cli/checked.ts";
 import { describeType, inspectConfig, type Settings } from "../../agent/config/config.ts";
 import { readConfigSources } from "../../agent/config/config-sources.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
-import { withInheritedValues } from "../../agent/config/inherited.ts";
 import type { SettingValue } from "../../agent/config/kinds.ts";
-import { readReleaseHistory } from "../../agent/config/release-history.ts";
 import { isKey, type Key, type Schema, suggestKey } from "../../agent/config/schema.ts";
+import { overridesFile } from "../../agent/config/scope.ts";
 import { withAgentOverrides, withoutPassword } from "../../agent/config/settings-status.ts";
 import { editSettingsText, parseSettingsText, type RawSettings } from "../../agent/config/settings-text.ts";
 import type { App } from "../../agent/feature.ts";
 import { followLink } from "../../agent/host/operator-file.ts";
-import { overridesFile } from "../../agent/rollback/context.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { NetError, tryOr } from "../../lib/error.ts";
@@ -107,7 +105,7 @@ function parseValue(schema: Schema, key: string, changes: NodeChanges, present: 
   // Removing an unknown key repairs the file.
   if (given === undefined && (isKey(schema, key) || Object.hasOwn(present, key))) return undefined;
   if (!isKey(schema, key)) {
-    const remedy = "run `dcos-net config show --all` to list the settings";
+    const remedy = "run `dcos-net config show` to list the settings";
     throw new UsageError("invalid", { tried, said: `unknown setting${suggestKey(schema, key)}`, remedy });
   }
   const list = typeof given === "string" && given.startsWith("[") ? tryOr(() => JSON.parse(given), given) : given;
@@ -122,8 +120,7 @@ function parseValue(schema: Schema, key: string, changes: NodeChanges, present: 
 function load(app: App, agent: LocalAgent | undefined, text: ChangePlan["original"], file: string): Settings {
   const loaded = inspectConfig(app.schema, { text, file, env: { ...app.env, ...agent?.launch?.env } });
   const running = agent?.status?.settings;
-  const local = running === undefined ? loaded : withAgentOverrides(loaded, running);
-  return withInheritedValues(local, readReleaseHistory(app.files, local.config).defaults);
+  return running === undefined ? loaded : withAgentOverrides(loaded, running);
 }
 
 function withClusterSettings({ files }: App, local: Settings): Settings {

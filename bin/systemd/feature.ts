@@ -11,7 +11,6 @@ import { SystemdNotifier } from "./notifier.ts";
 /** Readiness and watchdog notifications for a unit with `Type=notify`. */
 export const systemdFeature: Feature = {
   name: "systemd",
-  since: "0.3.0",
   needs: [clusterFeature, statusFeature],
   async start(context) {
     const socket = findNotifySocket();

@@ -21,7 +21,6 @@ const SYNC_POLL_MS = 500;
 /** Gives each hostname, service port, virtual IP and task name to one group. DNS and the load balancers start later. */
 export const claimsFeature: Feature = {
   name: "claims",
-  since: "0.6.0",
   needs: [clusterFeature],
   async start(context) {
     const { clock, retries } = context;

@@ -27,7 +27,6 @@ const findings: FeatureFindings<SharingObservations> = {
 /** Provides the limits on what labels may claim: the operator's bindings, and the addresses that this node uses. */
 export const bindingsFeature: Feature = {
   name: "bindings",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { kernel, state, retries, log } = context;
@@ -73,6 +72,5 @@ export const bindingsFeature: Feature = {
     post("/v1/bindings", (body) => BINDINGS_STATE.get(state).change(body)),
   ],
   findings,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

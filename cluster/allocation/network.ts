@@ -23,8 +23,8 @@ export interface OverlayNetwork {
 
 const NETWORK_KEYS = ["vtep_subnet", "vtep_subnet6", "vtep_mac_oui", "vtep_mtu", "overlays"] as const;
 
-/** The DC/OS defaults. */
-export const DEFAULT_NETWORK = {
+/** The DC/OS defaults. Its IPv4 ranges belong to others on the Internet. */
+export const DCOS_NETWORK = {
   vtep_subnet: "44.128.0.0/20",
   vtep_subnet6: "fd01:a::/64",
   vtep_mac_oui: "70:B3:D5:00:00:00",
@@ -32,6 +32,13 @@ export const DEFAULT_NETWORK = {
     { name: "dcos", subnet: "9.0.0.0/8", prefix: 24 },
     { name: "dcos6", subnet6: "fd01:b::/64", prefix6: 80 },
   ],
+} as const;
+
+/** The ranges that `init` selects on a host that uses none of them. */
+export const DEFAULT_NETWORK = {
+  ...DCOS_NETWORK,
+  vtep_subnet: "10.238.240.0/20",
+  overlays: [{ ...DCOS_NETWORK.overlays[0], subnet: "10.240.0.0/12" }, DCOS_NETWORK.overlays[1]],
 } as const;
 
 /**
@@ -93,7 +100,7 @@ export function parseOverlayNetworkText(
 }
 
 function parseDcosConfig(file: ObjectFile, source: string, warn: (problem: string) => void): OverlayNetwork {
-  const { section = DEFAULT_NETWORK, isEnabled, warnings } = readDcosConfig(file, source);
+  const { section = DCOS_NETWORK, isEnabled, warnings } = readDcosConfig(file, source);
   const network = parseOverlayNetwork(section, source, file, OVERLAY_SECTION);
   for (const warning of warnings) warn(warning);
   return isEnabled ? network : { ...network, overlays: network.overlays.map((each) => ({ ...each, enabled: false })) };

@@ -71,8 +71,6 @@ export interface DefinitionReport {
 export interface DefinitionOptions extends StorageOptions {
   /** This node's ID. */
   readonly self: string;
-  /** Returns true if an operator's change needs a majority of the nodes. */
-  readonly needsMajority?: () => boolean;
 }
 
 /**
@@ -100,7 +98,7 @@ export class ClusterDefinition implements DefinitionReader {
     this.storage = new DefinitionStorage(options);
     this.#records = this.storage.records;
     this.#log = options.log;
-    this.changes = new OperatorChanges(this, options.clock, options.needsMajority ?? (() => false));
+    this.changes = new OperatorChanges(this, options.clock);
   }
 
   get syncState(): SyncState {

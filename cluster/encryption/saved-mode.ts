@@ -12,7 +12,7 @@ export function savedEncryptionPath(stateDir: string): string {
   return `${stateDir}/encryption.json`;
 }
 
-/** Returns undefined if encryption is off. Throws a NetError if the file is damaged. */
+/** Returns undefined if no mode is saved. Throws a NetError if the file is damaged. */
 export function readSavedEncryption(files: Files, stateDir: string): EncryptionSetting | undefined {
   const file = new StateFile(files, savedEncryptionPath(stateDir), FORMAT);
   return file.read("connect the node to its cluster, or set the mode again with `dcos-net encryption set`");
@@ -22,8 +22,6 @@ export function formatSavedEncryption({ mode, port }: EncryptionSetting): string
   return `${JSON.stringify({ mode, port })}\n`;
 }
 
-export async function saveEncryption(files: Files, stateDir: string, setting: EncryptionSetting): Promise<void> {
-  const path = savedEncryptionPath(stateDir);
-  if (setting.mode !== "off") await replaceDurably(files, path, formatSavedEncryption(setting));
-  else if (files.remove(path)) await files.flush(stateDir);
+export function saveEncryption(files: Files, stateDir: string, setting: EncryptionSetting): Promise<void> {
+  return replaceDurably(files, savedEncryptionPath(stateDir), formatSavedEncryption(setting));
 }

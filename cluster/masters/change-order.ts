@@ -61,7 +61,7 @@ export class ChangeOrder {
         return this.#serve((log) => log.append({ records, basis }));
       }),
     ];
-    definition.changes.attachEngine((needsMajority) => this.#findEngine(needsMajority));
+    definition.changes.attachEngine(() => this.#findEngine());
   }
 
   stop(): void {
@@ -75,10 +75,9 @@ export class ChangeOrder {
     return { verdict: (await work(log)) ? "accepted" : "outdated" };
   }
 
-  /** Released ZooKeeper clusters make changes without a leader, so they opt in with `change_majority`. */
-  #findEngine(needsMajority: boolean): ChangeEngine | undefined {
+  #findEngine(): ChangeEngine | undefined {
     const name = findEngine(this.#context);
-    if (name === undefined || (name === "ZooKeeper" && !needsMajority)) return undefined;
+    if (name === undefined) return undefined;
     return {
       name,
       sync: (request) => this.#sync(name, request),

@@ -6,6 +6,7 @@ import { archiveFileStore, openUncheckedStore, storePath } from "../allocation/o
 import type { LeaderStore, Term } from "../allocation/store.ts";
 import { withChanges } from "../allocation/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
+import { recordFirstMode } from "../encryption/first-mode.ts";
 import type { Appointments } from "./appointments.ts";
 import { ChangeLog } from "./change-log.ts";
 import {
@@ -46,8 +47,7 @@ export function openCheckedStore(
       try {
         const prepared = await prepareTerm(context, appointments, term);
         const log = term.log && new ChangeLog(term.log, context.definition);
-        // A cluster that has not opted in may share an unprotected ZooKeeper, whose content must not change it.
-        if (context.definition.changes.isOrdered) await log?.verify();
+        await log?.verify();
         onLog(log);
         return prepared;
       } catch (error) {
@@ -64,6 +64,8 @@ async function prepareTerm(context: MastersContext, appointments: Appointments, 
   const appointment = appointments.current();
   recordAssignments(context);
   const allocations = allocationsFromDefinition(context.definition);
+  // The other hosts of a migrated cluster may not be able to encrypt.
+  await recordFirstMode(context, isEmpty && allocations === undefined && context.dcos === undefined);
   if (allocations === undefined) {
     if (isEmpty && isFile) watchForExistingCluster(context, term);
     return term;

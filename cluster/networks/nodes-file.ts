@@ -10,6 +10,7 @@ import {
   parsePrefix,
   prefixSize,
 } from "../../lib/address.ts";
+import { type DCOS_NETWORK, DEFAULT_NETWORK, parseOverlayNetwork } from "../allocation/network.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay, OverlayRange, Vtep } from "./cluster.ts";
 import { MAX_MTU, MIN_MTU } from "./mtu.ts";
 import { type Definition, listOverlayRanges, readOui, readOverlays, readPool } from "./network-keys.ts";
@@ -39,30 +40,10 @@ const FILE_KEYS = [
 ] as const;
 const NODE_KEYS = ["name", "address", "address6", "index", "subnets", "subnets6", "path_mtu"] as const;
 
-/** The DC/OS `dcos_overlay_network` defaults and overlay module constants. */
-const DEFAULTS = {
-  vtepSubnet: parsePrefix("44.128.0.0/20"),
-  vtepSubnet6: parsePrefix("fd01:a::/64"),
-  oui: "70:b3:d5",
-  vni: 1024,
-  port: 64_000,
-  overlays: [
-    {
-      name: "dcos",
-      v4: { subnet: parsePrefix("9.0.0.0/8"), nodeLength: 24 },
-      v6: undefined,
-      isolated: false,
-      enabled: true,
-    },
-    {
-      name: "dcos6",
-      v4: undefined,
-      v6: { subnet: parsePrefix("fd01:b::/64"), nodeLength: 80 },
-      isolated: false,
-      enabled: true,
-    },
-  ] satisfies Overlay[],
-} as const;
+const DEFAULTS = { oui: "70:b3:d5", vni: 1024, port: 64_000 } as const;
+
+/** The ranges for the keys that a file omits. */
+type Ranges = typeof DEFAULT_NETWORK | typeof DCOS_NETWORK;
 
 interface TunnelPool {
   readonly v4: Prefix;
@@ -77,13 +58,17 @@ interface TunnelPool {
  * same result from the same file.
  * Any error rejects the whole file with a NetError `invalid` that lists all invalid keys.
  */
-export function parseNodesFile(content: Uint8Array | string, source = "nodes file"): Cluster {
+export function parseNodesFile(
+  content: Uint8Array | string,
+  source = "nodes file",
+  ranges: Ranges = DEFAULT_NETWORK,
+): Cluster {
   const problems: Problem[] = [];
   const parsed = readObject(content, source);
   const file = new Section("", parsed.values, problems);
   file.allow(FILE_KEYS);
-  const pool = readTunnelPool(file);
-  const definitions = readOverlays(file) ?? defaultOverlays();
+  const pool = readTunnelPool(file, ranges);
+  const definitions = readOverlays(file) ?? defaultOverlays(ranges);
   // The nodes of a static cluster do not learn where a static address is in use.
   for (const { key, overlay } of definitions) {
     if (overlay.gateway !== undefined) file.problem(`${key}.gateway`, "is not supported in a static cluster");
@@ -106,16 +91,16 @@ export function parseNodesFile(content: Uint8Array | string, source = "nodes fil
   return cluster;
 }
 
-function readTunnelPool(file: Section): TunnelPool {
+function readTunnelPool(file: Section, ranges: Ranges): TunnelPool {
   return {
-    v4: readPool(file, "vtep_subnet", 4) ?? DEFAULTS.vtepSubnet,
-    v6: readPool(file, "vtep_subnet6", 6) ?? DEFAULTS.vtepSubnet6,
+    v4: readPool(file, "vtep_subnet", 4) ?? parsePrefix(ranges.vtep_subnet),
+    v6: readPool(file, "vtep_subnet6", 6) ?? parsePrefix(ranges.vtep_subnet6),
     oui: readOui(file) ?? DEFAULTS.oui,
   };
 }
 
-function defaultOverlays(): Definition[] {
-  return DEFAULTS.overlays.map((overlay) => ({ key: `default overlay ${overlay.name}`, overlay }));
+function defaultOverlays(ranges: Ranges): Definition[] {
+  return parseOverlayNetwork(ranges).overlays.map((overlay) => ({ key: `default overlay ${overlay.name}`, overlay }));
 }
 
 /** Returns all address ranges. Includes disabled overlays, so that enabling an overlay cannot cause an overlap. */

@@ -131,7 +131,7 @@ export class Section {
   }
 }
 
-const EXAMPLE = { 4: "9.0.0.0/8", 6: "fd01:b::/64" } as const;
+const EXAMPLE = { 4: "10.240.0.0/12", 6: "fd01:b::/64" } as const;
 
 /** A configuration file whose content is one object. */
 export interface ObjectFile {

@@ -43,6 +43,6 @@ function parsePool(setting: string, text: string, family: Family): VipPool | und
   throw new NetError("invalid", {
     tried: `use the setting ${setting}`,
     said: `${JSON.stringify(text.slice(0, 100))} is not a range of IPv${family} addresses`,
-    remedy: `specify a range such as ${family === 4 ? "11.0.0.0-11.255.255.255" : "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"}`,
+    remedy: `specify a range such as ${family === 4 ? "10.239.0.0-10.239.255.255" : "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"}`,
   });
 }

@@ -1,7 +1,8 @@
 import * as v from "valibot";
-import { type ClusterKey, deriveClusterKey, isGuessable, isPassphrase, type KeyRing } from "../../gossip/key.ts";
+import { type ClusterKey, deriveClusterKey, isGuessable, type KeyRing } from "../../gossip/key.ts";
 import type { Services } from "../../lib/services.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
+import { isLiteralSecret } from "./literal-secrets.ts";
 import { NO_ROTATION, type Rotation, rotationSchema, secretSchema, union } from "./rotation.ts";
 
 const stateSchema = v.object({
@@ -27,8 +28,6 @@ export interface KeyringOptions extends Pick<Services, "files" | "log"> {
   readonly secretFiles: SecretFiles;
   /** The `cluster_identity` setting. */
   readonly clusterIdentity: string;
-  /** True if the `secret_passphrase` setting is off. */
-  readonly isLiteral?: boolean;
 }
 
 /**
@@ -154,14 +153,6 @@ export class Keyring {
     if (!isKnown && isGuessable(Uint8Array.fromBase64(primary))) {
       this.#options.log.warn("cluster secret is short", { remedy: "replace the secret: dcos-net secret rotate" });
     }
-    if (
-      this.#options.isLiteral &&
-      [primary, secondary ?? ""].some((text) => isPassphrase(Uint8Array.fromBase64(text)))
-    ) {
-      this.#options.log.warn("passphrase not stretched", {
-        problem: "secret_passphrase is off, so the scrypt: prefix is an ordinary part of the secret",
-      });
-    }
     this.#secondary = secondary;
     return state !== undefined && isKnown ? state : { version: 1, rotation, newest: primary, primary, previous: [] };
   }
@@ -172,10 +163,10 @@ export class Keyring {
 
   #derive(secret: string): ClusterKey {
     const identity = this.#options.clusterIdentity || undefined;
-    const key =
-      this.#derived.get(secret) ?? deriveClusterKey(Uint8Array.fromBase64(secret), identity, this.#options.isLiteral);
-    this.#derived.set(secret, key);
-    return key;
+    return this.#derived.getOrInsertComputed(secret, () => {
+      const bytes = Uint8Array.fromBase64(secret);
+      return deriveClusterKey(bytes, identity, isLiteralSecret(this.#options.files, this.#options.stateDir, bytes));
+    });
   }
 
   async #save(state: KeyringState): Promise<void> {

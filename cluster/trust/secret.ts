@@ -13,7 +13,7 @@ const GROUP_AND_OTHER_BITS = 0o077;
 
 type SecretSettings = Pick<
   MemberSettings,
-  "cluster_secret_file" | "old_cluster_secret_file" | "cluster_identity" | "state_dir" | "secret_passphrase"
+  "cluster_secret_file" | "old_cluster_secret_file" | "cluster_identity" | "state_dir"
 >;
 
 /**
@@ -40,7 +40,6 @@ export function openKeyring(config: SecretSettings, files: Files, log: Log): Key
     stateDir: config.state_dir,
     secretFiles,
     clusterIdentity: config.cluster_identity,
-    isLiteral: config.secret_passphrase === "off",
     log,
   });
 }

@@ -8,7 +8,6 @@ import { ATTACHMENT_RULES } from "./rules.ts";
 /** Adds the containers that no runtime reports, and every container's published ports, to the inventory. */
 export const attachmentsFeature: Feature = {
   name: "attachments",
-  since: "0.5.0",
   needs: [clusterFeature],
   isEnabled: (config) => !isDcosMode(config),
   async start(context) {

@@ -30,7 +30,6 @@ export function containerResources(host: Host): ManagedResource[] {
   if (links.length === 0) return [];
   return [
     {
-      since: "eb7dac5",
       what: formatCount(links.length, "container link"),
       inUse: `in use by running containers: ${nameContainers(links)}`,
       remove: () => {
@@ -63,7 +62,6 @@ export function pluginResources(host: Host, dir: string): ManagedResource[] {
   const { size } = new Set(listContainerLinks(host).map(({ alias }) => alias?.split(" ")[2]));
   return [
     {
-      since: "eb7dac5",
       what: `CNI plugins in ${dir}`,
       ...(size === 0 ? {} : { inUse: `needed to disconnect ${formatCount(size, "container")}` }),
       // Another path may lead to the same directory.

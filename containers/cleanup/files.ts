@@ -12,7 +12,7 @@ export function stateResources({ state_dir, docker_dir, data_dir }: Config): Man
   const remove = (path: string) => (path === state_dir ? removeStateDir(path) : removeTree(path));
   return [docker_dir, indexDirectory(data_dir), state_dir]
     .filter((path) => existsSync(path))
-    .map((path) => ({ since: "eb7dac5", what: path, remove: () => remove(path) }));
+    .map((path) => ({ what: path, remove: () => remove(path) }));
 }
 
 /** Removes the records of `leave` last, so that the command can be repeated after a failure. */

@@ -20,5 +20,5 @@ export function podmanBridgeResources(host: Pick<Host, "kernel" | "files">, leas
   for (const { network_interface: bridge } of others) names.delete(bridge);
   return listEmptyBridges(host.kernel)
     .filter(({ name }) => names.has(name))
-    .map(({ name }) => ({ since: "eb7dac5", what: `link ${name}`, remove: () => removeEmptyBridge(host, name) }));
+    .map(({ name }) => ({ what: `link ${name}`, remove: () => removeEmptyBridge(host, name) }));
 }

@@ -19,7 +19,7 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
   const isGone: Holders["isGone"] = (owner, elements) =>
     isCanaryOwner(owner) || (isDockerUnused && isDockerOwner(owner)) || holders.isGone(owner, elements);
   return CONTAINER_TABLES.flatMap((table) => {
-    const { family, name, since } = table;
+    const { family, name } = table;
     const removeRecords = () => records.removeWhere([table], () => true);
     const outline = readTableOutline(kernel, family, name);
     if (outline === undefined) {
@@ -27,7 +27,7 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
       if (owners.length === 0) return [];
       const isNeeded = owners.some((owner) => !isGone(owner, records.read(table, owner)?.elements ?? []));
       const inUse = isNeeded && { inUse: "needed to restore the rules of running containers" };
-      return { since, what: `records of table ${family} ${name}`, ...inUse, remove: removeRecords };
+      return { what: `records of table ${family} ${name}`, ...inUse, remove: removeRecords };
     }
     const elements = outline.sets.flatMap((set) =>
       (kernel.nftables.elements(family, name, set) ?? []).map((element) => ({ ...element, set })),
@@ -36,7 +36,6 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
       isGone(owner, owned) ? [] : owned,
     ).length;
     return {
-      since,
       what: `table ${family} ${name}`,
       ...(entries === 0 ? {} : { inUse: `contains ${formatCount(entries, "container rule")}` }),
       remove() {

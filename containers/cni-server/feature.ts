@@ -1,23 +1,22 @@
-import { choice, since } from "../../agent/config/kinds.ts";
+import { choice } from "../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { counter, labelled, type Metric } from "../../agent/http/metric.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import { CHILD_LISTENERS } from "../../agent/listeners/feature.ts";
-import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
 import { CNI_SERVER_RULES, type CniServerObservations, type CniServerReport } from "./rules.ts";
 import { isCniServerEnabled, spawnCniServer } from "./start.ts";
 import { CniServerSupervisor } from "./supervisor.ts";
 
 export const CNI_SERVER_STATE = new StateSlot<CniServerReport>("cni_server");
 
-const SETTINGS = since("a5a9f4e", {
+const SETTINGS = {
   cni_server: choice(["on", "off"], "on", {
     doc:
       "Handle CNI plugin calls in a persistent process, which is faster than starting one per call. Requires " +
       "the default run_dir.",
     inDcosMode: { values: ["off"], reason: "Mesos uses the CNI plugins of DC/OS" },
   }),
-});
+};
 
 declare module "../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
@@ -43,17 +42,12 @@ const FINDINGS: FeatureFindings<CniServerObservations> = {
   observe: (state) => ({ cniServer: CNI_SERVER_STATE.read(state) }),
 };
 
-async function listRollbackEffects(context: RollbackContext): Promise<RollbackEffect[]> {
-  return (await import("./rollback.ts")).listRollbackEffects(context);
-}
-
 /**
  * The CNI server: a child process that executes the CNI calls that the relay (cni/relay/relay.c) forwards to it. The
  * server exits with the agent, so this feature has no managed resources.
  */
 export const cniServerFeature: Feature = {
   name: "cni_server",
-  since: "a5a9f4e",
   settings: SETTINGS,
   isEnabled: isCniServerEnabled,
   async start({ retries, clock, log }) {
@@ -61,8 +55,6 @@ export const cniServerFeature: Feature = {
     return { state: CNI_SERVER_STATE.provide(() => supervisor.report()), stop: () => supervisor.stop() };
   },
   // The plugin directory needs the same conversion for releases with and without this feature.
-  rollback: listRollbackEffects,
-  handOver: listRollbackEffects,
   metrics: METRICS,
   findings: FINDINGS,
   extensions: [CHILD_LISTENERS.add((state) => CNI_SERVER_STATE.read(state)?.status?.listener)],

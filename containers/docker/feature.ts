@@ -1,6 +1,5 @@
 import { removeUnused } from "../../agent/cleanup/resource.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
@@ -23,7 +22,6 @@ declare module "../../agent/status/status-file.ts" {
 /** The Docker network and IPAM driver. */
 export const dockerFeature: Feature<DockerService> = {
   name: "docker",
-  since: "eb7dac5",
   settings: DOCKER_SETTINGS,
   isEnabled: (config) => config.docker === "on",
   async start(context) {
@@ -38,7 +36,7 @@ export const dockerFeature: Feature<DockerService> = {
   },
   async disable(context) {
     const { log } = context;
-    if (isDcosMode(context.config) || keepsResources(context.config, "docker") || !isOwner(context)) return;
+    if (isDcosMode(context.config) || !isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
     // Keep user-created networks, because the agent could not recreate them if the driver is enabled again.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
@@ -53,7 +51,5 @@ export const dockerFeature: Feature<DockerService> = {
   ],
   status: { read: ({ state }) => (CONTAINER_ENGINE.read(state)?.isPending() ? { isDockerPending: true } : {}) },
   findings: { rules: DOCKER_RULES, observe: (state) => ({ dockerNetworks: USER_NETWORKS.read(state)?.current() }) },
-  canKeepResources: true,
-  handOver: async (context) => (await import("./rollback.ts")).listIpv6OnlyLosses(context),
   resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),
 };

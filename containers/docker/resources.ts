@@ -41,7 +41,6 @@ export async function dockerResources(
     ...(typeof listed === "string" ? [] : gatewayResources(kernel, engine, listed)),
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
-        since: "eb7dac5",
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
         ...(typeof listed === "string" ? { inUse: `start Docker, which may still have the network (${listed})` } : {}),
         ...(!isInstalled && hasContainers(kernel, driver, id) && { inUse: "containers are still attached" }),
@@ -61,12 +60,11 @@ function gatewayResources(kernel: Kernel, engine: Engine, networks: readonly Eng
   // If a Swarm uses the network, the network belongs to the Swarm from then on.
   if (own === undefined || networks.some(({ driver }) => driver === "overlay")) return [];
   const inUse = isGatewayNetworkInUse(kernel) && { inUse: "containers are still attached" };
-  return [{ since: "eb7dac5", what: `Docker network ${own.name}`, ...inUse, remove: () => engine.remove(own.id) }];
+  return [{ what: `Docker network ${own.name}`, ...inUse, remove: () => engine.remove(own.id) }];
 }
 
 function bridgeResource(kernel: Kernel, { name, index }: Link): ManagedResource {
   return {
-    since: "eb7dac5",
     what: `link ${name}`,
     ...(kernel.links().some(({ master }) => master === index) && { inUse: "containers are still attached" }),
     remove: () => kernel.apply([{ do: "link.delete", dev: name }]),
@@ -92,7 +90,6 @@ function networkResource(
   socketPath: string,
 ): ManagedResource {
   return {
-    since: "eb7dac5",
     what: `Docker network ${name}`,
     ...(endpoints.length === 0
       ? {}

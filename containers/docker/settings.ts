@@ -1,40 +1,29 @@
-import { choice, path, since } from "../../agent/config/kinds.ts";
+import { choice, path } from "../../agent/config/kinds.ts";
 
 export const DOCKER_SETTINGS = {
-  ...since("eb7dac5", {
-    docker: choice(["off", "on"], "off", {
-      doc:
-        "Enable the `dcos` Docker network driver, and create a Docker network for each overlay. The packaged " +
-        "systemd unit changes the default to `on`.",
-      inDcosMode: { values: ["off"], reason: "Mesos manages the Docker networks" },
-    }),
-    docker_plugin_socket: path(
-      "/run/docker/plugins/dcos.sock",
-      "Plugin socket. Its file name determines the driver name.",
-    ),
-    docker_dir: path("/var/lib/dcos-net/docker", {
-      doc: "Directory for Docker network and endpoint records.",
-      hazard: "loses the records of Docker's networks and containers",
-    }),
+  docker: choice(["off", "on"], "off", {
+    doc:
+      "Enable the `dcos` Docker network driver, and create a Docker network for each overlay. The packaged " +
+      "systemd unit changes the default to `on`.",
+    inDcosMode: { values: ["off"], reason: "Mesos manages the Docker networks" },
   }),
-  ...since("0.4.0", {
-    docker_internal_services: choice(["on", "off"], "on", {
-      doc: "Let containers on Docker networks that were created with `--internal` reach the DNS addresses and virtual IPs.",
-      inherited: { value: "off", keeps: "containers on internal Docker networks reach only their overlay" },
-    }),
-    docker_address_order: choice(["stable", "round-robin"], "stable", {
-      doc: "Allocation order of `--ipam-driver dcos`. `stable` starts at the top and reuses addresses; `round-robin` counts upward.",
-      inherited: {
-        value: "round-robin",
-        keeps: "new Docker containers do not start with the highest addresses, which may be static",
-      },
-    }),
+  docker_plugin_socket: path(
+    "/run/docker/plugins/dcos.sock",
+    "Plugin socket. Its file name determines the driver name.",
+  ),
+  docker_dir: path("/var/lib/dcos-net/docker", {
+    doc: "Directory for Docker network and endpoint records.",
+    hazard: "loses the records of Docker's networks and containers",
   }),
-  ...since("0.5.0", {
-    docker_reported_ports: choice(["projects", "closed", "all"], "closed", {
-      doc: "The cluster networks on which `docker ps` and Traefik see ports. An existing Docker network does not change.",
-      scope: "cluster-default",
-    }),
+  docker_internal_services: choice(["on", "off"], "on", {
+    doc: "Let containers on Docker networks that were created with `--internal` reach the DNS addresses and virtual IPs.",
+  }),
+  docker_address_order: choice(["stable", "round-robin"], "stable", {
+    doc: "Allocation order of `--ipam-driver dcos`. `stable` starts at the top and reuses addresses; `round-robin` counts upward.",
+  }),
+  docker_reported_ports: choice(["projects", "closed", "all"], "closed", {
+    doc: "The cluster networks on which `docker ps` and Traefik see ports. An existing Docker network does not change.",
+    scope: "cluster-default",
   }),
 };
 

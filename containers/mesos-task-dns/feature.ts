@@ -1,23 +1,17 @@
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import { choice, since } from "../../agent/config/kinds.ts";
+import { choice } from "../../agent/config/kinds.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { mesosTaskDnsPath } from "../../cni/mesos-task-dns-file.ts";
 import { listNameservers } from "../../overlay/agent/container-services.ts";
 import { FLAGS_REFUSAL_STATE, MESOS_TASK_DNS_RULES } from "./rules.ts";
 
-const SETTINGS = since("0.4.0", {
+const SETTINGS = {
   mesos_task_dns: choice(["on", "checked", "off"], "on", {
     doc:
       "Give Mesos tasks the node's DNS server; with `checked`, only if no conflict is possible. Requires " +
       "short_names.",
-    inherited: {
-      value: "checked",
-      keeps: "Mesos tasks keep their name servers unless the agent can rule out a conflict",
-      isOrdinary: true,
-      alsoFrom: "0.3.0",
-    },
   }),
-});
+};
 
 declare module "../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
@@ -26,7 +20,6 @@ declare module "../../agent/config/schema.ts" {
 /** Passes the name servers for Mesos tasks to the CNI plugin. */
 export const mesosTaskDnsFeature: Feature = {
   name: "mesos-task-dns",
-  since: "0.4.0",
   settings: SETTINGS,
   isEnabled: (config) => config.mesos_task_dns !== "off" && !isDcosMode(config) && listNameservers(config).length > 0,
   async start(context) {
@@ -39,11 +32,6 @@ export const mesosTaskDnsFeature: Feature = {
     return new RunningMesosTaskDns(context, (stop) => fetchDnsFlags(caller, config.mesos_agent, stop));
   },
   disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
-  async rollback({ config }) {
-    const usesMesos = config.mesos_agent !== "" || config.mesos_master !== "";
-    if (!usesMesos || !mesosTaskDnsFeature.isEnabled?.(config) || config.dns_resolv_conf !== "") return [];
-    return [{ loss: "cluster names in new Mesos tasks: to keep them, set dns_resolv_conf" }];
-  },
   findings: {
     rules: MESOS_TASK_DNS_RULES,
     observe: (state) => ({ mesosFlagsRefusal: FLAGS_REFUSAL_STATE.read(state) }),

@@ -4,7 +4,6 @@ import { PODMAN_NETWORKS, PODMAN_RULES } from "./rules.ts";
 /** Reports on the Podman networks of the dcos driver. The driver itself runs without the agent. */
 export const podmanFeature: Feature = {
   name: "podman",
-  since: "0.5.0",
   isOptional: true,
   start: async (context) => ({ state: (await import("./user-networks.ts")).watchNetworks(context) }),
   findings: { rules: PODMAN_RULES, observe: (state) => ({ podmanNetworks: PODMAN_NETWORKS.read(state)?.current() }) },

@@ -3,7 +3,6 @@ import type { Feature } from "../../agent/feature.ts";
 /** Releases the CNI attachments that ended without a DEL call, and the leases of the previous boot. */
 export const reclaimFeature: Feature = {
   name: "reclaim",
-  since: "0.5.0",
   isOptional: true,
   async start(context) {
     (await import("./start.ts")).startReclaiming({ ...context, dataDir: context.config.data_dir });

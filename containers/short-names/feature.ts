@@ -6,7 +6,6 @@ import { dockerFeature } from "../docker/feature.ts";
 /** Short names: the resolver inside Docker containers, and the DNS server's answers to other containers. */
 export const shortNamesFeature: Feature = {
   name: "short-names",
-  since: "0.3.0",
   needs: [clusterFeature, dnsFeature],
   isEnabled: (config) => config.short_names === "on",
   async start(context) {
@@ -19,6 +18,4 @@ export const shortNamesFeature: Feature = {
     });
   },
   resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),
-  handOver: async (context) => (await import("./rollback.ts")).handOverRecords(context),
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -25,7 +25,6 @@ export function shortNameResources(host: Host, log: Log, kernelRelease = release
     CONTAINER_TABLES.filter(
       (table) => inNamespace(kernel, path, ({ nftables }) => nftables.chains("ip", table)) !== undefined,
     ).map((table) => ({
-      since: "0.3.0",
       what: `nftables table ip ${table} in ${path}`,
       remove: () => inNamespace(kernel, path, (inner) => removeTable(inner, table)),
     })),

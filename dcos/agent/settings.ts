@@ -1,6 +1,6 @@
-import { choice, optionalPath, since } from "../../agent/config/kinds.ts";
+import { choice, optionalPath } from "../../agent/config/kinds.ts";
 
-export const DCOS_SETTINGS = since("0.3.0", {
+export const DCOS_SETTINGS = {
   dcos_ipset: choice(
     ["on", "off"],
     "on",
@@ -10,7 +10,7 @@ export const DCOS_SETTINGS = since("0.3.0", {
     doc: "Directory in which the agent keeps its CNI plugins installed in the full mode.",
     inDcosMode: { values: [""], reason: "Mesos uses the CNI plugins of DC/OS" },
   }),
-});
+};
 
 declare module "../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof DCOS_SETTINGS> {}

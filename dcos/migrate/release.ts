@@ -112,7 +112,7 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   if (journal.mode === "full") {
     resources.push(
       ...vipResources(agentHost).filter(({ dataplane }) => dataplane !== "ipvs"),
-      ...OTHER_TABLES.flatMap((name) => listTable(agentHost, name, { since: "eb7dac5" })),
+      ...OTHER_TABLES.flatMap((name) => listTable(agentHost, name)),
       ...tableResources(agentHost),
     );
   }

@@ -3,6 +3,7 @@ import type { Config } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
 import { CORE_SETTINGS, type Key } from "../../agent/config/schema.ts";
 import { VIPS_SETTINGS } from "../../l4lb/agent/settings.ts";
+import { DCOS_VIP_POOL } from "../../lib/dcos/config.ts";
 import { ALL_MASTERS } from "../../lib/dcos/names.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../lib/dcos/ports.ts";
 import { ETC } from "./dcos-files.ts";
@@ -144,7 +145,7 @@ function isLoadBalancerEnabled(keys: DcosKeys): boolean {
 function deriveVips(keys: DcosKeys, { mode, keepsIpvs }: MigrationChoices): Partial<Config> {
   const range = (suffix: "" | "6"): string => {
     const setting = `l4lb_pool${suffix}` as const;
-    const defaults = VIPS_SETTINGS[setting].fallback.split("-");
+    const defaults = (suffix === "" ? DCOS_VIP_POOL : VIPS_SETTINGS.l4lb_pool6.fallback).split("-");
     const end = (name: string, index: number) =>
       keys.carry(`dcos_l4lb.${name}_named_ip${suffix}`, address, setting) ?? defaults[index];
     return ["min", "max"].map(end).join("-");

@@ -1,12 +1,10 @@
 import { readExhibitorMasters } from "../../agent/cluster/exhibitor.ts";
 import { type Config, inspectConfig, readConfig, type Settings } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
-import { withInheritedValues } from "../../agent/config/inherited.ts";
-import { readReleaseHistory } from "../../agent/config/release-history.ts";
 import type { App } from "../../agent/feature.ts";
 import { dcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../../cluster/allocation/dcos-state.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import type { NodeRecord } from "../../cluster/allocation/registry.ts";
 import { STATE_PATH } from "../../cluster/dcos/follower.ts";
 import { createDockerEngine } from "../../cnm-driver/engine.ts";
@@ -117,8 +115,7 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const liveState = readLiveState(kernel, files, mesosConfig, allocations.network);
   const { settings: defaults, keys } = derive(liveState);
   const settings = { ...defaults, ...given };
-  const history = readReleaseHistory(files, currentConfig);
-  const { config, problems } = withInheritedValues(inspectConfig(schema, sources(settings)), history.defaults);
+  const { config, problems } = inspectConfig(schema, sources(settings));
   const overlays = allocations.network.overlays.map(({ name }) => name);
   const needsMaster = node.role === "agent" && journal === undefined;
   const masters = needsMaster ? await checkMigratedMasters(config, node) : {};
@@ -203,7 +200,7 @@ async function checkClusterSecret(
 }
 
 function noAllocations(): DcosAllocations {
-  return { network: { ...parseOverlayNetwork(DEFAULT_NETWORK, "the defaults"), overlays: [] }, records: [] };
+  return { network: { ...parseOverlayNetwork(DCOS_NETWORK, "the defaults"), overlays: [] }, records: [] };
 }
 
 async function checkMigratedMasters(config: Config, node: DcosNode): Promise<{ obstacle?: PlanIssue; error?: string }> {

@@ -1,5 +1,5 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { choice, path, since } from "../../agent/config/kinds.ts";
+import { choice, path } from "../../agent/config/kinds.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import { watchable, watchJson } from "../../agent/http/route-builders.ts";
@@ -15,18 +15,13 @@ import type { RunningDiagnosis } from "./start.ts";
 import { PATH_STATE } from "./state.ts";
 
 const SETTINGS = {
-  ...since("0.3.0", {
-    cni_log_file: path(
-      "/var/log/dcos-net/cni.log",
-      "CNI call log in which the agent looks for failed ADD calls. Must match dcosNet.logFile if your networks set it.",
-    ),
-  }),
-  ...since("0.4.0", {
-    health_scope: choice(["network", "all"], "network", {
-      doc: "Findings that count in /health and dcos_net_findings. `all` includes application findings.",
-      reload: "live",
-      inherited: { value: "all", keeps: "a failing application counts in /health and dcos_net_findings" },
-    }),
+  cni_log_file: path(
+    "/var/log/dcos-net/cni.log",
+    "CNI call log in which the agent looks for failed ADD calls. Must match dcosNet.logFile if your networks set it.",
+  ),
+  health_scope: choice(["network", "all"], "network", {
+    doc: "Findings that count in /health and dcos_net_findings. `all` includes application findings.",
+    reload: "live",
   }),
 };
 
@@ -37,7 +32,6 @@ declare module "../../agent/config/schema.ts" {
 /** Host checks and findings. */
 export const diagnosisFeature: Feature<RunningFeature & Pick<RunningDiagnosis, "latestFindings">> = {
   name: "diagnosis",
-  since: "a5a9f4e",
   needs: [clusterFeature, overlayFeature, reachabilityFeature],
   settings: SETTINGS,
   async start(context) {

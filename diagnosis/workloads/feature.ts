@@ -4,7 +4,6 @@ import { get, ok } from "../../agent/http/route-builders.ts";
 /** Combines the state of the other features for one workload. It keeps no state and does no recurring work. */
 export const inspectFeature: Feature = {
   name: "inspect",
-  since: "0.5.0",
   start: async () => ({}),
   routes: (state) => [
     get("/v1/workloads/inspect", async ({ query }) => ok((await import("./inspect.ts")).inspectService(state, query))),

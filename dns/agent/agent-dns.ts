@@ -142,7 +142,6 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
       ranges: [...vipRanges, ...overlayRanges],
       forwarded: settings.forwardedNodeZones,
       zones: [],
-      reverseName: settings.reverseName,
     };
     this.#mesosZone = mesos?.zone;
     this.names = new Names(this.#namesOptions);

@@ -24,7 +24,6 @@ declare module "../../agent/status/status-file.ts" {
 /** The DNS server. */
 export const dnsFeature: Feature<RunningDns> = {
   name: "dns",
-  since: "eb7dac5",
   needs: [clusterFeature],
   settings: DNS_SETTINGS,
   parseSettings: parseDnsSettings,
@@ -38,7 +37,6 @@ export const dnsFeature: Feature<RunningDns> = {
     return new RunningDns({ ...context, source: context.get(clusterFeature).source });
   },
   tables: [NOTRACK_TABLE],
-  canKeepResources: true,
   resources: async (host) => (await import("./resources.ts")).dnsResources(host),
   routes: dnsRoutes,
   metrics: DNS_METRICS,

@@ -42,7 +42,7 @@ export function resolvConfResources(config: Config, files: Files): ManagedResour
   return [resolvConf.path, ...openResolvConfHistory(config, files).previous(resolvConf.path)].flatMap((path) => {
     const paths = { ...resolvConf, path };
     return new ResolvConfFile(paths).isManaged()
-      ? [{ since: "eb7dac5", what: `our ${path}`, remove: async () => void (await restoreResolvConf(paths)) }]
+      ? [{ what: `our ${path}`, remove: async () => void (await restoreResolvConf(paths)) }]
       : [];
   });
 }

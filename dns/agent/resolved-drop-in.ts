@@ -51,7 +51,7 @@ export function dropInResources(files: Files): ManagedResource[] {
   const remove = async (): Promise<void> => {
     if (files.remove(DROP_IN)) await resetResolved(DEFAULT_RESOLV_CONF);
   };
-  return [{ since: "0.3.0", what: DROP_IN, remove }];
+  return [{ what: DROP_IN, remove }];
 }
 
 export async function removeDropIn(files: Files): Promise<void> {

@@ -25,7 +25,6 @@ export function dnsResources(host: Host): ManagedResource[] {
       ? []
       : [
           {
-            since: "eb7dac5" as const,
             what: kernelResources.join(" and "),
             followUp: RESTART_CLIENTS,
             remove: () => void reconciler.remove(),
@@ -40,5 +39,5 @@ function processResources({ config: { run_dir: runDir }, files }: Host): Managed
   const directory = processDirectory(runDir);
   if (process === undefined && files.stat(directory) === undefined) return [];
   const what = process === undefined ? directory : `DNS process ${process.pid}`;
-  return [{ since: "eb7dac5", what, remove: () => removeDnsProcess(files, runDir) }];
+  return [{ what, remove: () => removeDnsProcess(files, runDir) }];
 }

@@ -20,7 +20,6 @@ import { COUNTING, countVipConnections, type Drained, listDrainedTasks, uncounta
 /** Counts the connections that drained nodes and tasks still serve. It also runs on nodes without a load balancer. */
 export const drainFeature: Feature = {
   name: "drain",
-  since: "0.4.0",
   needs: [clusterFeature],
   async start(context) {
     const { source } = context.get(clusterFeature);

@@ -97,10 +97,7 @@ export interface NodeEncryption {
   readonly publicKey?: string;
   /** The signature of the node ID and `publicKey` by the node's identity key, in base64. */
   readonly signature?: string;
-  /**
-   * The mode that is in effect in the kernel: `off`, `preferred` or `required`. Before a rollback it is `standby`, which
-   * tells peers in the mode `preferred` to send through VXLAN.
-   */
+  /** The mode that is in effect in the kernel: `off`, `preferred` or `required`. */
   readonly mode: string;
   /** `kernel` or `wireguard-go`. */
   readonly implementation?: string;

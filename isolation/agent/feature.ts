@@ -27,7 +27,6 @@ const findings: FeatureFindings<IsolationObservations & MesosContainerObservatio
 /** Connects the tasks and the virtual IPs to the isolation table. The overlay feature owns the table. */
 export const isolationFeature: Feature = {
   name: "isolation",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { config, kernel, get, state, isStatic } = context;
@@ -37,7 +36,6 @@ export const isolationFeature: Feature = {
       view: source.facts.view,
       isComplete: () => source.isSettled,
       hasVips: config.l4lb !== "off",
-      filtersLan: () => config.lan_access === "closed",
     });
     let isolated: readonly Overlay[] = [];
     let hasInternal = false;
@@ -91,5 +89,4 @@ export const isolationFeature: Feature = {
     };
   },
   findings,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

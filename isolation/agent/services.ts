@@ -15,8 +15,6 @@ export interface IsolationServicesOptions {
   readonly isComplete: () => boolean;
   /** False if virtual IPs are disabled on this node. */
   readonly hasVips: boolean;
-  /** Returns true if the table keeps the LAN from the virtual IPs. */
-  readonly filtersLan?: () => boolean;
 }
 
 /** Fills the service sets of the isolation table from the tasks and the data plane. Idle while there is no table. */
@@ -26,7 +24,6 @@ export class IsolationServices {
   #dataplane: Dataplane | undefined;
   /** The ranges of the isolated overlays. Undefined while there is no table. */
   #ranges: readonly Prefix[] | undefined;
-  #filtersLan = false;
   #unsubscribe: Cancel | undefined;
   /** Set after a read outside a reconciliation pass, which can hide drift from the data plane's own check. */
   #needsPass = false;
@@ -52,7 +49,7 @@ export class IsolationServices {
       },
       ...(isQuiet && { isQuiet: () => !this.#needsPass && isQuiet.call(dataplane) }),
       workAhead: () => dataplane.workAhead?.(),
-      apply: (changes) => (this.#needsServices() ? this.#apply(dataplane, changes) : dataplane.apply(changes)),
+      apply: (changes) => (this.#ranges !== undefined ? this.#apply(dataplane, changes) : dataplane.apply(changes)),
       counters: () => dataplane.counters(),
       remove: () => dataplane.remove(),
       close: () => {
@@ -80,10 +77,8 @@ export class IsolationServices {
     const ranges = overlays
       .flatMap(({ isolated, v4, v6 }) => (isolated ? [v4, v6] : []))
       .flatMap((range) => range?.subnet ?? []);
-    const filtersLan = this.#options.filtersLan?.() === true;
-    if (Bun.deepEquals(ranges, this.#ranges) && filtersLan === this.#filtersLan) return;
+    if (Bun.deepEquals(ranges, this.#ranges)) return;
     this.stop();
-    this.#filtersLan = filtersLan;
     this.#ranges = ranges;
     this.sets.removeOwners("task ");
     if (ranges.length > 0) {
@@ -91,15 +86,8 @@ export class IsolationServices {
       this.#unsubscribe = view.subscribe((delta) => this.#changeTasks(delta));
     }
     this.settle();
-    if (!hasVips || (this.#dataplane !== undefined && !this.#needsServices())) this.#putServices([]);
+    if (!hasVips) this.#putServices([]);
     else if (this.#dataplane !== undefined) this.#loadServices(this.#dataplane);
-  }
-
-  /** The rules of closed networks recognize the connections of the other data planes without the sets. */
-  #needsServices(): boolean {
-    return (
-      this.#ranges !== undefined && (this.#ranges.length > 0 || this.#filtersLan || this.#dataplane?.kind === "ipvs")
-    );
   }
 
   #loadServices(dataplane: Dataplane): void {
@@ -113,7 +101,7 @@ export class IsolationServices {
 
   #readServices(dataplane: Dataplane, expected?: Iterable<Service>): Service[] {
     const services = dataplane.read(expected);
-    if (this.#needsServices()) this.#putServices(services);
+    if (this.#ranges !== undefined) this.#putServices(services);
     return services;
   }
 

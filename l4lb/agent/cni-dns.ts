@@ -6,7 +6,6 @@ import type { Files } from "../../lib/storage/files.ts";
 /** Passes the `l4lb_cni_dns` setting to the `dcos-l4lb` plugin. */
 export const cniDnsOptOutFeature: Feature = {
   name: "cni-dns-opt-out",
-  since: "0.4.0",
   isEnabled: (config) => config.l4lb_cni_dns === "off",
   async start({ config, files, retries }) {
     await retries.attempt("apply l4lb_cni_dns", () => createMarker(files, noDnsLinkMarker(config.l4lb_cni_dir)));
@@ -14,9 +13,7 @@ export const cniDnsOptOutFeature: Feature = {
   },
   async resources({ config, files }) {
     const path = noDnsLinkMarker(config.l4lb_cni_dir);
-    return files.stat(path) === undefined
-      ? []
-      : [{ since: "0.4.0", what: path, remove: () => removeMarker(files, path) }];
+    return files.stat(path) === undefined ? [] : [{ what: path, remove: () => removeMarker(files, path) }];
   },
 };
 

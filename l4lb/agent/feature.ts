@@ -24,7 +24,6 @@ declare module "../../agent/status/status-file.ts" {
 /** The layer 4 load balancer (virtual IPs). */
 export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalService">> = {
   name: "l4lb",
-  since: "eb7dac5",
   needs: [clusterFeature],
   settings: VIPS_SETTINGS,
   isEnabled: (config) => config.l4lb !== "off",

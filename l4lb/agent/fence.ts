@@ -140,7 +140,7 @@ export function fenceResources(host: FenceHost): ManagedResource[] {
   const { routes, rules } = readFence(host.kernel);
   if (routes.length + rules.length === 0) return [];
   const what = `routing table ${FENCE_TABLE} and its rules`;
-  return [{ since: "0.4.0", what, isProtection: true, remove: () => removeFence(host) }];
+  return [{ what, isProtection: true, remove: () => removeFence(host) }];
 }
 
 /** Release 0.4.0 saved the addresses of names. An upgrade keeps the file, because a rollback makes use of it. */

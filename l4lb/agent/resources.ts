@@ -27,7 +27,6 @@ export function vipResources({
     .filter((kind) => hasKernelObjects[kind]() || used.others(undefined).includes(kind))
     .map((kind) => ({
       dataplane: kind,
-      since: "eb7dac5" as const,
       what: `virtual IPs in data plane ${kind}`,
       remove() {
         removeDataplane({ config, kernel, files }, kind);

@@ -1,5 +1,4 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import { L7_FINDINGS } from "./findings.ts";
@@ -13,7 +12,6 @@ import { TLS_METRICS } from "./tls-metrics.ts";
 /** The layer 7 load balancers: one HAProxy for task labels, one per pool definition, and one for the Admin Router. */
 export const l7lbFeature: Feature = {
   name: "l7",
-  since: "a5a9f4e",
   needs: [clusterFeature],
   settings: L7_SETTINGS,
   isEnabled: (config) => config.l7 === "on" || config.l7_admin_router === "on",
@@ -46,27 +44,22 @@ export const l7lbFeature: Feature = {
   },
   async disable(context) {
     context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);
-    await removeObsoleteBalancers(context, context.log, () => keepsResources(context.config, "l7"));
+    await removeObsoleteBalancers(context, context.log, () => false);
   },
-  canKeepResources: true,
   resources: async (host) => balancerResources(host),
   routes: l7Routes,
   metrics: [...TLS_METRICS, ...L7_METRICS],
   findings: L7_FINDINGS,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
-  handOver: async (context) => (await import("./rollback.ts")).listHostnameLosses(context),
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };
 
 /** The placement of pools and the exchange of certificate keys, which came with the cluster definition. */
 export const l7SharingFeature: Feature = {
   name: "l7-sharing",
-  since: "0.3.0",
   needs: [clusterFeature],
   // The certificate commands also work on nodes without a load balancer.
   async start(context) {
     const { source } = context.get(clusterFeature);
     return { state: CERTIFICATE_SOURCE.provide(() => source) };
   },
-  rollback: async (context) => (await import("./rollback.ts")).listDefinitionLosses(context),
 };

@@ -200,7 +200,6 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
     usesHostPorts: config.task_reach === "declared",
     hasPlainNames: config.l7_proxy_names === "plain",
     strict: config.l7_strict === "on",
-    isGroupOptional: config.l7_group_label === "optional",
     standalone,
     addresses,
     definitionOf,
@@ -222,7 +221,6 @@ function buildSharedPorts(config: Config, certificateStore: CertificateStore): S
     http: config.l7_http_port,
     https: config.l7_https_port,
     application: config.l7_application_port,
-    isMarathonOnly: config.l7_application_ids === "marathon",
     reservedPorts: listManagementListeners(config).map(({ port }) => port),
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
   };

@@ -25,7 +25,6 @@ export function balancerResources({ config }: Pick<Host, "config">): BalancerRes
   const configured = listSubdirectories(state).filter((pool) => existsSync(`${state}/${pool}/haproxy.cfg`));
   return [...new Set([...listSubdirectories(`${config.run_dir}/l7`), ...configured])].map((pool) => ({
     pool,
-    since: "a5a9f4e",
     what: `balancer of pool ${pool}`,
     remove: () => removeBalancer(config, pool),
   }));

@@ -110,7 +110,6 @@ export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironmen
     timeoutMs: () => config.l7_timeout_ms || undefined,
     hasResponseTimeouts: () => hasResponseTimeouts(config.l7_haproxy),
     forwarding: {
-      dropsUntrusted: config.l7_forwarded_headers === "trusted",
       trustedProxies: parseTrustedProxies(config),
       keepsProto: keepsForwardedProto && config.l7_standalone_defaults === "marathon-lb",
       ...(config.l7_proxy_protocol === "on" && { proxyProtocolPorts: [config.l7_http_port, config.l7_https_port] }),

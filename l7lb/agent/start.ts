@@ -1,4 +1,3 @@
-import { keepsResources } from "../../agent/config/keep-disabled.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
@@ -203,9 +202,8 @@ export class RunningL7 implements L7State {
   async #removeObsolete(): Promise<void> {
     const { config, source, removeObsolete } = this.#dependencies;
     await removeObsolete?.((pool) => {
-      const isKept = keepsResources(config, "l7");
-      if (pool === ADMIN_ROUTER && (config.l7_admin_router === "on" || isKept)) return true;
-      if (config.l7 === "off") return isKept;
+      if (pool === ADMIN_ROUTER && config.l7_admin_router === "on") return true;
+      if (config.l7 === "off") return false;
       if (pool === labelPoolName(config)) return true;
       return pool !== ADMIN_ROUTER && source.pools.latest().get(pool)?.document !== undefined;
     });

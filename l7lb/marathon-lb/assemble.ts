@@ -16,10 +16,8 @@ export interface SharedPorts {
   /** The HTTP and HTTPS ports route by hostname. */
   readonly http: number;
   readonly https: number;
-  /** The port that routes by the `X-Marathon-App-Id` header. */
+  /** The port that routes by the `X-Marathon-App-Id` header. It is closed while no Marathon application runs. */
   readonly application: number;
-  /** Limits that port to Marathon's applications, and closes it while there are none. */
-  readonly isMarathonOnly?: boolean;
   /** Other reserved ports, such as the statistics port. */
   readonly reservedPorts: readonly number[];
   /** If undefined, the HTTPS port is disabled. */
@@ -42,7 +40,8 @@ type Report = (problem: ApplicationProblem) => void;
  * Combines services into one pool. If two applications request the same service port, the first application gets the
  * port. Both applications remain reachable by hostname. `templates` holds the operator's global templates.
  */
-export function assemble(all: readonly Service[], shared: SharedPorts, templates: Labels = {}): Assembled {
+export function assemble(all: readonly Service[], shared: SharedPorts, global?: Labels): Assembled {
+  const templates = global ?? {};
   const problems = new Map<string, ApplicationProblem>();
   const report: Report = (problem) => void problems.set(JSON.stringify(problem), problem);
   const reportGlobal = (problem: Omit<LabelProblem, "closes">): void => report({ application: GLOBAL, ...problem });
@@ -72,8 +71,10 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   if (blocked !== undefined) reportBlockedDefault(blocked, report);
   const names = new Set(backends.keys());
   const closed: Frontend[] = [];
-  const byId = routeApplications(services, ({ isMarathon }) => isMarathon || shared.isMarathonOnly !== true);
-  const common = buildSharedFrontends(services, plain, shared, fallback, byId).flatMap((frontend) => {
+  const byId = routeApplications(services, ({ isMarathon }) => isMarathon);
+  // marathon-lb always listens on that port, and only the standalone command has global templates.
+  const ports = byId.applications.size === 0 && global === undefined ? { ...shared, application: 0 } : shared;
+  const common = buildSharedFrontends(services, plain, ports, fallback, byId).flatMap((frontend) => {
     const applied = applyFrontendHead(frontend, templates, names, reportGlobal);
     if (applied === undefined && !hasEmptyHead(frontend, templates)) closed.push(frontend);
     return applied ?? [];
@@ -115,7 +116,7 @@ function requestsHttpPort({ frontend }: Service, { http }: SharedPorts): boolean
 function buildSharedFrontends(
   services: readonly Service[],
   plain: readonly Route[],
-  { http, https, application, isMarathonOnly, tls }: SharedPorts,
+  { http, https, application, tls }: SharedPorts,
   fallback: Service | undefined,
   { applications, applicationRoutes }: ReturnType<typeof routeApplications>,
 ): Frontend[] {
@@ -142,7 +143,7 @@ function buildSharedFrontends(
     {
       ...(isFallbackOpen ? common : { address: "", mode: "http" }),
       name: "application",
-      port: isMarathonOnly === true && applications.size === 0 ? 0 : application,
+      port: application,
       by: "application",
       backendRules: [...addressRules, ...applicationRules],
     },

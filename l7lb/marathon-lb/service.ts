@@ -49,8 +49,6 @@ export interface ServiceOptions {
   readonly groups: readonly string[];
   /** Serve only ports that a label explicitly enables. */
   readonly strict: boolean;
-  /** Outside Mesos, a hostname label needs no group label. */
-  readonly isGroupOptional?: boolean;
   /** Allows template labels, which contain raw configuration lines. */
   readonly templates?: boolean;
   readonly ignored?: IgnoredInputs;
@@ -116,7 +114,7 @@ function listUnroutedPorts(labels: Labels, { services, problems }: Services): Cl
 
 function buildWithHostnameLabel(appState: ApplicationState, options: ServiceOptions): Services {
   const { instances } = appState;
-  const isOptional = options.isGroupOptional === true && options.standalone === undefined;
+  const isOptional = options.standalone === undefined;
   const tasks = instances.map(({ fact }) => fact.body);
   if (!isOptional || !usesHostnameLabel(appState.labels, tasks)) return buildPorts(appState, options);
   const labels = addDefaultGroup(appState.labels);
@@ -127,12 +125,9 @@ function buildWithHostnameLabel(appState: ApplicationState, options: ServiceOpti
 }
 
 /** Returns the valid hostnames that a task's labels request from this load balancer, even if it cannot serve them. */
-export function listRequestedHostnames(
-  task: Task,
-  options: Pick<ServiceOptions, "groups" | "strict" | "isGroupOptional">,
-): string[] {
+export function listRequestedHostnames(task: Task, options: Pick<ServiceOptions, "groups" | "strict">): string[] {
   const own = readTaskLabels(task.l7);
-  const labels = options.isGroupOptional && usesHostnameLabel(own, [task]) ? addDefaultGroup(own) : own;
+  const labels = usesHostnameLabel(own, [task]) ? addDefaultGroup(own) : own;
   const ports = listHostnameIndexes(labels).map((index) => readPort(labels, index, ignoreProblem));
   return ports.flatMap((port) => (isServed(port, options) ? port.hosts : []));
 }

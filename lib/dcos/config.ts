@@ -28,3 +28,5 @@ export const DCOS_EQUIVALENTS: ReadonlyMap<string, string> = new Map(
 export function hasInstallerKeys(document: object): boolean {
   return ["bootstrap_url", "master_discovery", "exhibitor_storage_backend"].some((key) => Object.hasOwn(document, key));
 }
+
+export const DCOS_VIP_POOL = "11.0.0.0-11.255.255.255";

@@ -25,7 +25,6 @@ declare module "../../agent/feature.ts" {
 /** The tunnel, bridges, routes and CNI configuration files. */
 export const overlayFeature: Feature<RunningOverlay> = {
   name: "overlay",
-  since: "eb7dac5",
   needs: [guardFeature, clusterFeature],
   settings: OVERLAY_SETTINGS,
   checks: async ({ config: { overlay_mtu: mtu }, log }) => [

@@ -5,9 +5,9 @@ import { formatPrefix, hostPrefix } from "../../lib/address.ts";
 import { splitWords } from "../../lib/text/words.ts";
 import type { LanSettings } from "../lan-filter.ts";
 
-/** Returns undefined if the LAN has access. */
+/** Returns undefined in the DC/OS mode, which has no nftables. */
 export function readLanSettings(config: Config): LanSettings | undefined {
-  if (config.lan_access === "open" || isDcosMode(config)) return undefined;
+  if (isDcosMode(config)) return undefined;
   return {
     clients: splitWords(config.lan_clients),
     dnsAddresses: config.dns === "on" ? listDnsAddresses(config).map(hostPrefix).map(formatPrefix) : [],

@@ -16,16 +16,14 @@ import { listPreviousCniFiles } from "./cni-dir.ts";
  * the other resources are being removed.
  */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
-  if (isDcosMode(config))
-    return [{ since: "eb7dac5", what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
+  if (isDcosMode(config)) return [{ what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
   const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [
-    ...paths.map((path): ManagedResource => ({ since: "eb7dac5", what: path, remove: () => void files.remove(path) })),
+    ...paths.map((path): ManagedResource => ({ what: path, remove: () => void files.remove(path) })),
     ...listRecordResources(files, recordDirectory(config.run_dir), inUse.length > 0),
     ...inUse.map(
       (dev): ManagedResource => ({
-        since: "eb7dac5",
         what: `link ${dev}`,
         inUse: "containers are still attached",
         remove: () => kernel.apply([{ do: "link.delete", dev }]),
@@ -33,13 +31,12 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
     ),
     ...operations.map(
       (operation): ManagedResource => ({
-        since: operation.do === "route.delete" && operation.route.dev === undefined ? "0.3.0" : "eb7dac5",
         what: describeOperation(operation).replace(/^delete /, ""),
         isProtection: isBarrier(operation, operations),
         remove: () => kernel.apply([operation]),
       }),
     ),
-    ...(isolation ? listTable({ config, kernel }, ISOLATION_TABLE, { since: "eb7dac5", isProtection: true }) : []),
+    ...(isolation ? listTable({ config, kernel }, ISOLATION_TABLE, { isProtection: true }) : []),
   ];
 }
 
@@ -59,5 +56,5 @@ function listRecordResources(files: Host["files"], directory: string, hasContain
   if (files.stat(directory) === undefined) return [];
   const isInUse = hasContainers && files.list(directory).some(isRecordFileName);
   const remove = () => rmSync(directory, { recursive: true, force: true });
-  return [{ since: "eb7dac5", what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
+  return [{ what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
 }

@@ -24,8 +24,6 @@ export interface EncryptionInput {
   readonly revoked: ReadonlySet<string>;
   /** The IDs of nodes whose key contradicts their pinned identity, or whose pin is no longer trusted. */
   readonly distrusted: ReadonlySet<string>;
-  /** The IDs of nodes that are about to remove their device. */
-  readonly withdrawing?: ReadonlySet<string>;
   /** Absent if no node is behind NAT. */
   readonly nat?: NatInput;
 }

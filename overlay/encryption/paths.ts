@@ -32,7 +32,6 @@ export type PathState = Readonly<Pick<Path, "isEncrypted" | "isAnswering" | "ret
 export class PeerPaths {
   readonly #paths = new Map<string, Path>();
   #mode: Mode;
-  #withdrawing: ReadonlySet<string> = new Set();
   #tick = 0;
 
   constructor(mode: Mode) {
@@ -64,11 +63,6 @@ export class PeerPaths {
     }
   }
 
-  /** Sets the peers that want their traffic through VXLAN. The mode `required` ignores them. */
-  setWithdrawing(nodes: ReadonlySet<string>): void {
-    this.#withdrawing = nodes;
-  }
-
   /** Sets the peers of the device. `encrypted` holds the new peers that already have routes through WireGuard. */
   setPeers(nodes: readonly string[], encrypted: ReadonlySet<string>): void {
     const wanted = new Set(nodes);
@@ -89,13 +83,13 @@ export class PeerPaths {
     this.#tick += 1;
     const stableTicks = Math.max(MIN_STABLE_TICKS, this.#paths.size);
     const due = [...this.#paths]
-      .filter(([node, path]) => !this.#isStable(node, path) || this.#tick - path.probedAt >= stableTicks)
+      .filter(([, path]) => !this.#isStable(path) || this.#tick - path.probedAt >= stableTicks)
       .sort(([, a], [, b]) => a.probedAt - b.probedAt || 0)
       .slice(0, MAX_PEERS_PER_TICK);
     return due.flatMap(([node, path]) => {
       path.probedAt = this.#tick;
       if (++path.misses > MAX_MISSES) this.#markBroken(path);
-      const tunnels: TunnelKind[] = this.#prefersVxlan(node) ? ["wireguard", "vxlan"] : ["wireguard"];
+      const tunnels: TunnelKind[] = !this.#isEncrypting() ? ["wireguard", "vxlan"] : ["wireguard"];
       return tunnels.map((through) => ({ node, through }));
     });
   }
@@ -105,24 +99,22 @@ export class PeerPaths {
     if (path === undefined) return;
     path.returnRoute = returnRoute;
     if (sentThrough === "vxlan") {
-      if (this.#prefersVxlan(node)) path.isEncrypted = false;
+      if (!this.#isEncrypting()) path.isEncrypted = false;
       return;
     }
     path.misses = 0;
     path.isAnswering = true;
-    if (!this.#prefersVxlan(node)) path.isEncrypted = true;
+    if (this.#isEncrypting()) path.isEncrypted = true;
   }
 
-  #prefersVxlan(node: string): boolean {
-    return this.#mode === "preferred" ? this.#withdrawing.has(node) : this.#mode !== "required";
+  #isEncrypting(): boolean {
+    return this.#mode === "preferred" || this.#mode === "required";
   }
 
-  #isStable(node: string, { isAnswering, isEncrypted, misses, returnRoute }: Path): boolean {
+  #isStable({ isAnswering, isEncrypted, misses, returnRoute }: Path): boolean {
     if (isAnswering === false) return true;
     if (isAnswering === undefined || misses > 0) return false;
-    return this.#prefersVxlan(node)
-      ? !isEncrypted && returnRoute === "vxlan"
-      : isEncrypted && returnRoute === "wireguard";
+    return !this.#isEncrypting() ? !isEncrypted && returnRoute === "vxlan" : isEncrypted && returnRoute === "wireguard";
   }
 
   #markBroken(path: Path): void {

@@ -31,7 +31,6 @@ const findings: FeatureFindings<PolicyObservations & PolicyLabelObservations & M
 /** The commands, routes and reports of network policy. */
 export const policyFeature: Feature = {
   name: "policy",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { get, find, demand, isStatic, config, kernel } = context;
@@ -67,7 +66,6 @@ export const policyFeature: Feature = {
 /** Evaluates and enforces policies. A cluster without policies needs it only for a command. */
 export const policyEngineFeature: Feature<RunningPolicies> = {
   name: "policy-engine",
-  since: "0.3.0",
   needs: [clusterFeature, guardFeature, policyFeature],
   isEnabled: () => false,
   isOptional: true,
@@ -82,9 +80,7 @@ export const policyEngineFeature: Feature<RunningPolicies> = {
     return new RunningPolicies(context, context.get(clusterFeature).source);
   },
   tables: [POLICY_TABLE],
-  resources: async (host) => listTable(host, POLICY_TABLE, { since: "0.3.0", isProtection: true }),
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
-  handOver: async (context) => (await import("./rollback.ts")).listHandOverEffects(context),
+  resources: async (host) => listTable(host, POLICY_TABLE, { isProtection: true }),
 };
 
 function staticClusterError(): NetError {

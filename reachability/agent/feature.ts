@@ -5,7 +5,6 @@ import type { RunningReachability } from "./start.ts";
 /** Probes the other nodes, and flags the tasks that this node cannot reach. */
 export const reachabilityFeature: Feature<RunningReachability> = {
   name: "reachability",
-  since: "0.4.0",
   needs: [clusterFeature],
   start: async (context) =>
     new (await import("./start.ts")).RunningReachability(context, context.get(clusterFeature).source),

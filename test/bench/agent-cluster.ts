@@ -1,6 +1,6 @@
 import { buildAssignment } from "../../cluster/allocation/assignment.ts";
 import { toAssignmentBody } from "../../cluster/allocation/fact-body.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import { register } from "../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft } from "../../cluster/allocation/registry.ts";
 import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
@@ -195,7 +195,7 @@ export function tasksOf(node: number): Task[] {
 
 /** Returns the assignments that a leader would publish for these nodes. */
 function assignmentsFor(nodes: readonly Machine[]): Statement[] {
-  const network = parseOverlayNetwork({ ...DEFAULT_NETWORK, vtep_subnet: VTEP_SUBNET });
+  const network = parseOverlayNetwork({ ...DCOS_NETWORK, vtep_subnet: VTEP_SUBNET });
   const draft = createDraft(buildRegistry(network, []));
   for (const { id, address } of nodes) {
     const node = {

@@ -1,9 +1,9 @@
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
 import type { Operation } from "../../kernel/kernel.ts";
 import type { KernelState, Plan } from "../../overlay/plan.ts";
 import { connectedRoute, planOverlay } from "../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../overlay/table.ts";
+import { parseDcosNodes } from "../support/cluster/dcos-nodes.ts";
 
 /** One node's desired state in a cluster with both default overlays. */
 export interface OverlayBench {
@@ -14,7 +14,7 @@ export interface OverlayBench {
 
 /** Builds the fixture from a nodes file with `peers` other nodes. */
 export function overlayBench(peers: number): OverlayBench {
-  const cluster = parseNodesFile(nodesFile(peers + 1));
+  const cluster = parseDcosNodes(nodesFile(peers + 1));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("a cluster has at least one node");
   const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };

@@ -1,28 +1,15 @@
 import { expect } from "chai";
 import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
-import { KEYS, SCHEMA } from "../../bin/features.ts";
-import type { RollbackReport } from "../../bin/rollback.ts";
-import { VERSION } from "../../lib/version.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { expectServed } from "../support/l4lb/vip-load-assertions.ts";
 import type { LoadReport } from "../support/l4lb/vip-load-protocol.ts";
 import type { LookupReport } from "../support/l4lb/vip-lookups-protocol.ts";
 import { startProgram } from "../support/l4lb/vip-program.ts";
 import { describeLab, EXECUTABLE } from "../support/lab/lab.ts";
-import { casesByLevel, restAtFullLevel } from "../support/level.ts";
 import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { CONFIG_FILE, type Container, ECHO_PORT, UpgradeHost } from "../support/machine/upgrade-host.ts";
-import {
-  FIRST_RELEASE,
-  PREVIOUS_RELEASE,
-  RELEASES,
-  RELEASES_BEFORE_0_3,
-  releasedExecutable,
-  requireRelease,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
-} from "../support/released.ts";
+import { PREVIOUS_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, PROBE_MS, REPLY_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const DNS = "198.51.100.1";
@@ -32,10 +19,6 @@ const TASKS = "/etc/dcos-net/tasks";
 const INTERVAL_MS = 50;
 const POLICY = "name: db\ntasks: { name: db }\ningress:\n  - from: [{ name: web }]\n";
 const APPLY_POLICY = `dcos-net policy apply - --wait ${HANG_MS / 1000}`;
-/** Every earlier release refuses to start with one of these settings. */
-const NEW_SETTINGS = Object.fromEntries(
-  KEYS.filter((key) => SCHEMA[key].since === VERSION).map((key) => [key, SCHEMA[key].fallback]),
-);
 const POOL = {
   apiVersion: "V2",
   name: "edge",
@@ -48,12 +31,12 @@ const POOL = {
 };
 
 /** Two hosts on which no release has run. `a` is the master. */
-function useHosts(release: string) {
+function useHosts() {
   let bare: BareHosts | undefined;
   const pair = {} as { a: UpgradeHost; b: UpgradeHost; released: string };
   before(async function () {
-    requireRelease(this, release);
-    pair.released = await releasedExecutable(release);
+    requireRelease(this, PREVIOUS_RELEASE);
+    pair.released = await releasedExecutable(PREVIOUS_RELEASE);
     bare = await bareHosts();
     [pair.a, pair.b] = [new UpgradeHost(bare.a), new UpgradeHost(bare.b)];
     for (const host of [pair.a, pair.b]) {
@@ -103,7 +86,7 @@ async function expectReplication(hosts: readonly UpgradeHost[], host: UpgradeHos
   for (const each of hosts) await retry(() => each.get("/health"));
 }
 
-async function startBackend(host: UpgradeHost, hasLayer7: boolean): Promise<Container> {
+async function startBackend(host: UpgradeHost): Promise<Container> {
   const backend = await host.attach("web");
   await host.shell.must("mkdir /run/www; echo web >/run/www/index.html; ip netns exec web busybox httpd -h /run/www");
   const ports = [
@@ -111,7 +94,7 @@ async function startBackend(host: UpgradeHost, hasLayer7: boolean): Promise<Cont
     { container: ECHO_PORT, vips: [`${VIP}:${ECHO_PORT}`, "/web:80"] },
     { container: ECHO_PORT, protocol: "udp", vips: [`${VIP}:${ECHO_PORT}`] },
   ];
-  const labels = hasLayer7 ? { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "web.test" } : undefined;
+  const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "web.test" };
   host.write(`${TASKS}/web.json`, { tasks: [{ name: "web", addresses: [backend.address], ports, labels }] });
   return backend;
 }
@@ -154,7 +137,7 @@ async function startHttpTraffic({ shell }: UpgradeHost, balancer: UpgradeHost) {
   };
 }
 
-async function readStoredData(host: UpgradeHost, hasLayer7: boolean): Promise<object> {
+async function readStoredData(host: UpgradeHost): Promise<object> {
   return {
     nodes: (await host.get<NodeEntry[]>("/v1/nodes")).map(({ id, vtep, subnets }) => ({ id, vtep, subnets })),
     leases: await host.shell.must("grep . /var/lib/cni/networks/dcos/9.*"),
@@ -164,187 +147,75 @@ async function readStoredData(host: UpgradeHost, hasLayer7: boolean): Promise<ob
       since,
       owner,
     })),
-    pool: hasLayer7 && (await host.shell.must("dcos-net pool show edge --json")),
+    pool: await host.shell.must("dcos-net pool show edge --json"),
   };
 }
 
-for (const release of casesByLevel(RELEASES, (each) => each === PREVIOUS_RELEASE)) {
-  describeLab(`an upgrade from release ${release} and a rollback`, function () {
-    this.timeout(2 * TEST_LIMIT_MS);
-    const undo: (() => unknown)[] = [];
-    afterEach(() => Promise.all(undo.map((step) => step())));
-    const pair = useHosts(release);
-    const hasLayer7 = release !== FIRST_RELEASE;
-    const hasPolicies = !RELEASES_BEFORE_0_3.includes(release);
+describeLab(`an upgrade from release ${PREVIOUS_RELEASE} and a rollback`, function () {
+  this.timeout(2 * TEST_LIMIT_MS);
+  const undo: (() => unknown)[] = [];
+  afterEach(() => Promise.all(undo.map((step) => step())));
+  const pair = useHosts();
 
-    it("lose no request and no stored data, and leave nothing behind", async () => {
-      const { a, b, released } = pair;
-      const hosts = [a, b];
-      if (hasLayer7) b.configure({ l7: "on" });
-      await Promise.all(hosts.map((host) => host.switchTo(released, "true")));
-      const [remote, , db, client] = await Promise.all([
-        startBackend(a, hasLayer7),
-        startBackend(b, hasLayer7),
-        a.attach("db"),
-        b.attach("client"),
-      ]);
-      const dbTask = { id: "db", name: "db", addresses: [db.address] };
-      a.write(`${TASKS}/db.json`, { tasks: [dbTask] });
-      await retry(async () =>
-        expect(Object.keys(await client.peer.probe({ address: VIP, port: ECHO_PORT }, 20)))
-          .to.include(remote.address)
-          .and.have.length(2),
-      );
-      await awaitName(hosts, "web", true);
-      await retry(() => a.shell.must("dcos-net drain task db"));
-      if (hasPolicies) await a.shell.must(APPLY_POLICY, { stdin: POLICY });
-      const endHttp = hasLayer7 ? await startHttpTraffic(a, b) : undefined;
-      const endTraffic = await startTraffic(client, remote, undo);
-      await retry(async () => expect(await b.get("/v1/drains")).to.have.length(1));
-      const readData = () => Promise.all(hosts.map((host) => readStoredData(host, hasLayer7)));
-      // Some releases keep the route of a removed virtual IP for a minute.
-      const readKernels = async () =>
-        (await Promise.all(hosts.map((host) => host.listKernelObjects()))).map((all) =>
-          all.filter((line) => !line.includes("dev minuteman")),
-        );
-      const [data, kernels] = [await readData(), await readKernels()];
-
-      // The master switches first in both directions, so each release leads the other once.
-      for (const host of hosts) {
-        await host.switchTo(EXECUTABLE);
-        host.configure({
-          ...NEW_SETTINGS,
-          traffic_counters: "on",
-          flow_cache: "auto",
-          canary: "on",
-          health_scope: "all",
-        });
-        await host.shell.must("kill -HUP $(cat /run/dcos-net/agent.pid)");
-        await expectReplication(hosts, host);
-        // The rollback then also proves that the earlier release reads the rotated secret file.
-        const expected = host === b || hasPolicies ? /use the new secret/ : /older release: .*node-b/;
-        await retry(async () =>
-          expect(await host.shell.must("dcos-net secret rotate").catch(String)).to.match(expected),
-        );
-      }
-      a.write(`${TASKS}/db.json`, { tasks: [{ ...dbTask, groups: ["storage"] }] });
-      if (!hasPolicies) await a.shell.must(APPLY_POLICY, { stdin: POLICY });
-      await awaitAccess(client, db, false);
-      const readFiles = () => [CONFIG_FILE, `${TASKS}/db.json`].map((path) => a.read(path));
-      const files = readFiles();
-
-      for (const host of hosts) {
-        const output = await host.switchTo(released, `dcos-net rollback ${release} --yes`);
-        expect(output.includes("network policies (db)"), output).to.equal(!hasPolicies);
-        expect(output.includes("removed: dependence of the policy rules"), output).to.equal(release === THIRD_RELEASE);
-        await expectReplication(hosts, host);
-      }
-      console.log(`      requests served: ${JSON.stringify({ ...(await endTraffic()), ...(await endHttp?.()) })}`);
-      expect(await readData()).to.deep.equal(data);
-      await retry(async () => expect(await readKernels()).to.deep.equal(kernels));
-      expect(await reaches(client, db)).to.equal(!hasPolicies);
-      const [first, second] = await Promise.all([a.attach("new"), b.attach("new")]);
-      await Promise.all([awaitAccess(first, second, true), awaitAccess(second, first, true)]);
-
-      await a.switchTo(EXECUTABLE);
-      expect(readFiles()).to.deep.equal(files);
-      await awaitAccess(client, db, false);
-    });
-  });
-}
-
-restAtFullLevel();
-
-describeLab(`a rollback to release ${SECOND_RELEASE} while encryption is preferred`, function () {
-  this.timeout(TEST_LIMIT_MS);
-  const pair = useHosts(SECOND_RELEASE);
-
-  it("moves the traffic to VXLAN before the agent stops, and encrypts it again after an upgrade", async () => {
+  it("lose no request and no stored data, and leave nothing behind", async () => {
     const { a, b, released } = pair;
-    await Promise.all([a, b].map((host) => host.switchTo(EXECUTABLE, "true")));
-    const [server, client] = await Promise.all([a.attach("server"), b.attach("client")]);
-    const awaitEncryption = () =>
-      retry(async () => expect(await a.shell.must("dcos-net encryption status")).to.include("1 encrypted"));
-    await retry(() => a.shell.must("dcos-net encryption set preferred"));
-    await awaitEncryption();
-    const connection = await client.peer.open("tcp", { address: server.address, port: ECHO_PORT });
-
-    expect(await b.shell.must("dcos-net rollback 0.1.0 --yes 2>&1")).not.to.include("did not follow");
-    expect(await a.shell.must(`ip route get ${client.address}`)).to.include("dev vtep1024");
-    expect(await b.shell.must(`ip route get ${server.address}`)).to.include("dev vtep1024");
-    expect(await connection.exchange("without-agent")).to.include("without-agent");
-    await b.switchTo(released, "true");
-    expect(await connection.exchange("earlier-release")).to.include("earlier-release");
-    await b.switchTo(EXECUTABLE);
-    await awaitEncryption();
-    expect(await b.shell.must("dcos-net config show")).to.match(/^short_names\W+on\b/m);
-  });
-});
-
-describeLab(`a rollback of a host that uses features which release ${SECOND_RELEASE} lacks`, function () {
-  this.timeout(TEST_LIMIT_MS);
-  const pair = useHosts(SECOND_RELEASE);
-  const readPid = (): string => pair.a.read("/run/dcos-net/agent.pid");
-  let [open, isolated] = [] as unknown as [Container, Container];
-
-  async function rollBack(flags: string, status: number): Promise<RollbackReport> {
-    const { code, stdout, stderr } = await pair.a.shell.type(`'${EXECUTABLE}' rollback 0.1.0 --json ${flags}`);
-    expect(code, stdout + stderr).to.equal(status);
-    return JSON.parse(stdout);
-  }
-
-  before(async () => {
-    const { a } = pair;
-    await a.switchTo(EXECUTABLE, "true");
-    await a.shell.must("dcos-net network create red --isolated && dcos-net config set vxlan_port 4789 --force");
+    const hosts = [a, b];
+    b.configure({ l7: "on" });
+    await Promise.all(hosts.map((host) => host.switchTo(released, "true")));
+    const [remote, , db, client] = await Promise.all([
+      startBackend(a),
+      startBackend(b),
+      a.attach("db"),
+      b.attach("client"),
+    ]);
+    const dbTask = { id: "db", name: "db", addresses: [db.address] };
+    a.write(`${TASKS}/db.json`, { tasks: [dbTask] });
+    await retry(async () =>
+      expect(Object.keys(await client.peer.probe({ address: VIP, port: ECHO_PORT }, 20)))
+        .to.include(remote.address)
+        .and.have.length(2),
+    );
+    await awaitName(hosts, "web", true);
+    await retry(() => a.shell.must("dcos-net drain task db"));
     await a.shell.must(APPLY_POLICY, { stdin: POLICY });
-    [open, isolated] = [await a.attach("open"), await a.attach("isolated", "red")];
-  });
+    const endHttp = await startHttpTraffic(a, b);
+    const endTraffic = await startTraffic(client, remote, undo);
+    await retry(async () => expect(await b.get("/v1/drains")).to.have.length(1));
+    const readData = () => Promise.all(hosts.map((host) => readStoredData(host)));
+    // The route of a removed virtual IP stays for a minute.
+    const readKernels = async () =>
+      (await Promise.all(hosts.map((host) => host.listKernelObjects()))).map((all) =>
+        all.filter((line) => !line.includes("dev minuteman")),
+      );
+    const [data, kernels] = [await readData(), await readKernels()];
 
-  it("changes nothing with a blocker, without confirmation, or in a dry run", async () => {
-    const { a } = pair;
-    const before = [readPid(), a.read(CONFIG_FILE)];
-    await a.shell.must("dcos-net network create blue");
-    await retry(() => rollBack("--dry-run", 1));
-    expect((await rollBack("--yes", 1)).blockers.join()).to.include("closed network blue");
-    await a.shell.must("dcos-net network rm blue");
-    await retry(() => rollBack("--dry-run", 0));
-    const { outcome, losses } = await rollBack("", 1);
-    expect(outcome).to.equal("unconfirmed");
-    for (const loss of ["policies (db)", "isolation (red)", "address binding", "VXLAN filter", "vxlan_port = 4789"])
-      expect(losses.join()).to.include(loss);
-    expect([readPid(), a.read(CONFIG_FILE)]).to.deep.equal(before);
-  });
+    // The master switches first in both directions, so each release leads the other once.
+    for (const host of hosts) {
+      await host.switchTo(EXECUTABLE);
+      await expectReplication(hosts, host);
+      // The rollback then also proves that the earlier release reads the rotated secret file.
+      await retry(async () =>
+        expect(await host.shell.must("dcos-net secret rotate").catch(String)).to.match(/use the new secret/),
+      );
+    }
+    a.write(`${TASKS}/db.json`, { tasks: [{ ...dbTask, groups: ["storage"] }] });
+    await awaitAccess(client, db, false);
+    const readFiles = () => [CONFIG_FILE, `${TASKS}/db.json`].map((path) => a.read(path));
+    const files = readFiles();
 
-  it("keeps networks, isolation and cluster-wide settings after a crash, and can be repeated", async () => {
-    const { a, released } = pair;
-    await a.shell.must(UpgradeHost.stopCommand("KILL"));
-    expect((await rollBack("--yes", 0)).outcome).to.equal("prepared");
-    expect(await reaches(open, isolated)).to.equal(false);
-    expect((await rollBack("--yes", 0)).files).to.deep.equal([]);
-    await a.switchTo(released, "true");
-    await retry(() => a.shell.must("dcos-net status"));
-    expect(await a.shell.must("ip -d link show vtep1024")).to.include("dstport 4789");
-    expect((await a.listKernelObjects()).join()).not.to.match(
-      /dcos_(policy|bind|tunnel|traffic)|canary|unreachable|flow cache/,
-    );
-    await awaitAccess(await a.attach("neighbor", "red"), isolated, true);
-    expect(await reaches(open, isolated)).to.equal(false);
-  });
+    for (const host of hosts) {
+      await host.switchTo(released, `dcos-net rollback ${PREVIOUS_RELEASE} --yes`);
+      await expectReplication(hosts, host);
+    }
+    console.log(`      requests served: ${JSON.stringify({ ...(await endTraffic()), ...(await endHttp()) })}`);
+    expect(await readData()).to.deep.equal(data);
+    await retry(async () => expect(await readKernels()).to.deep.equal(kernels));
+    expect(await reaches(client, db)).to.equal(false);
+    const [first, second] = await Promise.all([a.attach("new"), b.attach("new")]);
+    await Promise.all([awaitAccess(first, second, true), awaitAccess(second, first, true)]);
 
-  it("cleans up beside the earlier agent after an unprepared downgrade", async () => {
-    const { a, released } = pair;
-    const converted = [CONFIG_FILE, "/etc/dcos-net/rollback-networks.json"].map(
-      (path) => [path, a.read(path)] as const,
-    );
     await a.switchTo(EXECUTABLE);
-    await retry(() => a.shell.must("nft list table inet dcos_policy"));
-    for (const [path, content] of converted) a.write(path, content);
-    await a.switchTo(released);
-    const [late, pid] = [await a.attach("late"), readPid()];
-    const { outcome, resources } = await rollBack("--yes", 0);
-    expect(resources).to.deep.include({ what: "table inet dcos_policy", did: "removed" });
-    expect([outcome, readPid()]).to.deep.equal(["cleaned", pid]);
-    expect(await reaches(open, late)).to.equal(true);
+    expect(readFiles()).to.deep.equal(files);
+    await awaitAccess(client, db, false);
   });
 });

@@ -1,16 +1,12 @@
-import { dirname } from "node:path";
 import { expect } from "chai";
-import type { UpgradeResult } from "../../bin/upgrade/report.ts";
 import { runIn } from "../support/kernel/namespace-shell.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { expectProblems } from "../support/lab/small-disk.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 /** The last release that covered only the addresses that names had used. */
-const RELEASE = "a8c58f30";
 const GATEWAY = "10.77.0.250";
 const REAL_HOST = "11.200.0.1";
 const PORT = 5353;
@@ -25,8 +21,6 @@ describeLab("the virtual IP pool under required encryption, behind a default rou
   const captured = new Set<string>();
   let ended: string;
 
-  const startOld = async () =>
-    lab.start(1, `PATH=${dirname(await releasedExecutable(RELEASE))}:${process.env["PATH"]}`);
   const listFence = () => lab.shell(1, "ip route show table 62173");
 
   async function openSocket(kernel: typeof lab.underlay, hostname: string, port: number, data: DataHandler) {
@@ -43,19 +37,10 @@ describeLab("the virtual IP pool under required encryption, behind a default rou
     return [...captured];
   }
 
-  async function findHiddenHosts(): Promise<readonly string[] | undefined> {
-    const results: UpgradeResult[] = JSON.parse((await lab.tryRun(1, "preflight --json")).stdout);
-    return results.find(({ name }) => name === "hosts inside the virtual IP pools")?.objects;
-  }
-
-  before(async function () {
-    requireRelease(this, RELEASE);
+  before(async () => {
     await lab.upAndAgree(1);
     await runIn(lab.underlay, `ip address add ${GATEWAY}/24 dev underlay; ip route add local 11.0.0.0/8 dev lo`);
     await lab.shell(1, `ip route replace default via ${GATEWAY}`);
-    await lab.signal(1, "SIGTERM");
-    await startOld();
-    await lab.agree();
   });
 
   beforeEach(async () => {
@@ -68,7 +53,7 @@ describeLab("the virtual IP pool under required encryption, behind a default rou
     );
   });
 
-  it("lets preflight name a real host in the pool until it has a route", async () => {
+  it("hides a real host in the pool that has no route", async () => {
     const ports = [{ container: PORT, protocol: "udp", vips: [`/brief:${PORT}`] }];
     lab.setTask(1, "brief", { addresses: ["10.9.9.9"], ports });
     ended = await retry(async () => {
@@ -81,28 +66,17 @@ describeLab("the virtual IP pool under required encryption, behind a default rou
     const client = await openSocket(lab.host(1), "0.0.0.0", 0, (_, data) => void replies.push(data));
     client.send("request", PORT + 1, REAL_HOST);
     await until(() => replies.length > 0, "the real host's reply");
-    expect(await findHiddenHosts(), "without encryption").to.deep.equal([]);
     await lab.run(1, "encryption set required");
-    await retry(async () => expect(await listFence()).to.include(ended));
-    expect(await findLeaks([ended, REAL_HOST])).to.deep.equal([REAL_HOST]);
-    expect(await findHiddenHosts()).to.deep.equal([REAL_HOST]);
-    await lab.shell(1, `ip route add 11.200.0.0/16 via ${GATEWAY}`);
-    expect(await findHiddenHosts()).to.deep.equal([]);
+    await retry(async () => expect(await listFence()).to.include("11.0.0.0/9"));
+    expect(await findLeaks([ended, REAL_HOST])).to.deep.equal([]);
   });
 
-  it("lets only the real host's packets reach the underlay after the upgrade, also without any nftables rule", async () => {
-    await lab.restart(1);
-    await retry(async () => expect(await listFence()).to.include("11.0.0.0/9"));
-    expect(await findLeaks([ended, ...UNUSED, REAL_HOST])).to.deep.equal([REAL_HOST]);
+  it("lets only the real host's packets reach the underlay once it has a route, also without any nftables rule", async () => {
+    await lab.shell(1, `ip route add 11.200.0.0/16 via ${GATEWAY}`);
+    await retry(async () => expect(await findLeaks([ended, ...UNUSED, REAL_HOST])).to.deep.equal([REAL_HOST]));
     await expectProblems(lab, 1);
     await lab.signal(1, "SIGTERM");
     await lab.shell(1, "nft flush ruleset");
     expect(await findLeaks([ended, ...UNUSED, REAL_HOST])).to.deep.equal([REAL_HOST]);
-  });
-
-  it("returns to the earlier fence after a rollback", async () => {
-    await startOld();
-    await retry(async () => expect((await listFence()).match(/^\S+/gm)).to.deep.equal([ended]));
-    expect(await findLeaks([ended, "11.0.0.1", REAL_HOST])).to.have.members(["11.0.0.1", REAL_HOST]);
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { UpgradeResult } from "../../bin/upgrade/report.ts";
+import type { UpgradeResult } from "../../history/previous-release/preflight/report.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import { EXECUTABLE } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
 import type { OverlayScope } from "../../cluster/networks/scope.ts";
 import type { Operation } from "../../kernel/kernel.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
@@ -9,6 +8,7 @@ import { OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import { releaseTunnel } from "../../overlay/release.ts";
+import { parseDcosNodes } from "../support/cluster/dcos-nodes.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type Fixture, openRealFixture, snapshot } from "./fixture.ts";
 
@@ -20,7 +20,7 @@ const DCOS_MODE: OverlayScope = { isTunnelOnly: true, isShared: true };
 function buildCluster(file: object = {}): Cluster {
   const nodes = [0, 1, 300].map((index, at) => ({ name: `n${at + 1}`, address: `10.0.0.${at + 1}`, index }));
   const overlays = [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }];
-  return parseNodesFile(JSON.stringify({ overlays, nodes, overlay_mtu: 1420, ...file }));
+  return parseDcosNodes(JSON.stringify({ overlays, nodes, overlay_mtu: 1420, ...file }));
 }
 
 /** The entries that the DC/OS daemon writes for a peer. */

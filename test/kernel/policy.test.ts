@@ -8,7 +8,6 @@ import { systemClock } from "../../lib/clock.ts";
 import { findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
-import { pinIdentities } from "../../policy/table/pin-identities.ts";
 import type { Site } from "../../policy/table/site.ts";
 import type { NamespaceLab } from "../support/kernel/namespace-lab.ts";
 import { Ruleset } from "../support/kernel/ruleset.ts";
@@ -482,18 +481,6 @@ describe("the policy table", () => {
       restartPolicyTable(network, 1);
       expect((await enforceDocuments(network, [FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(true);
       expect(listHandles()).to.deep.equal(before);
-    });
-
-    it("keeps its verdicts without its maps after a rollback has pinned the identities", async () => {
-      await enforceDocuments(network, [FROM_WEB, { tasks: { name: "db" }, egress: [] }], all);
-      const kept = await converseAll(webs, db);
-      const { nftables } = getNode(network, 1).kernel;
-      pinIdentities(nftables);
-      const maps = ["ingress4", "ingress6", "egress4", "egress6"];
-      nftables.run(maps.map((name) => `flush map inet ${POLICY_TABLE} local_${name}`));
-      await expectAlive(kept);
-      await check(attemptsTo("blog", blogs[1], db, 80, "refused"), attemptsTo("db", db, blogs[1], 80, "refused"));
-      restartPolicyTable(network, 1);
     });
 
     it("has no rules left when its maps are deleted", async () => {

@@ -287,16 +287,11 @@ for (const program of eachHaproxy()) {
           expect(body.match(/claimed/g) ?? []).to.have.length(count);
         }
       };
-      await expectForwarded(names.length);
-      await expectStatuses([to("container", "id")], [200]);
-      await restart({
-        l7_forwarded_headers: "trusted",
-        l7_trusted_proxies: "192.0.2.1",
-        l7_application_ids: "marathon",
-      });
+      await expectForwarded(0);
+      await expectStatuses([to("container", "id")], [503]);
+      await restart({ l7_trusted_proxies: "192.0.2.1" });
       await retry(() => expectForwarded(0));
-      await retry(() => expectStatuses([to("container", "id")], [503]));
-      await restart({ l7_forwarded_headers: "trusted", l7_trusted_proxies: "127.0.0.1" });
+      await restart({ l7_trusted_proxies: "127.0.0.1" });
       await retry(() => expectForwarded(names.length));
     });
   });

@@ -2,7 +2,7 @@
 // lines and prints everything that it publishes as JSON lines.
 import { createInterface } from "node:readline";
 import { Campaign } from "../../cluster/allocation/campaign.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../cluster/allocation/types.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -17,7 +17,7 @@ const note = (event: string, fields: object = {}) => emit({ event, ...fields });
 
 const campaign = new Campaign({
   store: openEngineStore(url, name, Number(sessionMs)),
-  network: () => parseOverlayNetwork(DEFAULT_NETWORK),
+  network: () => parseOverlayNetwork(DCOS_NETWORK),
   live: (id) => nodes.get(id),
   containers: () => 0,
   nodes: () => nodes.values(),

@@ -4,7 +4,7 @@ import { expect } from "chai";
 import { Campaign } from "../../cluster/allocation/campaign.ts";
 import { parseDcosState } from "../../cluster/allocation/dcos-state.ts";
 import type { Publication } from "../../cluster/allocation/leader.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import type { EngineName } from "../../cluster/allocation/open-store.ts";
 import type { Term } from "../../cluster/allocation/store.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../cluster/allocation/types.ts";
@@ -36,7 +36,7 @@ const random = seededRandom(SEED);
 const EXPIRING_SESSION_MS = 10_000;
 /** For candidates that rejoin the election automatically. */
 const SHORT_SESSION_MS = 2000;
-const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);
+const NETWORK = parseOverlayNetwork(DCOS_NETWORK);
 const CANDIDATE = fileURLToPath(new URL("./overlay-leader-candidate.ts", import.meta.url));
 const never = new AbortController().signal;
 const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {} };

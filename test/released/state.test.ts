@@ -3,10 +3,6 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
 import * as v from "valibot";
-import { withInheritedValues } from "../../agent/config/inherited.ts";
-import { readReleaseHistory } from "../../agent/config/release-history.ts";
-import type { Key } from "../../agent/config/schema.ts";
-import { readPreparedRelease, restoreFiles } from "../../agent/rollback/journal.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { readMembership } from "../../bin/membership/settings-file.ts";
 import { serializeBackup } from "../../cluster/allocation/backup.ts";
@@ -34,6 +30,7 @@ import { Journal } from "../../dcos/migrate/journal.ts";
 import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { type Fact, factName } from "../../facts/fact.ts";
 import { decodeSnapshot } from "../../gossip/snapshot.ts";
+import { undoRollbacks } from "../../history/migrations/undo-rollback.ts";
 import { linuxFiles as files } from "../../kernel/system/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
@@ -48,6 +45,7 @@ import { toDocument } from "../../policy/format.ts";
 import { SAVED_RESULTS } from "../../reachability/agent/start.ts";
 import { runCommand } from "../support/agent/command-line.ts";
 import { readConfig } from "../support/agent/settings.ts";
+import { StoredHost } from "../support/agent/stored-host.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import type { JoinCapture } from "./record-wire.ts";
 import { Recording, setCurrentBootId } from "./recording.ts";
@@ -83,12 +81,6 @@ function readFacts(path: string): Fact[] {
     expect(factName(fact)).to.equal(key);
     return fact;
   });
-}
-
-/** Returns the release whose defaults a recorded host keeps. `root` is the host's root directory. */
-function readDefaults(root: string): string {
-  const paths = { state_dir: `${root}/var/lib/dcos-net`, run_dir: root, cni_dir: root, cluster_secret_file: "" };
-  return readReleaseHistory(files, paths).defaults;
 }
 
 /** Record kinds have no registry, because each feature reads only its own. */
@@ -285,15 +277,12 @@ describe("stored state of earlier releases", () => {
     expect(v.parse(SAVED_RESULTS, readJson(path))).to.deep.equal(readJson(path));
   });
 
-  itReads("the inherited defaults", "from-*/settings.json", (path) => {
-    const root = dirname(path);
-    const local = readConfig({ text: readText(`${root}/etc/dcos-net/config.json`), file: "config.json", env: {} });
-    const { config, origins } = withInheritedValues(local, readDefaults(root));
-    const stored = Object.entries<{ value: unknown; origin: string }>(readJson(path).values);
-    const inherited = stored.filter(([, { origin }]) => origin.startsWith("release "));
-    expect(inherited).not.to.deep.equal([]);
-    for (const [key, { value, origin }] of inherited)
-      expect([config[key as Key], origins[key as Key]], key).to.deep.equal([value, origin]);
+  itReads("the state of a host that inherited its defaults", "from-*/settings.json", async (path) => {
+    await expectMigration(new StoredHost(dirname(path), "etc/dcos-net/config.json", "var/lib/dcos-net"));
+  });
+
+  itReads("the state directories as a whole", "n*/state/node-id", async (path) => {
+    await expectMigration(new StoredHost(join(dirname(path), "..")));
   });
 
   itReads("the rollback journal", "after-rollback/var/lib/dcos-net/rollback.json", async (path, recording) => {
@@ -302,8 +291,7 @@ describe("stored state of earlier releases", () => {
     // The journal has absolute paths, which must lead into the copy.
     const edits = journal.edits.map((edit) => ({ ...edit, path: root + edit.path }));
     writeFileSync(path, JSON.stringify({ ...journal, edits }));
-    expect([readPreparedRelease(files, dirname(path)), readDefaults(root)]).to.deep.equal(["a5a9f4e", "0.1.0"]);
-    await restoreFiles(files, dirname(path), log);
+    await undoRollbacks(files, dirname(path), log);
     for (const file of ["etc/dcos-net/config.json", "etc/dcos-net/tasks/shop.yaml"])
       expect(readText(join(root, file))).to.equal(readText(recording.path(`before-rollback/${file}`)));
   });
@@ -317,3 +305,15 @@ describe("stored state of earlier releases", () => {
     expect(readJson(path)).to.deep.include(stored);
   });
 });
+
+/** The migrations keep every stored file, and the second start changes none. */
+async function expectMigration(host: StoredHost): Promise<void> {
+  const before = Object.entries(host.readAll()).filter(([name]) => !name.endsWith("config.json"));
+  await host.migrate();
+  const after = host.readAll();
+  expect(after).to.include(Object.fromEntries(before));
+  expect(readText(`${host.load().config.state_dir}/format`)).to.equal("1\n");
+  expect(host.load()).to.deep.include({ problems: [], retired: [] });
+  await host.migrate();
+  expect(host.readAll()).to.deep.equal(after);
+}

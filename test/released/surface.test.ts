@@ -1,11 +1,14 @@
 import { expect } from "chai";
-import { isKey } from "../../agent/config/schema.ts";
+import { isKey, listRetired } from "../../agent/config/schema.ts";
 import { SCHEMA } from "../../bin/features.ts";
+import { PREVIOUS_RELEASE } from "../support/released.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
 /** These events reported a failure that can no longer occur, so no reader of the log can miss them. */
-const IMPOSSIBLE_LOG_EVENTS = ["routes not recorded", "Docker network skipped"];
+const IMPOSSIBLE_LOG_EVENTS = ["passphrase not stretched"];
+/** The changelog has an upgrade step for each. */
+const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
 
 /** Placeholder names such as `<file>` are help text. Whether a value is required or variadic is not. */
 function listUsages({ commands }: Surface): string[] {
@@ -19,7 +22,7 @@ function expectNoneMissing(current: readonly string[], released: readonly string
   expect(released.filter((entry) => !current.includes(entry))).to.deep.equal([]);
 }
 
-for (const recording of Recording.containing("surface.json")) {
+for (const recording of Recording.containing("surface.json").filter(({ release }) => release === PREVIOUS_RELEASE)) {
   describe(`the surface of release ${recording.release}`, () => {
     const released = recording.json<Surface>("surface.json");
     let current: Required<Surface>;
@@ -34,8 +37,9 @@ for (const recording of Recording.containing("surface.json")) {
 
     it("keeps every setting with its default and its enumerated values", () => {
       for (const [key, { fallback, words }] of Object.entries(released.settings)) {
-        if (!isKey(SCHEMA, key)) throw new Error(`the setting ${key} was removed`);
-        expect(SCHEMA[key].fallback, key).to.equal(fallback);
+        if (listRetired(SCHEMA).has(key)) continue;
+        if (!isKey(SCHEMA, key)) throw new Error(`the setting ${key} was removed, but not retired`);
+        if (!CHANGED_DEFAULTS.includes(key)) expect(SCHEMA[key].fallback, key).to.equal(fallback);
         for (const word of words) expect(SCHEMA[key].accept(word), `${key} ${word}`).to.equal(word);
       }
     });

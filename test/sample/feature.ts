@@ -1,5 +1,5 @@
 import { listTable } from "../../agent/cleanup/feature-tables.ts";
-import { integer, since } from "../../agent/config/kinds.ts";
+import { integer } from "../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
@@ -13,9 +13,9 @@ import { startTimer } from "../../lib/scheduling/controller.ts";
 
 const TABLE = "dcos_sample";
 
-const SETTINGS = since("0.4.0", {
+const SETTINGS = {
   blocked_port: integer(0, "port", 0, 65_535, { doc: "TCP port that this host refuses, or 0.", reload: "live" }),
-});
+};
 
 declare module "../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
@@ -46,7 +46,6 @@ const findings: FeatureFindings<{ readonly blockedPort: number | undefined }> = 
 /** The example of the development guide. It refuses connections to one port. */
 export const sampleFeature: Feature = {
   name: "sample",
-  since: "0.4.0",
   needs: ["nftables"],
   settings: SETTINGS,
   isEnabled: (config) => config.blocked_port !== 0,
@@ -66,7 +65,7 @@ export const sampleFeature: Feature = {
     return { state: BLOCKED_PORT.provide(() => applied), reload: apply };
   },
   tables: [TABLE],
-  resources: async (host) => listTable(host, TABLE, { since: "0.4.0" }),
+  resources: async (host) => listTable(host, TABLE),
   routes: (state) => [getJson("/v1/blocked", () => ({ port: BLOCKED_PORT.read(state) }))],
   findings,
   status: {

@@ -64,7 +64,6 @@ describe("operators' changes", () => {
       const start = () =>
         startReplica(network, Object.assign(network.addHost(), { clockSkewMs: 0 }), {
           seeds: network.hosts.slice(0, 1),
-          needsMajority: () => true,
         });
       nodes = [await start(), await start(), await start(), await start()];
       const active = {

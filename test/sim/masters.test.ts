@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { restoreAllocations } from "../../cluster/allocation/backup.ts";
 import { createFileStore } from "../../cluster/allocation/file-store.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import { storePath } from "../../cluster/allocation/open-store.ts";
 import { createBackup } from "../../cluster/backup/create.ts";
 import { restoreOffline } from "../../cluster/backup/offline.ts";
@@ -59,7 +59,7 @@ describe("masters with a file store", () => {
     const masters = new Masters({
       ...replica,
       config,
-      initialNetwork: config.role === "master" ? parseOverlayNetwork(DEFAULT_NETWORK) : undefined,
+      initialNetwork: config.role === "master" ? parseOverlayNetwork(DCOS_NETWORK) : undefined,
       rpc: process.rpc,
       clock: process.clock,
       files: host.disk.files(),

@@ -3,7 +3,7 @@ import { type Import, importsOf, type SourceFile, topDirectory, withoutComments 
 /** From the top. A directory imports only from lower layers, so the peers within a layer never import each other. */
 export const LAYERS: readonly (readonly string[])[] = [
   ["bin"],
-  ["dcos", "lab", "web"],
+  ["dcos", "history", "lab", "web"],
   ["diagnosis"],
   ["bindings", "containers", "drain", "isolation", "policy", "reachability"],
   ["dns", "l4lb", "l7lb", "overlay"],
@@ -51,7 +51,8 @@ const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|bin\/features\.ts)/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
-const APPLICATION = /^(?:agent|bin|containers|dcos|lab|diagnosis\/(?:trace|assess|preflight))\b|\/(?:agent|cli)\//;
+const APPLICATION =
+  /^(?:agent|bin|containers|dcos|history|lab|diagnosis\/(?:trace|assess|preflight))\b|\/(?:agent|cli)\//;
 
 /** Only application code has unrestricted access to the environment, clocks and processes. */
 export function isApplication(path: string): boolean {

@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { RELEASE_NAMES } from "../../lib/releases.ts";
 import { manualPages, matchesOutput, parseSteps, ROOT, readPage } from "../support/manual/manual.ts";
 import { isTestedElsewhere, TESTED_ELSEWHERE, WALKS, walkSteps } from "../support/manual/walks.ts";
+import { RELEASES } from "../support/released.ts";
 
 /** `make bench PAGE=1` generates this page. */
 const BENCHMARKS = "docs/reference/benchmarks.md";
@@ -36,7 +36,7 @@ describe("the manual", () => {
   });
 
   it("has a changelog entry for each release", () => {
-    expect(readPage("CHANGELOG.md").match(/^## /gm)).to.have.length(RELEASE_NAMES.length);
+    expect(readPage("CHANGELOG.md").match(/^## /gm)).to.have.length(RELEASES.length + 1);
   });
 
   it("takes the README's performance figures from the benchmark page", () => {

@@ -1,5 +1,5 @@
-import { findEarlierRelease } from "../../lib/releases.ts";
 import { headingAnchors } from "../support/manual/manual.ts";
+import { RELEASES } from "../support/released.ts";
 import { checkConntrackWrites } from "./conntrack.ts";
 import {
   checkAgentNames,
@@ -394,7 +394,9 @@ function namedReleases(files: readonly SourceFile[]): string[] {
     .flatMap(({ path, text }) => {
       const prose = text.replace(/^#+ dcos-net rollback\n[\s\S]*?(?=^#+ dcos-net )/m, "");
       const versions = prose.match(/(?<![\d.]|CNI )0\.[1-9]\d*\.0(?!\.?\d)/g) ?? [];
-      const commits = (prose.match(/\b[\da-f]{7,40}\b/g) ?? []).filter((word) => findEarlierRelease(word));
+      const commits = (prose.match(/\b[\da-f]{7,40}\b/g) ?? []).filter((word) =>
+        RELEASES.some((each) => word.startsWith(each.slice(0, 7))),
+      );
       return [...versions, ...commits].map((name) => `${path} names the release ${name}`);
     });
 }

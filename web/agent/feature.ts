@@ -11,7 +11,6 @@ import { RunningHistory } from "./recorder.ts";
 /** The web UI, and its history of recent changes. */
 export const webFeature: Feature = {
   name: "web",
-  since: "a5a9f4e",
   needs: [clusterFeature, diagnosisFeature],
   async start({ get, state, files, config, log, clock }) {
     const file = new HistoryFile(files, config.run_dir, log);

@@ -1,3 +1,4 @@
+import type { RetiredValue } from "../../config/retired.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 export interface SettingsObservation {
@@ -6,6 +7,7 @@ export interface SettingsObservation {
   readonly pendingRestart?: readonly string[];
   /** Cluster-wide settings whose local value is ignored. The local value has never been in effect on this node. */
   readonly ignored?: readonly { key: string; origin: string; local: string | number; cluster: string | number }[];
+  readonly retired?: readonly RetiredValue[];
 }
 
 export interface SettingsObservations {
@@ -48,6 +50,10 @@ export const SETTINGS_RULES: readonly DiagnosisRule<SettingsObservations>[] = [
           cause: `${origin} sets ${JSON.stringify(local)}, but the cluster's value ${JSON.stringify(cluster)} is in effect`,
           remedy: `remove the local value with \`dcos-net config unset ${key} --local\`, or apply the local value to all nodes: \`dcos-net config set ${key} ${JSON.stringify(local)}\``,
         };
+      }
+      for (const { key, origin, explanation } of settings?.retired?.filter(({ isHarmless }) => !isHarmless) ?? []) {
+        const remedy = `remove the key from ${origin}, for example with \`dcos-net config unset ${key}\``;
+        yield { object: `setting ${key}`, cause: explanation, remedy };
       }
     },
   },

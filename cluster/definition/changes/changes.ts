@@ -18,33 +18,25 @@ export interface ChangeTarget extends ReplicatedRecords {
 export class OperatorChanges {
   readonly #definition: ChangeTarget;
   readonly #clock: Pick<Clock, "now">;
-  readonly #needsMajority: () => boolean;
-  #findEngine: (needsMajority: boolean) => ChangeEngine | undefined = () => undefined;
+  #findEngine: () => ChangeEngine | undefined = () => undefined;
   #lastProposal: Promise<unknown> = Promise.resolve();
 
   /** Must be the first subscriber, so that no feature acts on the earlier of two concurrent changes. */
-  constructor(definition: ChangeTarget, clock: Pick<Clock, "now">, needsMajority: () => boolean) {
+  constructor(definition: ChangeTarget, clock: Pick<Clock, "now">) {
     this.#definition = definition;
     this.#clock = clock;
-    this.#needsMajority = needsMajority;
     definition.subscribe(changeKind, (keys) => this.#resolve(keys));
   }
 
   /** `find` returns the engine that must order a change that starts now, if any. */
-  attachEngine(find: (needsMajority: boolean) => ChangeEngine | undefined): void {
+  attachEngine(find: () => ChangeEngine | undefined): void {
     this.#findEngine = find;
   }
 
-  get isOrdered(): boolean {
-    return this.#findEngine(this.#needsMajority()) !== undefined;
-  }
-
   open(request: ChangeRequest): OperatorChange {
-    const needsMajority = this.#needsMajority();
     return new OperatorChange(request, {
       definition: this.#definition,
-      needsMajority,
-      engine: this.#findEngine(needsMajority),
+      engine: this.#findEngine(),
       record: (subject, keys) => this.record(subject, keys),
       enqueue: (work) => {
         const result = this.#lastProposal.then(work);

@@ -40,7 +40,6 @@ export interface ReplicatedRecords extends DefinitionReader {
 
 interface ChangeContext {
   readonly definition: ReplicatedRecords;
-  readonly needsMajority: boolean;
   readonly engine: ChangeEngine | undefined;
   record(subject: SubjectName, keys: readonly string[]): Change[];
   /** Runs this node's proposals one at a time, because its changes to different policies share a record. */
@@ -71,15 +70,15 @@ export class OperatorChange {
 
   /** Fetches the changes that the engine or a majority has confirmed. Throws a NetError if they are out of reach. */
   async admit(): Promise<void> {
-    const { definition, needsMajority } = this.#context;
+    const { definition } = this.#context;
     const { tried, force } = this.#request;
     if (this.#engine !== undefined)
       return this.#engine.sync(this.#engineRequest).catch((error) => this.#abandonEngine(error));
-    if (force === true || !needsMajority) return;
+    if (force === true) return;
     const voters = listVoters(definition, definition.self);
     const reached = await definition.consult((side) => isMajority(definition, voters, side));
     if (isMajority(definition, voters, reached)) return;
-    const override = force === undefined ? "set change_majority to warn on this node" : "pass --force";
+    const override = force === undefined ? "forget the nodes that are lost" : "pass --force";
     throw new NetError("unavailable", {
       tried,
       said: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, including itself`,
@@ -98,16 +97,16 @@ export class OperatorChange {
     this.#recorded = record(subject, write());
   }
 
-  /** Replicates the change. Throws a NetError if it lacks a required majority, or if a concurrent change has won. */
+  /** Replicates the change. Throws a NetError if it lacks a majority, or if a concurrent change has won. */
   async confirm(): Promise<Receipt> {
-    const { definition, needsMajority } = this.#context;
+    const { definition } = this.#context;
     const { tried, force } = this.#request;
     const { stored } = await definition.replicate();
     const voters = listVoters(definition, definition.self).union(new Set(stored));
     const side = new Set([...stored, ...definition.listLivePeers().separated]);
     const receipt = { storedOn: stored, nodes: voters.size, hasMajority: isMajority(definition, voters, side) };
     if (this.#isOrdered && this.#engine !== undefined) return { ...receipt, engine: this.#engine.name };
-    if (!receipt.hasMajority && force !== true && needsMajority) {
+    if (!receipt.hasMajority && force !== true) {
       throw new NetError("unavailable", {
         tried,
         said: `only ${stored.length} of ${receipt.nodes} nodes have stored the change`,

@@ -18,7 +18,6 @@ const EXAMPLE = '{"action": "forget", "project": "shop"}';
 /** Keeps the placement of Compose projects, and reports projects that do not run as they were prepared. */
 export const composeFeature: Feature = {
   name: "compose",
-  since: "0.4.0",
   needs: [clusterFeature],
   async start(context) {
     const { ComposeProjects } = await import("./start.ts");
@@ -45,6 +44,5 @@ export const composeFeature: Feature = {
     }),
   ],
   findings: { rules: COMPOSE_RULES, observe: (state) => ({ compose: COMPOSE_PROBLEMS.read(state) }) },
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   commands: () => require("../command.ts") as typeof import("../command.ts"),
 };

@@ -12,7 +12,6 @@ const EXAMPLE = '{"publishers": "on" or "off"}';
 /** The cluster-wide state of a migration from DC/OS. */
 export const dcosClusterFeature: Feature = {
   name: "dcos-cluster",
-  since: "0.3.0",
   needs: [clusterFeature],
   settings: DCOS_SETTINGS,
   async start(context) {

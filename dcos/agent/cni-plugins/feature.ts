@@ -6,7 +6,6 @@ import type { Feature } from "../../../agent/feature.ts";
  */
 export const cniPluginsFeature: Feature = {
   name: "cni_plugins",
-  since: "0.3.0",
   isEnabled: (config) => config.dcos_plugin_dir !== "",
   start: async (context) => (await import("./reconciler.ts")).startPluginReconciler(context),
 };

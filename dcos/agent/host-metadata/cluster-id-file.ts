@@ -30,7 +30,7 @@ export function clusterIdResources(host: StateHost): ManagedResource[] {
   const path = getPath(host);
   return host.files.stat(path) === undefined
     ? []
-    : [{ since: "0.3.0", what: `file ${path}`, remove: () => void host.files.remove(path) }];
+    : [{ what: `file ${path}`, remove: () => void host.files.remove(path) }];
 }
 
 function getPath({ config }: StateHost): string {

@@ -8,7 +8,6 @@ import { clusterIdResources } from "./cluster-id-file.ts";
 /** The host's public addresses, the DC/OS cluster ID and the list of unmigrated hosts. */
 export const hostMetadataFeature: Feature = {
   name: "host-metadata",
-  since: "0.3.0",
   needs: [clusterFeature],
   isEnabled: (config) =>
     config.migration_mode !== "none" ||

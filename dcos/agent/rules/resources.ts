@@ -26,7 +26,6 @@ export async function dcosRuleResources({ config }: Host, iptables = new Iptable
   for (const rule of candidates) {
     if (!(await mayHaveRule(iptables, rule))) continue;
     resources.push({
-      since: "0.3.0",
       what: describeRule(rule),
       remove: async () => void (await removeRule(iptables, rule)),
     });
@@ -52,7 +51,7 @@ function setResources({ kernel }: Host, iptables: Iptables, family: Family): Man
     using current = new Ipsets((action) => kernel.enter(action));
     current.destroy(name);
   };
-  return [{ since: "0.3.0", what: `IP set ${name} and its iptables rules`, remove }];
+  return [{ what: `IP set ${name} and its iptables rules`, remove }];
 }
 
 /** A host without the program or the table has no rule. After a timeout, the removal reports the error. */

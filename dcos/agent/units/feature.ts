@@ -15,7 +15,6 @@ const FINDINGS: FeatureFindings<MigrationObservations> = {
  */
 export const dcosUnitsFeature: Feature = {
   name: "dcos_units",
-  since: "0.3.0",
   async start({ config, files, clock, retries }) {
     const migration = { isOutdated: hasLegacyJournal(files, config.state_dir) };
     if (config.migration_mode === "none" && !migration.isOutdated) return {};

@@ -1,6 +1,6 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
-import { choice, since } from "../../../agent/config/kinds.ts";
+import { choice } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
@@ -11,17 +11,12 @@ import { CANARY_METRICS } from "./metrics.ts";
 import { listCanaryResources } from "./resources.ts";
 import { CANARY } from "./state.ts";
 
-const SETTINGS = since("0.3.0", {
+const SETTINGS = {
   canary: choice(["on", "off"], "on", {
     doc: "Verify the paths of containers with traffic from a test namespace.",
     scope: "cluster-default",
-    inherited: {
-      value: "off",
-      keeps: "the agent adds no test container or NAT rules, and sends no probes from it",
-      isOrdinary: true,
-    },
   }),
-});
+};
 
 declare module "../../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
@@ -46,7 +41,6 @@ declare module "../../../agent/status/status-file.ts" {
 /** Verifies the paths of containers with real traffic. */
 export const canaryFeature: Feature = {
   name: "canary",
-  since: "0.3.0",
   needs: [clusterFeature, evidenceFeature, trafficFeature, "nftables"],
   settings: SETTINGS,
   isEnabled: (config) => config.canary !== "off",

@@ -15,12 +15,11 @@ export function listCanaryResources(host: Host): ManagedResource[] {
   const resources: ManagedResource[] = [];
   if (hasFirewallEntries(host))
     resources.push({
-      since: "0.3.0",
       what: "firewall entries of the canary",
       remove: () => removeCanaryFirewall(host),
     });
   if (host.kernel.link(CANARY_NAME) !== undefined)
-    resources.push({ since: "0.3.0", what: `link ${CANARY_NAME}`, remove: () => removeLink(host.kernel, CANARY_NAME) });
+    resources.push({ what: `link ${CANARY_NAME}`, remove: () => removeLink(host.kernel, CANARY_NAME) });
   return resources;
 }
 

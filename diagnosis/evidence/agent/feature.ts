@@ -10,7 +10,6 @@ import { listTraceTables } from "./tables.ts";
 /** Captures the kernel's verdicts on single flows, for `trace` and the canary. Does nothing between captures. */
 export const evidenceFeature: Feature<RunningEvidence> = {
   name: "evidence",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { log } = context;

@@ -8,8 +8,6 @@ export const TRACE_TABLES: readonly string[] = [1, 2, 3, 4].map((slot) => `dcos_
 /** Lists the tables that a killed agent has left. From Linux 5.12, the kernel removes them with the process. */
 export function listTraceTables(host: Pick<Host, "config" | "kernel">): ManagedResource[] {
   return TRACE_TABLES.flatMap((table) =>
-    (["inet", "bridge", "netdev", "arp"] as const).flatMap((family) =>
-      listTable(host, table, { since: "0.3.0" }, family),
-    ),
+    (["inet", "bridge", "netdev", "arp"] as const).flatMap((family) => listTable(host, table, {}, family)),
   );
 }

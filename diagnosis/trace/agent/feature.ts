@@ -14,7 +14,6 @@ const EXAMPLE = '{"node": "ID", "address": "10.240.0.2", "port": 80}';
  */
 export const peerProbeFeature: Feature = {
   name: "peer-probe",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { rpc } = context.get(clusterFeature).source;

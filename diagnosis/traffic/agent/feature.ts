@@ -12,7 +12,6 @@ export interface RunningTraffic extends RunningFeature {
 /** Passes traffic readings to the service map, which stays subscribed while the counters are off. */
 export const trafficFeature: Feature<RunningTraffic> = {
   name: "traffic",
-  since: "0.3.0",
   async start({ config, log }) {
     const feed = new TrafficFeed((error) => log.warn("traffic listener failed", { problem: messageOf(error) }));
     const { probeAddresses } = feed;

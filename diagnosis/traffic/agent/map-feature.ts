@@ -14,7 +14,6 @@ const findings: FeatureFindings<ClientObservations> = {
 /** The last hour of traffic between services. It exists only in memory. */
 export const serviceMapFeature: Feature = {
   name: "service-map",
-  since: "0.3.0",
   needs: [clusterFeature, trafficFeature],
   routes: trafficRoutes,
   findings,

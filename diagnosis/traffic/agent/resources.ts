@@ -7,8 +7,8 @@ import { TRAFFIC_TABLE } from "../table.ts";
 export function listTrafficResources({ config, kernel, files }: Host): ManagedResource[] {
   const paths = checkpointPaths(config.run_dir).filter((path) => files.stat(path) !== undefined);
   return [
-    ...listTable({ config, kernel }, TRAFFIC_TABLE, { since: "0.3.0" }),
-    ...listTable({ config, kernel }, TRAFFIC_TABLE, { since: "0.4.0" }, "bridge"),
-    ...paths.map((path) => ({ since: "0.3.0" as const, what: `file ${path}`, remove: () => void files.remove(path) })),
+    ...listTable({ config, kernel }, TRAFFIC_TABLE),
+    ...listTable({ config, kernel }, TRAFFIC_TABLE, {}, "bridge"),
+    ...paths.map((path) => ({ what: `file ${path}`, remove: () => void files.remove(path) })),
   ];
 }

@@ -91,10 +91,7 @@ function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
   return isNamed || hasL7Labels || Object.keys(labels).some(isVipLabel);
 }
 
-/**
- * A hostname is enough to serve a Compose service on a closed network, with a load balancer of any release. For other
- * containers, the load balancer's `l7_group_label` decides, because a missing group can keep a task private.
- */
+/** The load balancers of the previous release need the group label, even for a Compose service. */
 function defaultL7Labels(
   container: ContainerInspection,
   overlays: Pick<LocalOverlays, "find">,

@@ -13,7 +13,6 @@ import {
   textRecord,
   textSet,
 } from "../../../lib/formats/shape.ts";
-import type { Release } from "../../../lib/releases.ts";
 import { extractIdentity, isSelectableWord } from "../../identity.ts";
 import { extractL7Labels, isTemplateLabel } from "../../l7-labels.ts";
 import { LIMIT } from "../../limit.ts";
@@ -64,31 +63,6 @@ interface TaskDefinition {
   readonly labels?: Readonly<Record<string, string>>;
   readonly groups?: readonly string[];
 }
-
-/** The first release that accepts each key. A rollback removes the keys of later releases. */
-export const TASK_KEY_RELEASES: Readonly<Record<keyof TaskDefinition, Release>> = {
-  id: "eb7dac5",
-  name: "eb7dac5",
-  addresses: "eb7dac5",
-  mode: "eb7dac5",
-  runtime: "eb7dac5",
-  ports: "eb7dac5",
-  state: "eb7dac5",
-  health: "eb7dac5",
-  labels: "a5a9f4e",
-  groups: "0.3.0",
-};
-export const PORT_KEY_RELEASES: Readonly<Record<keyof PortDefinition, Release>> = {
-  name: "eb7dac5",
-  protocol: "eb7dac5",
-  container: "eb7dac5",
-  host: "eb7dac5",
-  vips: "eb7dac5",
-  scheduler: "eb7dac5",
-  affinity: "eb7dac5",
-  weight: "eb7dac5",
-  shared: "0.3.0",
-};
 
 interface FileDefinition {
   readonly framework?: string;

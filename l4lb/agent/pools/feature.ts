@@ -10,7 +10,6 @@ const MISMATCHES = new StateSlot<PoolMismatches>("vip-pools");
 /** The address pools of virtual IPs. They matter even without a load balancer, because the leader shares its pools. */
 export const vipPoolsFeature: Feature = {
   name: "vip-pools",
-  since: "0.3.0",
   parseSettings: parseVipSettings,
   async start({ clock }) {
     const mismatches = new PoolMismatches(clock);

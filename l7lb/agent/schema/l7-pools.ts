@@ -1,27 +1,22 @@
-import { choice, listOf, since } from "../../../agent/config/kinds.ts";
+import { choice, listOf } from "../../../agent/config/kinds.ts";
 
 /** The settings for Edge-LB pools. */
 export const L7_POOL_SETTINGS = {
-  ...since("0.3.0", {
-    l7_pool_roles: listOf(
-      "Mesos roles",
-      /^(?:\*|[\w./-]+)$/,
-      "Pool roles that this node serves, such as slave_public. If set, the node applies each pool's role, constraints and count. If empty, the node serves every pool.",
-    ),
-    l7_pool_attributes: listOf(
-      "NAME:VALUE pairs",
-      /^[\w./-]+:[\w./-]+$/,
-      "Attributes of this node for pool constraints, such as zone:east.",
-    ),
-  }),
-  ...since("0.4.0", {
-    l7_pool_errors: choice(["fail", "warn"], "fail", {
-      doc:
-        "Result of pool commands on this node if a port is in use, or if other nodes or backends fail. With " +
-        "`warn`, a change succeeds once it is stored, and `pool status` fails only if this node does not serve " +
-        "the definition.",
-      reload: "live",
-      inherited: { value: "warn", keeps: "pool commands keep their exit statuses, and do not wait for other nodes" },
-    }),
+  l7_pool_roles: listOf(
+    "Mesos roles",
+    /^(?:\*|[\w./-]+)$/,
+    "Pool roles that this node serves, such as slave_public. If set, the node applies each pool's role, constraints and count. If empty, the node serves every pool.",
+  ),
+  l7_pool_attributes: listOf(
+    "NAME:VALUE pairs",
+    /^[\w./-]+:[\w./-]+$/,
+    "Attributes of this node for pool constraints, such as zone:east.",
+  ),
+  l7_pool_errors: choice(["fail", "warn"], "fail", {
+    doc:
+      "Result of pool commands on this node if a port is in use, or if other nodes or backends fail. With " +
+      "`warn`, a change succeeds once it is stored, and `pool status` fails only if this node does not serve " +
+      "the definition.",
+    reload: "live",
   }),
 };

@@ -1,7 +1,6 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { Config, Settings } from "../../../agent/config/config.ts";
-import { withInheritedValues } from "../../../agent/config/inherited.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
@@ -26,7 +25,6 @@ import { describeForwarding } from "./endpoints.ts";
 import { logNotices } from "./notice.ts";
 import type { MarathonLbOptions } from "./options.ts";
 import { createStandaloneSource, prepareStandalone } from "./prepare.ts";
-import { findStandaloneRelease } from "./previous-release.ts";
 import { ProblemLog } from "./problem-log.ts";
 
 const POLL_INTERVAL_MS = 20;
@@ -40,11 +38,7 @@ export interface DryRunDependencies extends Pick<Services, "files" | "log"> {
 }
 
 /** Reads Marathon once, logs all problems and returns the HAProxy configuration. Writes only temporary files. */
-export async function renderOnce({ settings: given, ...dependencies }: DryRunDependencies): Promise<string> {
-  const settings = withInheritedValues(
-    given,
-    findStandaloneRelease(given.config, dependencies.files, dependencies.log),
-  );
+export async function renderOnce({ settings, ...dependencies }: DryRunDependencies): Promise<string> {
   const directory = mkdtempSync(`${tmpdir()}/dcos-net-dry-`);
   try {
     const temporary = { ...settings, config: { ...settings.config, state_dir: directory } };

@@ -1,6 +1,4 @@
 import type { Settings } from "../../../agent/config/config.ts";
-import { withInheritedValues } from "../../../agent/config/inherited.ts";
-import { recordDefaults } from "../../../agent/config/release-history.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
@@ -16,7 +14,6 @@ import { lockStandalone } from "./lock.ts";
 import { logNotices } from "./notice.ts";
 import type { MarathonLbOptions } from "./options.ts";
 import { buildStandaloneConfig, createStandaloneSource, prepareStandalone } from "./prepare.ts";
-import { findStandaloneRelease } from "./previous-release.ts";
 import { ProblemLog } from "./problem-log.ts";
 import { handleSignals } from "./signals.ts";
 import { applySysctls } from "./sysctl.ts";
@@ -38,7 +35,7 @@ export interface StandaloneDependencies extends Pick<Services, "files" | "log"> 
 /** Runs a replacement for marathon-lb until `stopped` resolves. It joins no cluster and reads tasks from Marathon. */
 export async function runStandalone(dependencies: StandaloneDependencies, stopped: Promise<void>): Promise<void> {
   const { options, files, kernel, log } = dependencies;
-  const settings = await inheritDefaults(dependencies);
+  const { settings } = dependencies;
   // HAProxy inherits the environment, and a template label could copy a variable into a response.
   for (const variable of SECRET_VARIABLES) delete process.env[variable];
   const name = labelPoolName(buildStandaloneConfig(settings, options));
@@ -88,11 +85,4 @@ export async function runStandalone(dependencies: StandaloneDependencies, stoppe
     await running.stop();
   }
   await haproxy.stop();
-}
-
-/** Records the previous release, because this run overwrites the evidence of it. */
-async function inheritDefaults({ settings, files, log }: StandaloneDependencies): Promise<Settings> {
-  const release = findStandaloneRelease(settings.config, files, log);
-  if (release !== undefined) await recordDefaults(files, settings.config.state_dir, release);
-  return withInheritedValues(settings, release);
 }

@@ -1,12 +1,10 @@
 import type { Config, Settings } from "../../../agent/config/config.ts";
-import { withInheritedValues } from "../../../agent/config/inherited.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 import { createMarathonApi } from "../../agent/marathon.ts";
 import { loadLogin } from "../../agent/standalone/login.ts";
 import type { MarathonLbOptions } from "../../agent/standalone/options.ts";
 import { buildStandaloneConfig, loadStandaloneFiles } from "../../agent/standalone/prepare.ts";
-import { findStandaloneRelease } from "../../agent/standalone/previous-release.ts";
 import { type FoundDefinition, findDefinitions } from "../../check/definitions.ts";
 import {
   type CheckReport,
@@ -22,7 +20,7 @@ import { checkApps, checkPod } from "./apps.ts";
 import type { Inputs } from "./inputs.ts";
 import { checkMarathonLbApp, findMarathonLbArguments } from "./marathon-lb-app.ts";
 import { checkPool, findIgnoredPlacement, findPoolConflicts } from "./pools.ts";
-import { openTarget, SILENT_LOG, type Target } from "./target.ts";
+import { openTarget, type Target } from "./target.ts";
 
 export interface CheckRequest {
   readonly settings: Settings;
@@ -90,8 +88,7 @@ function requireResult(results: readonly CheckResult[], isStandalone: boolean): 
 
 type Configured = Pick<Target, "config" | "standalone"> & { readonly findings: readonly Finding[] };
 
-function configureStandalone({ settings: given, files, directory, options }: CheckRequest): Configured {
-  const settings = withInheritedValues(given, findStandaloneRelease(given.config, files, SILENT_LOG));
+function configureStandalone({ settings, directory, options }: CheckRequest): Configured {
   const group = options.group.length > 0 ? options.group : parseGroups(settings.config.l7_groups);
   const redirected = { ...settings, config: { ...settings.config, state_dir: directory } };
   const config = buildStandaloneConfig(redirected, { ...options, group });

@@ -10,7 +10,6 @@ import type { HostFirewall } from "./start.ts";
 /** Allows cluster and container traffic through firewalld, ufw and iptables. */
 export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen" | "hasTried">> = {
   name: "host_firewall",
-  since: "a5a9f4e",
   needs: [clusterFeature],
   isEnabled: (config) => config.host_firewall === "on",
   async start(context) {
@@ -33,7 +32,5 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
       stop: () => firewall.stop().finally(() => changes.close()),
     };
   },
-  canKeepResources: true,
   resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -22,7 +22,6 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
       const commands = buildIptablesRemovals(kernel, family);
       if (commands.length === 0) return [];
       return {
-        since: "eb7dac5" as const,
         what: `dcos-net chains in table ${family} filter`,
         isProtection: true,
         remove: () => applyCommands(kernel.nftables, commands),
@@ -32,7 +31,6 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
       ? []
       : [
           {
-            since: "eb7dac5" as const,
             what: `in firewalld: ${entries.join(", ")}`,
             isProtection: true,
             async remove() {

@@ -17,7 +17,6 @@ const findings: FeatureFindings<NetworkObservations> = {
 /** Manages the overlay definitions, which operators change with the `network` commands or in overlay_network_file. */
 export const networkFeature: Feature = {
   name: "network",
-  since: "0.3.0",
   needs: [clusterFeature],
   async start(context) {
     const { startNetworks } = await import("./start.ts");
@@ -36,6 +35,4 @@ export const networkFeature: Feature = {
     }),
   ],
   findings,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
-  handOver: async (context) => (await import("./rollback.ts")).listHandOverEffects(context),
 };

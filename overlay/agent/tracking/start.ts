@@ -1,5 +1,4 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
-import { ownershipOf } from "../../../kernel/packet-path/drift/ownership.ts";
 import { openNatAnchor } from "../../../kernel/packet-path/nat-anchor.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
@@ -20,12 +19,10 @@ export class TrackingKeeper implements RunningFeature {
   readonly #dependencies: Dependencies;
   #usesNat = false;
   #releaseAnchor: Cancel | undefined;
-  readonly #unsubscribe: Cancel;
 
   constructor(dependencies: Dependencies) {
     const { kernel, clock } = dependencies;
     this.#dependencies = dependencies;
-    this.#unsubscribe = ownershipOf(kernel.nftables).subscribe(() => this.#syncAnchor(), clock);
     const usesNatAt = memoLast((_generation: number) => usesNat(dependencies));
     const stopWaiting = startTimer(clock, "nat-use", [POLL_INTERVAL_MS, REST_MS], () => {
       // This is never reset, because the rules are also missing during a firewall reload.
@@ -42,7 +39,6 @@ export class TrackingKeeper implements RunningFeature {
   }
 
   stop(): void {
-    this.#unsubscribe();
     this.#dependencies.retries.cancel(OPERATION);
     this.#removeAnchor();
   }
@@ -50,8 +46,7 @@ export class TrackingKeeper implements RunningFeature {
   #syncAnchor(): void {
     const { config, kernel, retries } = this.#dependencies;
     void retries.attempt(OPERATION, () => {
-      const isWanted = config.protect_nat === "on" || ownershipOf(kernel.nftables).hasTables();
-      if (this.#usesNat && isWanted) this.#releaseAnchor ??= openNatAnchor(kernel);
+      if (this.#usesNat && config.protect_tables === "on") this.#releaseAnchor ??= openNatAnchor(kernel);
       else this.#removeAnchor();
     });
   }

@@ -1,6 +1,6 @@
 import { removeUnused } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { choice, since } from "../../../agent/config/kinds.ts";
+import { choice } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
 import { encryptionFeature } from "../../encryption/agent/feature.ts";
@@ -9,12 +9,12 @@ import { DIRECT_METRICS } from "./metrics.ts";
 import { listDirectResources } from "./resources.ts";
 import { DIRECT_ROUTING } from "./state.ts";
 
-const SETTINGS = since("0.3.0", {
+const SETTINGS = {
   direct_routing: choice(["on", "off"], "off", {
     doc: "Route open networks without VXLAN to peers on the same segment that have this setting, while probes succeed.",
     scope: "cluster-default",
   }),
-});
+};
 
 declare module "../../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
@@ -30,7 +30,6 @@ declare module "../../../agent/status/status-file.ts" {
 /** Routes containers' traffic to peers without the tunnel. */
 export const directFeature: Feature = {
   name: "direct-routing",
-  since: "0.3.0",
   needs: [clusterFeature, encryptionFeature],
   settings: SETTINGS,
   isEnabled: (config) => config.direct_routing === "on",
@@ -50,7 +49,6 @@ export const directFeature: Feature = {
 /** A killed agent leaves routes that no probe has verified since, and encryption may have been enabled meanwhile. */
 export const staleDirectRoutesFeature: Feature = {
   name: "stale-direct-routes",
-  since: "0.3.0",
   async start(context) {
     await context.retries.attempt("remove the direct routes", async () => {
       if (context.find(directFeature) === undefined) await removeUnused(listDirectResources(context), context.log);

@@ -10,7 +10,6 @@ export function listDirectResources({ kernel }: Pick<Host, "kernel">): ManagedRe
   // Routes disappear with their link, so the removal reads them again.
   const planRemoval = () => planDirectObjects(NO_OBJECTS, readDirectObjects(kernel));
   const routes = {
-    since: "0.3.0" as const,
     what: `direct routes in table ${DIRECT_TABLE}`,
     remove: () => kernel.apply(planRemoval()),
   };
@@ -18,7 +17,6 @@ export function listDirectResources({ kernel }: Pick<Host, "kernel">): ManagedRe
   return [
     ...(planRemoval().length === 0 ? [] : [routes]),
     ...links.map(({ name }) => ({
-      since: "0.3.0" as const,
       what: `link ${name}`,
       remove: () => removeLink(kernel, name),
     })),

@@ -27,8 +27,6 @@ const NO_PATHS: ReadonlyMap<string, NatPath> = new Map();
 export interface ControllerInputs {
   readonly setting: () => EncryptionSetting;
   readonly report: () => EncryptionReport | undefined;
-  /** Returns true if the host is returning to a release without encryption. */
-  readonly isRollingBack: () => boolean;
   readonly hostAddresses: () => readonly string[];
 }
 
@@ -124,11 +122,6 @@ export class EncryptionController {
     return this.#inputs.setting().mode === "off" && this.#inputs.report() === undefined;
   }
 
-  /** The node then drains and removes its device as if encryption were off, while the other nodes keep theirs. */
-  #isWithdrawing(): boolean {
-    return this.#inputs.setting().mode === "preferred" && this.#inputs.isRollingBack();
-  }
-
   #findProblem(): EncryptionProblem | undefined {
     if (this.#isIdle()) return undefined;
     return findUnsupportedCluster(this.#context) ?? this.#ownKey?.problem ?? this.#inputs.report()?.problem;
@@ -150,10 +143,8 @@ export class EncryptionController {
     const pins = source.definition.list(identityKind);
     const rotation = nodes.get(source.self.id)?.fact.body.keys?.rotation.id;
     this.#keys = this.#isIdle() ? NO_KEYS : this.#verifyKeys(nodes, source.current(), pins, rotation);
-    const isOff = mode === "off" || this.#isWithdrawing();
-    const input = isOff
-      ? undefined
-      : this.#buildInput(mode, port, ownKey.privateKey, this.#keys, nodes, source.nat?.paths());
+    const isOff = mode === "off";
+    const input = isOff ? undefined : this.#buildInput(mode, port, ownKey.privateKey, this.#keys, source.nat?.paths());
     if (input === this.#input || Bun.deepEquals(input, this.#input)) return false;
     this.#input = input;
     return true;
@@ -175,7 +166,6 @@ export class EncryptionController {
       port: number,
       privateKey: Uint8Array | undefined,
       keys: VerifiedKeys,
-      nodes: Snapshot["nodes"],
       paths: ReadonlyMap<string, NatPath> = NO_PATHS,
     ) => {
       const own = this.#context.source.nat?.own;
@@ -193,7 +183,6 @@ export class EncryptionController {
         peers: new Map(peers),
         revoked: new Set(revoked),
         distrusted: new Set(distrusted),
-        withdrawing: new Set(nodes.keys().filter((id) => nodes.get(id)?.fact.body.encryption?.mode === "standby")),
         ...((own !== undefined || paths.size > 0) && { nat: { isMasqueraded: isMasqueraded(own), paths } }),
       };
     },
@@ -216,11 +205,11 @@ export class EncryptionController {
         ? id
         : [];
     });
-    const isUsed = this.#inputs.setting().mode !== "off" && !this.#isWithdrawing();
+    const isUsed = this.#inputs.setting().mode !== "off";
     const others = isUsed ? this.#inputs.hostAddresses().filter((each) => !source.self.addresses.includes(each)) : [];
     return {
       ...ownKey.signed,
-      mode: this.#isWithdrawing() ? "standby" : (report?.mode ?? "off"),
+      mode: report?.mode ?? "off",
       ...(report?.implementation && { implementation: report.implementation }),
       ...(problem && { problem }),
       ...(unencrypted.length > 0 && { unencrypted: unencrypted.sort().slice(0, LIMIT.unencryptedPeers) }),

@@ -24,7 +24,6 @@ declare module "../../../agent/status/status-file.ts" {
 /** The control plane of tunnel encryption: the cluster-wide mode, the keys and the state of each peer. */
 export const encryptionFeature: Feature<RunningEncryption> = {
   name: "encryption",
-  since: "0.3.0",
   needs: [clusterFeature],
   start: (context) => RunningEncryption.start({ ...context, source: context.get(clusterFeature).source }),
   routes(state) {
@@ -50,7 +49,6 @@ export const encryptionFeature: Feature<RunningEncryption> = {
   },
   metrics: ENCRYPTION_METRICS,
   findings,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   extensions: ENCRYPTION_EXTENSIONS,
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

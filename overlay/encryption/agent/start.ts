@@ -1,7 +1,6 @@
 import { REQUIRES_ENCRYPTION } from "../../../agent/contracts/packet-path.ts";
 import type { RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
-import { readRollbackTarget } from "../../../agent/rollback/marker.ts";
 import {
   ENCRYPTION_KEY,
   ENCRYPTION_OFF,
@@ -14,7 +13,6 @@ import { createHostAddressLister } from "../../../cluster/membership/own-address
 import type { Cancel } from "../../../lib/clock.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
-import { isBefore } from "../../../lib/releases.ts";
 import { ENCRYPTION_STATE } from "../api/encryption.ts";
 import type { EncryptionInput, EncryptionReport } from "../model.ts";
 import type { EncryptionContext } from "./context.ts";
@@ -33,7 +31,6 @@ export class RunningEncryption implements RunningFeature {
   #loading: Promise<EncryptionController> | undefined;
   #controller: EncryptionController | undefined;
   #readReport = (): EncryptionReport | undefined => undefined;
-  #isRollingBack = false;
   #isStopped = false;
 
   /** Resolves once the input is known, so that the data path's first pass already has the saved mode. */
@@ -68,11 +65,6 @@ export class RunningEncryption implements RunningFeature {
     this.#readReport = read;
   }
 
-  reload(): void {
-    const release = readRollbackTarget(this.#context.files, this.#context.config.run_dir);
-    this.#isRollingBack = release !== undefined && isBefore(release, "0.3.0");
-  }
-
   stateChanged(): void {
     this.#controller?.update();
   }
@@ -101,15 +93,17 @@ export class RunningEncryption implements RunningFeature {
    */
   #restoreSavedMode(): void {
     const { files, config, source, retries } = this.#context;
+    let saved: EncryptionSetting | undefined;
     try {
-      this.#saved = readSavedEncryption(files, config.state_dir) ?? ENCRYPTION_OFF;
+      saved = readSavedEncryption(files, config.state_dir);
+      this.#saved = saved ?? ENCRYPTION_OFF;
     } catch (error) {
       retries.note(READ_MODE, `${messageOf(error)}; until then, this node assumes the mode required`);
       return;
     }
     const isRecorded = source.definition.record(encryptionKind, ENCRYPTION_KEY) !== undefined;
-    if (this.#saved.mode === "off" || isRecorded || source.self.role !== "master") return;
-    source.definition.merge([anonymousRecord(encryptionKind, ENCRYPTION_KEY, this.#saved)]);
+    if (saved === undefined || isRecorded || source.self.role !== "master") return;
+    source.definition.merge([anonymousRecord(encryptionKind, ENCRYPTION_KEY, saved)]);
   }
 
   async #followMode(): Promise<void> {
@@ -140,7 +134,6 @@ export class RunningEncryption implements RunningFeature {
       this.#controller = new EncryptionController(this.#context, {
         setting: () => this.#setting(),
         report: () => this.#readReport(),
-        isRollingBack: () => this.#isRollingBack,
         hostAddresses: memoUntilChange(kernel, () => listHostAddresses(kernel.addresses())),
       });
       return this.#controller;

@@ -102,10 +102,6 @@ function explainNode({ id, name, alive, body }: KnownNode, keys: VerifiedKeys): 
     const remedy = refusal === "duplicate" ? `run \`dcos-net encryption rotate ${name}\`` : check;
     return { reason: "key-refused", cause: `${name} ${REFUSALS[refusal]}`, remedy };
   }
-  if (body?.encryption?.mode === "standby") {
-    const remedy = `complete \`dcos-net rollback\` on ${name}, or restart its agent`;
-    return { reason: "old-release", cause: `${name} is returning to an older release`, remedy };
-  }
   const problem = body?.encryption?.problem;
   if (problem !== undefined)
     return { reason: "peer-problem", cause: `${name} cannot encrypt: ${problem}`, remedy: check };

@@ -1,4 +1,4 @@
-import { choice, since } from "../../../agent/config/kinds.ts";
+import { choice } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
 import {
@@ -16,25 +16,14 @@ import { listFlowCacheResources } from "./resources.ts";
 import { FLOW_CACHE } from "./state.ts";
 
 const SETTINGS = {
-  ...since("0.3.0", {
-    flow_cache: choice(["auto", "off"], "auto", {
-      doc: "Forward busy connections between nodes with eBPF. `auto` does so if a trial with real traffic succeeds.",
-      reload: "live",
-      inherited: { value: "off", keeps: "firewall rules, counters and captures see every packet", isOrdinary: true },
-      inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
-    }),
+  flow_cache: choice(["auto", "off"], "auto", {
+    doc: "Forward busy connections between nodes with eBPF. `auto` does so if a trial with real traffic succeeds.",
+    reload: "live",
+    inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
   }),
-  ...since("0.4.0", {
-    flow_cache_qdisc: choice(["on", "off"], "off", {
-      doc: "Run the flow cache on kernels before 6.6, where attaching it to a link briefly drops packets.",
-      reload: "live",
-      inherited: {
-        value: "on",
-        keeps: "the flow cache, if enabled, also runs on kernels before 6.6",
-        isOrdinary: true,
-        alsoFrom: "0.3.0",
-      },
-    }),
+  flow_cache_qdisc: choice(["on", "off"], "off", {
+    doc: "Run the flow cache on kernels before 6.6, where attaching it to a link briefly drops packets.",
+    reload: "live",
   }),
 };
 
@@ -54,7 +43,6 @@ declare module "../../../agent/status/status-file.ts" {
 /** Forwards busy connections with eBPF. */
 export const flowCacheFeature: Feature = {
   name: "flow-cache",
-  since: "0.3.0",
   settings: SETTINGS,
   isEnabled: (config) => config.flow_cache !== "off",
   hasLeftovers: (context) => listMarkers(context).length > 0,

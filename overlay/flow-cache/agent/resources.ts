@@ -9,10 +9,9 @@ export async function listFlowCacheResources(host: Host, log: Log): Promise<Mana
   const { hasFilters, removeFilters } = await import("./start.ts");
   return [
     ...(hasFilters(host)
-      ? [{ since: "0.3.0" as const, what: "traffic filters of the flow cache", remove: () => removeFilters(host, log) }]
+      ? [{ what: "traffic filters of the flow cache", remove: () => removeFilters(host, log) }]
       : []),
     ...listMarkers(host).map((path) => ({
-      since: "0.3.0" as const,
       what: `file ${path}`,
       remove: () => void host.files.remove(path),
     })),

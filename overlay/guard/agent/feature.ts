@@ -1,35 +1,25 @@
 import { listTable } from "../../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { choice, since, subnetList } from "../../../agent/config/kinds.ts";
+import { choice, subnetList } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { TUNNEL_TABLE } from "../tunnel-filter.ts";
 import { DROPPED_SOURCES_STATE, TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
 import type { RunningGuard } from "./start.ts";
 
 const SETTINGS = {
-  ...since("0.3.0", {
-    vxlan_filter: choice(["auto", "on", "off"], "auto", {
-      doc:
-        "Accept VXLAN only from members. `auto` filters if a network is isolated or all members announce their " +
-        "addresses.",
-      scope: "cluster-default",
-    }),
-    vxlan_extra_sources: subnetList({
-      doc: "Subnets from which VXLAN is accepted in addition to the members' addresses.",
-      scope: "cluster-default",
-    }),
+  vxlan_filter: choice(["auto", "on", "off"], "auto", {
+    doc:
+      "Accept VXLAN only from members. `auto` filters if a network is isolated or all members announce their " +
+      "addresses.",
+    scope: "cluster-default",
   }),
-  ...since("0.4.0", {
-    vxlan_notrack: choice(["auto", "off"], "auto", {
-      doc: "Exempt VXLAN packets from connection tracking, unless the host's firewall may need their state.",
-      reload: "live",
-      inherited: {
-        value: "off",
-        keeps: "firewall and NAT rules see the tunnel's packets as tracked",
-        isOrdinary: true,
-        alsoFrom: "0.3.0",
-      },
-    }),
+  vxlan_extra_sources: subnetList({
+    doc: "Subnets from which VXLAN is accepted in addition to the members' addresses.",
+    scope: "cluster-default",
+  }),
+  vxlan_notrack: choice(["auto", "off"], "auto", {
+    doc: "Exempt VXLAN packets from connection tracking, unless the host's firewall may need their state.",
+    reload: "live",
   }),
 };
 
@@ -48,13 +38,11 @@ const FINDINGS: FeatureFindings<TunnelFilterObservations> = {
  */
 export const guardFeature: Feature<RunningGuard> = {
   name: "guard",
-  since: "0.3.0",
   needs: [clusterFeature],
   settings: SETTINGS,
   start: async (context) =>
     new (await import("./start.ts")).RunningGuard({ ...context, source: context.get(clusterFeature).source }),
   tables: [TUNNEL_TABLE],
-  resources: async (host) => listTable(host, TUNNEL_TABLE, { since: "0.3.0", isProtection: true }),
+  resources: async (host) => listTable(host, TUNNEL_TABLE, { isProtection: true }),
   findings: FINDINGS,
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -1,4 +1,4 @@
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../../cluster/allocation/network.ts";
 import { PoolDocuments } from "../../../cluster/definition/pool-documents.ts";
 import type { MastersContext } from "../../../cluster/masters/context.ts";
 import { Masters } from "../../../cluster/masters/masters.ts";
@@ -48,7 +48,7 @@ export async function startAgent(
     vxlan_vni: 1024,
     vxlan_port: 64_000,
   };
-  const initialNetwork = config.role === "master" ? parseOverlayNetwork(DEFAULT_NETWORK) : undefined;
+  const initialNetwork = config.role === "master" ? parseOverlayNetwork(DCOS_NETWORK) : undefined;
   const masters = new Masters({ ...context, config, initialNetwork });
   listeners.push(() => (initialSync.isSettled && !masters.isReady ? masters.start() : masters.schedule()));
   const publicKey = Bun.CryptoHasher.hash("sha256", host.id, "hex");

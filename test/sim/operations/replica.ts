@@ -24,7 +24,6 @@ export interface ReplicaOptions {
   /** The gossip snapshot of the previous run. */
   readonly state?: NodeState | undefined;
   readonly features?: readonly string[];
-  readonly needsMajority?: () => boolean;
 }
 
 export interface Replica {
@@ -40,11 +39,11 @@ export interface Replica {
 
 /** Starts gossip and the cluster definition on a host, connected as in cluster/cluster-mode.ts. */
 export async function startReplica(network: Network, host: Host, options: ReplicaOptions): Promise<Replica> {
-  const { seeds, state, keys = FIRST_KEYS, features = [DEFINITION_FEATURE], needsMajority = () => false } = options;
+  const { seeds, state, keys = FIRST_KEYS, features = [DEFINITION_FEATURE] } = options;
   const process = new HostProcess(network, host);
   const { clock, rpc } = process;
   const environment = { clock, random: network.random, log: SILENT_LOG, files: host.disk.files() };
-  const definition = new ClusterDefinition({ ...environment, self: host.id, stateDir: STATE_DIR, needsMajority });
+  const definition = new ClusterDefinition({ ...environment, self: host.id, stateDir: STATE_DIR });
   const listeners: (() => void)[] = [];
   let isScheduled = false;
   const onChange = (): void => {

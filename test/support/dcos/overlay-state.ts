@@ -1,4 +1,4 @@
-import { DEFAULT_NETWORK } from "../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK } from "../../../cluster/allocation/network.ts";
 
 interface Overlay {
   readonly name: string;
@@ -15,7 +15,7 @@ export function overlayState(
   overlays: readonly Overlay[] = [{ name: "dcos", subnet: "9.0.0.0/8" }],
 ): object {
   const infos = overlays.map((overlay) => ({ ...overlay, prefix: 24 }));
-  const { vtep_subnet, vtep_mac_oui } = DEFAULT_NETWORK;
+  const { vtep_subnet, vtep_mac_oui } = DCOS_NETWORK;
   const agents = Object.entries(hosts).map(([ip, number]) => {
     const mac = `70:b3:d5:80:00:${(number + 1).toString(16).padStart(2, "0")}`;
     const backend = { vxlan: { vni: 1024, vtep_ip: `44.128.0.${number + 1}/20`, vtep_mac: mac } };

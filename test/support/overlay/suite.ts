@@ -3,7 +3,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import type { Kernel, Operation } from "../../../kernel/kernel.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { contains, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
@@ -13,6 +12,7 @@ import { newOverlayMetrics, type OverlayMetrics } from "../../../overlay/metric.
 import { listUnreachableRoutes } from "../../../overlay/observe.ts";
 import { isEmpty } from "../../../overlay/plan.ts";
 import type { DesiredState } from "../../../overlay/table.ts";
+import { parseDcosNodes } from "../cluster/dcos-nodes.ts";
 
 const ISOLATED = [
   { name: "dcos", subnet: "9.0.0.0/8", prefix: 24 },
@@ -27,7 +27,7 @@ export function testCluster(count: number, file: object = {}): Cluster {
     address: `10.0.0.${index + 1}`,
     address6: `fd00::${index + 1}`,
   }));
-  return parseNodesFile(JSON.stringify({ overlays: ISOLATED, nodes, ...file }));
+  return parseDcosNodes(JSON.stringify({ overlays: ISOLATED, nodes, ...file }));
 }
 
 /** One host under test: an empty namespace with an underlay link `eth0`, 10.0.0.1/24 and MTU 1500. */

@@ -36,7 +36,6 @@ export class TableNode {
     this.labels = new LabelTable({
       groups: cluster.groups,
       strict: false,
-      isGroupOptional: true,
       addresses: [],
       definitionOf: () => undefined,
       shared: () => ({ http: 80, https: 0, application: 0, reservedPorts: [], tls: undefined }),

@@ -134,10 +134,9 @@ describe("the agent", () => {
     writeNodes(NODES, [{ ...OVERLAYS[0], isolated: true }]);
     const tables = new Set<string | undefined>();
     // The fake kernel cannot parse these tables.
-    kernel.nftables.run = (commands) => void tables.add(/^add table inet (\w+)/.exec(String(commands[0]))?.[1]);
+    kernel.nftables.run = (commands) => void tables.add(/ inet (\w+)/.exec(String(commands[0]))?.[1]);
     agent = await start({
       name: "notifier",
-      since: "0.4.0",
       start: async ({ notifyStateChanged }) => ({ ready: notifyStateChanged, stop() {} }),
     });
     await clock.advance(0);

@@ -31,7 +31,6 @@ describe("the feature lifecycle", () => {
     };
     return {
       name,
-      since: "0.3.0",
       async start() {
         record("start");
         return {
@@ -42,7 +41,7 @@ describe("the feature lifecycle", () => {
           stop: (reason) => record("stop", reason),
         };
       },
-      resources: async () => [{ since: "0.3.0", what: `link ${name}`, remove: () => record("remove") }],
+      resources: async () => [{ what: `link ${name}`, remove: () => record("remove") }],
     };
   }
 
@@ -101,7 +100,7 @@ describe("the feature lifecycle", () => {
   });
 
   it("stops the remaining features if one hangs", async () => {
-    const hung: Feature = { name: "b", since: "0.3.0", start: async () => ({ stop: () => new Promise(() => {}) }) };
+    const hung: Feature = { name: "b", start: async () => ({ stop: () => new Promise(() => {}) }) };
     const { lifecycle, clock } = setUp(feature("a"), hung);
     await lifecycle.start();
     await Promise.all([lifecycle.stop("restart"), clock.advance(30_000)]);
@@ -125,9 +124,7 @@ describe("the feature lifecycle", () => {
 
   it("reports a resource that is in use, and removes it once it is unused", async () => {
     let usage: { inUse?: string } = { inUse: "1 container" };
-    const resources = async () => [
-      { since: "0.3.0" as const, what: "link a", ...usage, remove: () => void calls.push("remove a") },
-    ];
+    const resources = async () => [{ what: "link a", ...usage, remove: () => void calls.push("remove a") }];
     const { lifecycle, clock, problems } = setUp({ ...disabled("a"), resources });
     await lifecycle.start();
     await clock.advance(5000);
@@ -347,7 +344,7 @@ describe("the feature lifecycle", () => {
       announced: () => void calls.push("announced"),
     });
     const late: Feature = { ...feature("late"), isEnabled: (config) => config.canary === "off" };
-    const { lifecycle, turn } = setUp({ name: "source", since: "0.3.0", start }, late);
+    const { lifecycle, turn } = setUp({ name: "source", start }, late);
     await lifecycle.start();
     await turn("off");
     const notifications = calls.filter((call) => /^(overlay|announced)/.test(call));
@@ -359,7 +356,7 @@ describe("the feature lifecycle", () => {
       context.announce("overlayApplied", { node: "n1" } as AppliedOverlay);
       return { stop: context.notifyStateChanged };
     };
-    const { lifecycle } = setUp(feature("a"), { name: "overlay", since: "0.3.0", start }, feature("b"));
+    const { lifecycle } = setUp(feature("a"), { name: "overlay", start }, feature("b"));
     await lifecycle.start();
     await lifecycle.stop("restart");
     const notifications = calls.filter((call) => /^(overlay|changed)/.test(call));

@@ -226,7 +226,6 @@ describe("the suggested fix in an error message", () => {
           cluster_secret_file: secret,
           old_cluster_secret_file: "",
           cluster_identity: "",
-          secret_passphrase: "on",
           state_dir: directory,
         },
         linuxFiles,

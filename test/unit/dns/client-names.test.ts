@@ -2,7 +2,6 @@ import { expect } from "chai";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { buildLayout } from "../../../dns/agent/layout.ts";
 import { Names } from "../../../dns/names.ts";
-import type { ReverseName } from "../../../dns/naming.ts";
 import { ShortNameService } from "../../../dns/process/short-name-service.ts";
 import type { ServerSettings } from "../../../dns/process/tables.ts";
 import { MAX_ADDRESS_WAIT_MS } from "../../../dns/record-waits.ts";
@@ -61,7 +60,7 @@ describe("names that depend on the client's address", () => {
   afterEach(() => server.stop());
 
   /** Only the returned clock ends a wait for a record, so a lookup that completes without it has not waited. */
-  function serve(initial: readonly Fact[], options: { isLive?: boolean; reverseName?: ReverseName } = {}) {
+  function serve(initial: readonly Fact[], options: { isLive?: boolean } = {}) {
     const [clock, log] = [fakeClock(), { debug() {}, info() {}, warn() {}, error: console.error }];
     const ranges = Object.values(RANGES).map((start) => parsePrefix(`${start}.0.0/16`));
     const names = new Names({
@@ -147,7 +146,7 @@ describe("names that depend on the client's address", () => {
       add(docker("app", "127.9.2.2"), taskFact("n2", body));
       await clock.advance(100);
       expect(await container.reply).to.equal(`NOERROR ${qualify("app.host2.dcos")}`);
-      expect(await task.reply).to.equal("NOERROR job.marathon.containerip.dcos.thisdcos.directory");
+      expect(await task.reply).to.equal("NOERROR job-wn5mc-s0.marathon.containerip.dcos.thisdcos.directory");
       await clock.advance(MAX_ADDRESS_WAIT_MS);
       expect(await absent.reply).to.equal("SERVFAIL");
     });
@@ -198,14 +197,8 @@ describe("names that depend on the client's address", () => {
     const replicas = ["127.9.1.2", "127.9.2.2"] as const;
     const facts = [podman("n1", "db", OPEN), podman("n1", "web", replicas[0]), podman("n2", "web", replicas[1])].flat();
 
-    it("yield to the shared task name by default", async () => {
+    it("yield to task names that lead back to each replica", async () => {
       serve(facts);
-      for (const address of replicas)
-        expect(await resolve(OPEN, address)).to.equal("NOERROR web.podman.containerip.dcos.thisdcos.directory");
-    });
-
-    it("yield to task names that lead back to each replica with `dns_reverse_name: instance`", async () => {
-      serve(facts, { reverseName: "instance" });
       for (const address of replicas) {
         const [, name = ""] = (await resolve(OPEN, address)).split(" ");
         expect(name).to.match(/^web-\w{5}-n\d\.podman\.containerip\./);

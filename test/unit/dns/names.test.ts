@@ -16,8 +16,8 @@ class Reported {
   readonly names: Names;
   #version = 0;
 
-  constructor(ranges: readonly string[] = [], forwarded: readonly string[] = [], reverseName?: "instance") {
-    const nothing = { publicAddresses: [], custom: [], zones: [], reverseName };
+  constructor(ranges: readonly string[] = [], forwarded: readonly string[] = []) {
+    const nothing = { publicAddresses: [], custom: [], zones: [] };
     this.names = new Names({ node: "n0", ranges: ranges.map(parsePrefix), forwarded, ...nothing });
     this.names.begin(this.view.snapshot());
     this.view.subscribe((delta, snapshot) => this.names.change(delta, snapshot));
@@ -72,22 +72,18 @@ class Reported {
   }
 }
 
-const containerName = (number: number) => `app-${number}.marathon.containerip.dcos.thisdcos.directory.`;
+const containerName = (number: number) =>
+  RegExp(`^app-${number}-\\w{5}-s0\\.marathon\\.containerip\\.dcos\\.thisdcos\\.directory\\.$`);
 
 describe("reverse lookups", () => {
-  for (const [reverseName, expected] of [
-    [undefined, ["10.128.0.1", "10.128.0.2"]],
-    ["instance", ["10.128.0.2"]],
-  ] as const) {
-    it(`of a replica lead to ${expected.join(" and ")} with the ${reverseName ?? "default"} name`, () => {
-      const reported = new Reported(["10.128.0.0/16"], [], reverseName);
-      reported.task(1, "10.128.0.1");
-      reported.task(2, "10.128.0.2", "app-1");
-      const name = reported.nameOf("10.128.0.2")?.[0]?.slice(0, -1);
-      const records = reported.content().filter((line) => line.startsWith(`${name} A `));
-      expect(records.map((line) => line.split(" ")[2])).to.have.members([...expected]);
-    });
-  }
+  it("of a replica lead back to that replica alone", () => {
+    const reported = new Reported(["10.128.0.0/16"]);
+    reported.task(1, "10.128.0.1");
+    reported.task(2, "10.128.0.2", "app-1");
+    const name = reported.nameOf("10.128.0.2")?.[0]?.slice(0, -1);
+    const records = reported.content().filter((line) => line.startsWith(`${name} A `));
+    expect(records.map((line) => line.split(" ")[2])).to.have.members(["10.128.0.2"]);
+  });
 
   it("are answered only within the overlay and virtual IP ranges", () => {
     const reported = new Reported();
@@ -95,7 +91,7 @@ describe("reverse lookups", () => {
     reported.vip(1, "10.64.0.9");
     expect([reported.nameOf("10.128.3.4"), reported.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
     reported.ranges(["10.128.0.0/9", "10.64.0.0/24"]);
-    expect(reported.nameOf("10.128.3.4")).to.deep.equal([containerName(1)]);
+    expect(String(reported.nameOf("10.128.3.4"))).to.match(containerName(1));
     expect(reported.nameOf("10.64.0.9")).to.deep.equal(["v1.marathon.l4lb.thisdcos.directory."]);
     expect([reported.nameOf("10.255.0.1"), reported.nameOf("10.64.1.0"), reported.nameOf("10.127.0.1")]).to.deep.equal([
       [],
@@ -132,7 +128,7 @@ describe("reverse lookups", () => {
     while (!steps.next().done);
     const fresh = new Reported(["10.128.0.0/16"]);
     for (const number of [1, 2, 3, 5, 6, 7]) fresh.task(number, `10.128.${number < 4 ? 1 : 0}.${number}`);
-    expect(reported.nameOf("10.128.0.5")).to.deep.equal([containerName(5)]);
+    expect(String(reported.nameOf("10.128.0.5"))).to.match(containerName(5));
     expect(reported.content()).to.deep.equal(fresh.content());
     for (const number of [...numbers, 7]) reported.gone(`t${number}`);
     expect(reported.content()).to.deep.equal(new Reported(["10.128.0.0/16"]).content());

@@ -47,7 +47,7 @@ const EXAMPLES: readonly [string, Subject, readonly string[]][] = [
     ),
   ],
   ["autoip-service", mapped, [`_myapp-mygroup._tcp.marathon.autoip.${DCOS} SRV 1 1 31080 ${INSTANCE}.autoip.${DCOS}.`]],
-  ["container-reverse", overlay, [`5.2.0.9.in-addr.arpa PTR myapp-mygroup.marathon.containerip.${DCOS}.`]],
+  ["container-reverse", overlay, [`5.2.0.9.in-addr.arpa PTR myapp-mygroup-wn5mc-s1.marathon.containerip.${DCOS}.`]],
   [
     "vip",
     vip,

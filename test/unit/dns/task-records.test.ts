@@ -67,7 +67,7 @@ describe("the name of a task", () => {
 
   it("is not the reverse name of an address that the task may have lost", () => {
     const { resolve } = setUp(put(1), probe(1, "silent"), put(2, { name: "new", addresses: [{ address: "9.0.1.2" }] }));
-    expect(resolve(reverseName("9.0.1.2"))).to.deep.equal([`new.${ZONE}.`]);
+    expect(resolve(reverseName("9.0.1.2"))).to.deep.equal([`new-y9ai8-s0.${ZONE}.`]);
   });
 
   it("depends only on the current tasks", async () => {

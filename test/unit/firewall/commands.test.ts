@@ -3,7 +3,6 @@ import { buildAddCommands, type FirewallTable, planRemoval, staleOwnerFilter } f
 
 const TABLE: FirewallTable = {
   family: "ip",
-  since: "0.3.0",
   name: "t",
   sets: [
     { name: "m", key: ["ipv4_addr"], data: "verdict" },

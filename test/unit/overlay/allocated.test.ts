@@ -1,13 +1,13 @@
 import { expect } from "chai";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
 import { listAllocated } from "../../../overlay/allocated.ts";
 import { buildEgressCommands } from "../../../overlay/egress.ts";
+import { parseDcosNodes } from "../../support/cluster/dcos-nodes.ts";
 
 function clusterWith(...subnets: string[]): Cluster {
   const nodes = subnets.map((dcos, at) => ({ name: `n${at}`, address: `10.0.0.${at + 1}`, subnets: { dcos } }));
-  return parseNodesFile(JSON.stringify({ overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }], nodes }));
+  return parseDcosNodes(JSON.stringify({ overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }], nodes }));
 }
 
 function allocated(cluster: Cluster, ...earlier: string[]): string {

@@ -1,15 +1,15 @@
 import { expect } from "chai";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import type { Link, Operation } from "../../../kernel/kernel.ts";
 import { describeOperation } from "../../../kernel/netlink/encode.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { isEmpty, type KernelState, planOverlay } from "../../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../../overlay/table.ts";
 import { settled } from "../../bench/overlay.ts";
+import { parseDcosNodes } from "../../support/cluster/dcos-nodes.ts";
 
 function tableFor(nodes: number, file: object = {}): DesiredState {
   const list = Array.from({ length: nodes }, (_, index) => ({ name: `n${index}`, address: `10.0.0.${index + 1}` }));
-  const cluster = parseNodesFile(JSON.stringify({ nodes: list, ...file }));
+  const cluster = parseDcosNodes(JSON.stringify({ nodes: list, ...file }));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");
   return computeDesiredState({

@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { readHostNetwork } from "../../../overlay/observe.ts";
 import { ROUTE_PROTOCOL } from "../../../overlay/table.ts";
 import { collectDesiredStateInput } from "../../../overlay/table-input.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
+import { parseDcosNodes } from "../../support/cluster/dcos-nodes.ts";
 
-const CLUSTER = parseNodesFile(
+const CLUSTER = parseDcosNodes(
   JSON.stringify({
     nodes: [
       { name: "n1", address: "10.0.0.1" },

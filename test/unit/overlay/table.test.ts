@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import {
   computeDesiredState,
@@ -7,6 +6,7 @@ import {
   type DesiredStateInput,
   subnetGateway,
 } from "../../../overlay/table.ts";
+import { parseDcosNodes } from "../../support/cluster/dcos-nodes.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -15,7 +15,7 @@ const NODES = [
 const UNDERLAY = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
 
 function tableFor(file: object = {}, input: Partial<DesiredStateInput> = {}): DesiredState {
-  const cluster = parseNodesFile(JSON.stringify({ nodes: NODES, ...file }));
+  const cluster = parseDcosNodes(JSON.stringify({ nodes: NODES, ...file }));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");
   return computeDesiredState({ cluster, self, underlay: UNDERLAY, ipv6: true, ...input });
@@ -113,7 +113,7 @@ describe("the overlay's desired state", () => {
   });
 
   it("has routes but no bridge for an overlay without a local subnet", () => {
-    const cluster = parseNodesFile(JSON.stringify({ nodes: NODES }));
+    const cluster = parseDcosNodes(JSON.stringify({ nodes: NODES }));
     const master = cluster.nodes.map((node) => (node.name === "n1" ? { ...node, subnets: new Map() } : node));
     const [self] = master;
     const desired = tableFor({}, { cluster: { ...cluster, nodes: master }, ...(self && { self }) });
@@ -127,7 +127,7 @@ describe("the overlay's desired state", () => {
   });
 
   it("keeps a disabled overlay's bridge but allows no new containers", () => {
-    const cluster = parseNodesFile(JSON.stringify({ nodes: NODES }));
+    const cluster = parseDcosNodes(JSON.stringify({ nodes: NODES }));
     const overlays = cluster.overlays.map((overlay) => ({ ...overlay, enabled: overlay.name !== "dcos" }));
     const desired = tableFor({}, { cluster: { ...cluster, overlays } });
     expect(desired.bridges.map(({ name }) => name)).to.deep.equal(["m-dcos", "m-dcos6"]);

@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { type KernelState, planOverlay } from "../../../overlay/plan.ts";
 import { computeDesiredState } from "../../../overlay/table.ts";
 import { type Trace, traceAddress } from "../../../overlay/trace.ts";
 import { settled } from "../../bench/overlay.ts";
+import { parseDcosNodes } from "../../support/cluster/dcos-nodes.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -12,7 +12,7 @@ const NODES = [
 ];
 
 function trace(address: string, changes: Partial<KernelState> = {}, ipv6 = true): Trace {
-  const cluster = parseNodesFile(JSON.stringify({ nodes: NODES }));
+  const cluster = parseDcosNodes(JSON.stringify({ nodes: NODES }));
   const self = cluster.nodes[0];
   if (self === undefined) throw new Error("the file has nodes");
   const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
@@ -40,7 +40,7 @@ describe("the trace of an address", () => {
   });
 
   it("shows the peer's address in this node's family as the tunnel destination", () => {
-    const parsed = parseNodesFile(JSON.stringify({ nodes: NODES }));
+    const parsed = parseDcosNodes(JSON.stringify({ nodes: NODES }));
     const [first, second] = parsed.nodes;
     if (first === undefined || second === undefined) throw new Error("the file has nodes");
     const self = { ...first, address: parseIp("fd00::1") };

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { findUnderlay } from "../../../overlay/underlay.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
+import { parseDcosNodes } from "../../support/cluster/dcos-nodes.ts";
 
 function cluster(pathMtus: readonly (number | undefined)[] = []) {
   const nodes = ["10.0.0.1", "10.0.1.2", "10.0.2.3"].map((address, index) => ({
@@ -11,7 +11,7 @@ function cluster(pathMtus: readonly (number | undefined)[] = []) {
     address,
     path_mtu: pathMtus[index],
   }));
-  const [self, ...peers] = parseNodesFile(JSON.stringify({ nodes })).nodes;
+  const [self, ...peers] = parseDcosNodes(JSON.stringify({ nodes })).nodes;
   if (self === undefined) throw new Error("the file has nodes");
   return { self, peers };
 }

@@ -13,7 +13,6 @@ const MODE_PROBLEM =
 /** Checks the preconditions of a node behind NAT. The paths belong to the cluster source, because gossip needs them. */
 export const natFeature: Feature = {
   name: "nat",
-  since: "0.4.0",
   needs: [clusterFeature],
   isEnabled: (config) => describeOwnNat(config) !== undefined,
   checks: async (context) => [() => checkSettings(context)],
@@ -28,7 +27,6 @@ export const natFeature: Feature = {
     context.own(definition.subscribe(encryptionKind, checkMode));
     return { stateChanged: checkMode };
   },
-  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };
 
 function checkSettings({ config, isStatic }: CheckContext): void {

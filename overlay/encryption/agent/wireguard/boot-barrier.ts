@@ -13,7 +13,6 @@ interface RunningBootBarrier extends RunningFeature {
  */
 export const bootBarrierFeature: Feature<RunningBootBarrier> = {
   name: "boot-barrier",
-  since: "0.3.0",
   needs: [clusterFeature, encryptionFeature],
   async start(context) {
     const { source } = context.get(clusterFeature);

@@ -14,7 +14,6 @@ import type { EncryptedTunnel } from "./tunnel.ts";
 /** The WireGuard device, its peers, and the choice of the tunnel for each peer. */
 export const wireguardFeature: Feature<EncryptedTunnel> = {
   name: "wireguard",
-  since: "0.3.0",
   needs: [encryptionFeature, clusterFeature, bootBarrierFeature, guardFeature],
   isInUse: ({ get }) => get(encryptionFeature).input() !== undefined,
   hasLeftovers: ({ config, files, kernel }) =>

@@ -11,13 +11,11 @@ export function wireguardResources({ config, kernel, files }: Host): ManagedReso
   const device = new WireguardDevice(kernel, files);
   const marker = markerPath(config.run_dir);
   return [
-    ...(device.exists()
-      ? [{ since: "0.3.0" as const, what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }]
-      : []),
-    ...listTable({ config, kernel }, ENCRYPTION_TABLE, { since: "0.3.0", isProtection: true }),
-    ...listUplinkFilters(kernel).map((barrier) => ({ ...barrier, since: "0.3.0" as const, isProtection: true })),
+    ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),
+    ...listTable({ config, kernel }, ENCRYPTION_TABLE, { isProtection: true }),
+    ...listUplinkFilters(kernel).map((barrier) => ({ ...barrier, isProtection: true })),
     ...(files.stat(marker) === undefined
       ? []
-      : [{ since: "0.3.0" as const, what: marker, isProtection: true, remove: () => void files.remove(marker) }]),
+      : [{ what: marker, isProtection: true, remove: () => void files.remove(marker) }]),
   ];
 }

@@ -264,7 +264,6 @@ export class EncryptedTunnel implements RunningFeature {
 
   #probe(peers: readonly DesiredPeer[]): void {
     const { addresses, nodes } = this.#indexPeers(peers);
-    this.#paths.setWithdrawing(this.#input?.withdrawing ?? NO_NODES);
     for (const { from, sentThrough, returnRoute } of this.#probes.receive()) {
       this.#paths.recordAnswer(nodes.get(from.value) ?? "", sentThrough, returnRoute);
     }

@@ -7,13 +7,11 @@ describe("resource cleanup", () => {
   let gone: string[];
   const resource = (what: string, inUse?: string): ManagedResource => ({
     what,
-    since: "0.3.0",
     ...(inUse === undefined ? {} : { inUse }),
     remove: () => void gone.push(what),
   });
   const refusing: ManagedResource = {
     what: "a link",
-    since: "0.3.0",
     remove: () => Promise.reject(new Error("EBUSY")),
   };
 

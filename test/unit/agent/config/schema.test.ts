@@ -8,12 +8,6 @@ const inspect = (document: object, schema = SCHEMA) =>
   inspectConfig(schema, { text: JSON.stringify(document), file: "a.json", env: {} });
 
 describe("the schema that the features declare", () => {
-  it("lets keep_disabled list only the features that can keep their resources", () => {
-    const { accept, inherited } = SCHEMA.keep_disabled;
-    expect(inherited?.value).to.equal("dns,docker,host_firewall,l7");
-    expect(["l7, dns", "overlay", "dns,l7-sharing"].map(accept)).to.deep.equal(["l7,dns", undefined, undefined]);
-  });
-
   it("reads the other settings if keep_disabled lists a feature that is not loaded", () => {
     expect(inspect({ keep_disabled: "dns", api_port: 81 }, buildSchema([])).config.api_port).to.equal(81);
   });

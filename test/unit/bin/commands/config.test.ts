@@ -29,17 +29,6 @@ describe("dcos-net config show", () => {
       expect(output).to.include("zk://10.0.0.1:2181/mesos");
     });
   }
-
-  it("omits unused compatibility settings only from the default listing on a terminal", async () => {
-    const list = async (columns: number | undefined, ...options: string[]) =>
-      (await runCommand(["config", "show", ...options], { DCOS_NET_HEALTH_SCOPE: "all" }, columns)).output;
-    expect(await list(200))
-      .to.include("health_scope")
-      .and.include("flow_cache")
-      .and.not.include("l7_proxy_names");
-    for (const output of [await list(200, "--all"), await list(200, "--json"), await list(undefined)])
-      expect(output).to.include("l7_proxy_names");
-  });
 });
 
 describe("dcos-net config without an agent", () => {

@@ -30,7 +30,7 @@ describe("completion", () => {
     ["completion bash ", []],
     ["lab run -- st", []],
     ["config explain run_", ["run_dir"]],
-    ["config set l7_group", ["l7_groups", "l7_group_label"]],
+    ["config set l7_http", ["l7_http_port", "l7_https_port"]],
     ["config set l7 o", ["off", "on"]],
     ["config set l7=o", ["l7=off", "l7=on"]],
     ["config set l7=on log_level d", ["debug"]],

@@ -17,7 +17,8 @@ describe("join_defaults", () => {
     return { applied, warnings };
   }
 
-  for (const [name, { everyNode }] of Object.entries(PRESETS)) {
+  for (const name of ["mesos", "nomad"] as const) {
+    const { everyNode } = PRESETS[name];
     it(`carries all settings of the preset ${name}`, () => {
       const join_defaults = formatJoinDefaults(everyNode);
       expect(SCHEMA.join_defaults.accept(join_defaults)).to.equal(join_defaults);
@@ -25,7 +26,12 @@ describe("join_defaults", () => {
     });
   }
 
-  it("is absent from the response of an older member", () => {
+  it("omits the entries that are defaults now, without a warning", () => {
+    const { applied, warnings } = receive({ join_defaults: "lan_access=closed,docker=on,shortcut=on" });
+    expect([applied, warnings]).to.deep.equal([{ docker: "on", join_defaults: "docker=on" }, []]);
+  });
+
+  it("can be absent from a response", () => {
     expect(receive({ vxlan_port: 64_000 })).to.deep.equal({ applied: {}, warnings: [] });
   });
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { selectPassphraseSetting } from "../../../../bin/membership/shared-settings.ts";
+import { planLiteralSecret } from "../../../../bin/membership/shared-settings.ts";
 import { secretFingerprint } from "../../../../cluster/join/response.ts";
 
-describe("the passphrase setting of a joining host", () => {
+describe("the record of a literal secret on a joining host", () => {
   function select(text: string, isLiteral: boolean): object {
     const secret = new TextEncoder().encode(text);
     const member = {
@@ -13,16 +13,13 @@ describe("the passphrase setting of a joining host", () => {
       seeds: [],
       ranges: [],
     };
-    return selectPassphraseSetting({
-      ...member,
-      secret: secret.toBase64(),
-      fingerprint: secretFingerprint(secret, "east", isLiteral),
-    });
+    const offer = { ...member, secret: "", fingerprint: secretFingerprint(secret, "east", isLiteral) };
+    return planLiteralSecret({ state_dir: "/state" }, offer, secret.toBase64()).map(({ path }) => path);
   }
 
-  it("is off only if the cluster uses the prefix literally", () => {
-    expect(select("scrypt:a long enough passphrase", true)).to.deep.equal({ secret_passphrase: "off" });
-    expect(select("scrypt:a long enough passphrase", false)).to.deep.equal({});
-    expect(select("a secret without the prefix", true)).to.deep.equal({});
+  it("is written only if the cluster uses the prefix literally", () => {
+    expect(select("scrypt:a long enough passphrase", true)).to.deep.equal(["/state/literal-secrets"]);
+    expect(select("scrypt:a long enough passphrase", false)).to.deep.equal([]);
+    expect(select("a secret without the prefix", true)).to.deep.equal([]);
   });
 });

@@ -5,8 +5,6 @@ import { type CertificateOptions, planSettings } from "../../../../bin/publish/p
 
 const FIRST = {
   l7: "on",
-  l7_group_label: "optional",
-  l7_application_port: 0,
   l7_acme: "letsencrypt",
   l7_acme_names: "*",
 };
@@ -17,7 +15,7 @@ function plan(file: object, options: CertificateOptions = {}) {
 }
 
 describe("the settings that `publish` changes", () => {
-  it("enable HTTPS for every hostname and close the application ID port, once", () => {
+  it("enable HTTPS for every hostname, once", () => {
     const email = "admin@example.com";
     expect(plan({}, { email })).to.deep.equal({ ...FIRST, l7_acme_email: email });
     expect(plan({ ...FIRST, l7_acme_email: email }, { email })).to.deep.equal({});
@@ -25,17 +23,17 @@ describe("the settings that `publish` changes", () => {
 
   it("keep the operator's port, names and CA", () => {
     const own = { l7_application_port: 9091, l7_acme: "staging", l7_acme_names: "a.example" };
-    expect(plan(own)).to.deep.equal({ l7: "on", l7_group_label: "optional" });
+    expect(plan(own)).to.deep.equal({ l7: "on" });
   });
 
   it("enable ACME on a running load balancer only on request, and keep its ports", () => {
-    expect(plan({ l7: "on" })).to.deep.equal({ l7_group_label: "optional" });
-    const requested = plan({ l7: "on", l7_group_label: "optional" }, { acme: "staging" });
+    expect(plan({ l7: "on" })).to.deep.equal({});
+    const requested = plan({ l7: "on" }, { acme: "staging" });
     expect(requested).to.deep.equal({ l7_acme: "staging", l7_acme_names: "*" });
   });
 
   it("disable ACME on request", () => {
-    const changes = { l7: "on", l7_group_label: "optional", l7_application_port: 0, l7_acme: "" };
+    const changes = { l7: "on", l7_acme: "" };
     expect(plan({}, { acme: false })).to.deep.equal(changes);
     expect(plan(FIRST, { acme: false })).to.deep.equal({ l7_acme: "" });
   });

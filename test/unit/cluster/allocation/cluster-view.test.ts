@@ -4,8 +4,8 @@ import { buildCluster, type NodeAddresses } from "../../../../cluster/allocation
 import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft, type Draft } from "../../../../cluster/allocation/registry.ts";
 import type { Cluster } from "../../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../../lib/address.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 import { network, node } from "./fixture.ts";
 
 function registered(changes: object = {}): Draft {
@@ -26,7 +26,7 @@ describe("the cluster from facts", () => {
   it("matches the equivalent nodes file", () => {
     const nodes = [1, 2, 3].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
     expect(view(registered())).to.deep.equal({
-      ...parseNodesFile(JSON.stringify({ nodes })),
+      ...parseDcosNodes(JSON.stringify({ nodes })),
       isAllocatedInOrder: true,
     });
   });

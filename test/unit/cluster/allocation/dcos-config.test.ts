@@ -1,9 +1,5 @@
 import { expect } from "chai";
-import {
-  DEFAULT_NETWORK,
-  parseOverlayNetwork,
-  parseOverlayNetworkText,
-} from "../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork, parseOverlayNetworkText } from "../../../../cluster/allocation/network.ts";
 
 const SECTION = {
   vtep_subnet: "44.128.0.0/20",
@@ -38,7 +34,7 @@ describe("a DC/OS config.yaml as the overlay file", () => {
 
   it("yields the DC/OS defaults if it has no section, and says so", () => {
     const { network, warnings } = parse(INSTALLER);
-    expect(network).to.deep.equal(parseOverlayNetwork(DEFAULT_NETWORK));
+    expect(network).to.deep.equal(parseOverlayNetwork(DCOS_NETWORK));
     expect(warnings.join()).to.contain("default overlays apply");
   });
 

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { desiredNetwork, desiredTunnel, resolveNetwork } from "../../../../cluster/allocation/desired-network.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../../../cluster/allocation/network.ts";
 import { overlayKind } from "../../../../cluster/definition/kinds/overlay.ts";
 import { settingKind } from "../../../../cluster/definition/kinds/setting.ts";
 import { memoryDefinition } from "../../../support/cluster/definition.ts";
 
-const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);
+const NETWORK = parseOverlayNetwork(DCOS_NETWORK);
 
 describe("the desired network", () => {
   it("keeps the overlay in effect if two partitions created overlapping overlays", () => {

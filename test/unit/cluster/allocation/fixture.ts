@@ -1,4 +1,4 @@
-import { DEFAULT_NETWORK, type OverlayNetwork, parseOverlayNetwork } from "../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, type OverlayNetwork, parseOverlayNetwork } from "../../../../cluster/allocation/network.ts";
 import type { Change, NodeRecord } from "../../../../cluster/allocation/registry.ts";
 import type { LeaderStore, Term } from "../../../../cluster/allocation/store.ts";
 import { type StoredState, withChanges } from "../../../../cluster/allocation/stored.ts";
@@ -11,7 +11,7 @@ export const silentLog: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** The default network of DC/OS with some keys changed. */
 export function network(changes: object = {}): OverlayNetwork {
-  return parseOverlayNetwork({ ...DEFAULT_NETWORK, ...changes });
+  return parseOverlayNetwork({ ...DCOS_NETWORK, ...changes });
 }
 
 /** A node that requests subnets and both bridges. */

@@ -1,10 +1,6 @@
 import { expect } from "chai";
 import * as fc from "fast-check";
-import {
-  DEFAULT_NETWORK,
-  parseOverlayNetwork,
-  parseOverlayNetworkText,
-} from "../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork, parseOverlayNetworkText } from "../../../../cluster/allocation/network.ts";
 import { formatPrefix } from "../../../../lib/address.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { refusalOf } from "./fixture.ts";
@@ -12,12 +8,12 @@ import { refusalOf } from "./fixture.ts";
 const OVERLAY = { name: "dcos", subnet: "9.0.0.0/8", prefix: 24 };
 
 function problems(changes: object): string {
-  return refusalOf(() => parseOverlayNetwork({ ...DEFAULT_NETWORK, ...changes })).message;
+  return refusalOf(() => parseOverlayNetwork({ ...DCOS_NETWORK, ...changes })).message;
 }
 
 describe("the overlay configuration", () => {
   it("accepts the DC/OS defaults", () => {
-    const network = parseOverlayNetwork(DEFAULT_NETWORK);
+    const network = parseOverlayNetwork(DCOS_NETWORK);
     expect(formatPrefix(network.vtepSubnet)).to.equal("44.128.0.0/20");
     expect(network.macOui).to.equal("70:b3:d5");
     expect(network.overlays.map(({ name, enabled }) => [name, enabled])).to.deep.equal([
@@ -108,7 +104,7 @@ describe("the overlay configuration", () => {
     await fc.assert(
       fc.property(fc.dictionary(key, fc.oneof(leaf, fc.array(overlay))), (value) => {
         try {
-          parseOverlayNetwork({ ...DEFAULT_NETWORK, ...value });
+          parseOverlayNetwork({ ...DCOS_NETWORK, ...value });
         } catch (error) {
           expect(error).to.be.instanceOf(NetError);
         }

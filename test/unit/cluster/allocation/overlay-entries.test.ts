@@ -8,9 +8,9 @@ import { findOverlayAssignment } from "../../../../cluster/allocation/overlay-en
 import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft } from "../../../../cluster/allocation/registry.ts";
 import { serializeNetwork } from "../../../../cluster/allocation/stored.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { decodeFact, encodeFact } from "../../../../facts/codec.ts";
 import type { AssignmentBody, AssignmentFact } from "../../../../facts/fact.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 import { network, node, refusalOf } from "./fixture.ts";
 
 const OVERLAYS = [
@@ -76,7 +76,7 @@ describe("closed overlays", () => {
     const backup = serializeBackup({ epoch: 1, network: mixed, records: publish(mixed, 2).records });
     expect(parseBackup(Buffer.from(backup), "backup").network).to.deep.equal(mixed);
     const file = JSON.stringify({ overlays: OVERLAYS, nodes: [{ name: "a", address: "192.0.2.1" }] });
-    const [open, back, front] = parseNodesFile(file).overlays;
+    const [open, back, front] = parseDcosNodes(file).overlays;
     expect(open).not.to.have.property("closed");
     expect(back).to.include({ closed: true, internal: true });
     expect(front).to.include({ closed: true, project: "shop" });

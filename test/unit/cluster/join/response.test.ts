@@ -16,16 +16,16 @@ import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/resp
 import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import type { KnownMember } from "../../../../cluster/membership/member.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../../../gossip/stream-seal.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 import { memoryDefinition } from "../../../support/cluster/definition.ts";
 import { localFacts } from "../../../support/l7lb/source.ts";
 
 const SECRET = Buffer.from("0123456789abcdef-cluster");
 const DEFAULTS = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
-const CLUSTER = parseNodesFile('{"nodes":[{"name":"a","address":"10.0.0.1","index":0}]}', "nodes.json");
+const CLUSTER = parseDcosNodes('{"nodes":[{"name":"a","address":"10.0.0.1","index":0}]}', "nodes.json");
 const MEMBER = { id: "a", address: "10.0.0.1:62501", status: "alive" } as KnownMember;
 
 function expectNoSecret(text: string): void {

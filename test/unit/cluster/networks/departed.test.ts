@@ -1,14 +1,14 @@
 import { expect } from "chai";
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import { markDeparted } from "../../../../cluster/networks/departed.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatPrefix, parseIp } from "../../../../lib/address.ts";
 import { buildBarrierTable } from "../../../../overlay/encryption/barrier-table.ts";
 import { computePeers } from "../../../../overlay/encryption/peers.ts";
 import { computeDesiredState, type DesiredStateInput } from "../../../../overlay/table.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 
 const NODES = [1, 2, 3].map((n) => ({ name: `n${n}`, address: `10.0.0.${n}`, address6: `fd00::${n}` }));
-const CLUSTER = parseNodesFile(JSON.stringify({ nodes: NODES }));
+const CLUSTER = parseDcosNodes(JSON.stringify({ nodes: NODES }));
 const SELF = CLUSTER.nodes[0] as ClusterNode;
 const AFTER_LEAVE = markDeparted(CLUSTER, "n1", ["n3"]);
 const REQUIRED = {

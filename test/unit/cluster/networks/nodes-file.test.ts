@@ -2,9 +2,9 @@ import { existsSync, readFileSync } from "node:fs";
 import { expect } from "chai";
 import * as fc from "fast-check";
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatIp, formatPrefix } from "../../../../lib/address.ts";
 import { NetError } from "../../../../lib/error.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 
 const NODES = [
   { name: "n1", address: "10.0.0.1" },
@@ -13,7 +13,7 @@ const NODES = [
 ];
 
 function parse(value: object): Cluster {
-  return parseNodesFile(JSON.stringify(value));
+  return parseDcosNodes(JSON.stringify(value));
 }
 
 function refusalOf(action: () => unknown): NetError {
@@ -72,13 +72,13 @@ describe("the nodes file", () => {
   it("accepts the example in the guide", () => {
     const guide = readFileSync(new URL("../../../../docs/guides/networks.md", import.meta.url), "utf8");
     const example = /```json file=\S+nodes\.json\n([\s\S]*?)```/.exec(guide)?.[1];
-    expect(parseNodesFile(example ?? "").nodes.map(({ name }) => name)).to.deep.equal(["node-a", "node-b"]);
+    expect(parseDcosNodes(example ?? "").nodes.map(({ name }) => name)).to.deep.equal(["node-a", "node-b"]);
   });
 
   it("yields the documented addresses for the README example", () => {
     const manual = readFileSync(new URL("../../../../overlay/README.md", import.meta.url), "utf8");
     const example = /```json\n([\s\S]*?)```/.exec(manual)?.[1];
-    expect(shown(parseNodesFile(example ?? "").nodes[1])).to.deep.equal({
+    expect(shown(parseDcosNodes(example ?? "").nodes[1])).to.deep.equal({
       address: "192.168.7.12",
       vtep: "44.128.0.2/20",
       vtep6: "fd01:a::2/64",
@@ -331,7 +331,7 @@ describe("the nodes file", () => {
 
   it("is rejected unless it is a JSON object", () => {
     for (const text of ["", "{", "[]", "null", "7", "nodes:\n- a"]) {
-      expect(refusalOf(() => parseNodesFile(text, "/etc/nodes.json")).message).to.include("/etc/nodes.json");
+      expect(refusalOf(() => parseDcosNodes(text, "/etc/nodes.json")).message).to.include("/etc/nodes.json");
     }
   });
 

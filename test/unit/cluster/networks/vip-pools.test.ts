@@ -9,10 +9,10 @@ function settings(given: Readonly<Record<string, string>>) {
 }
 
 describe("vipSettings", () => {
-  it("defaults to the DC/OS pools", () => {
+  it("defaults to private pools", () => {
     const { pools, drainMs } = settings({});
     const ends = [pools[4], pools[6]].map((pool) => pool && `${formatIp(pool.min)}-${formatIp(pool.max)}`);
-    expect(ends).to.deep.equal(["11.0.0.0-11.255.255.255", "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"]);
+    expect(ends).to.deep.equal(["10.239.0.0-10.239.255.255", "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"]);
     expect(drainMs).to.equal(300_000);
   });
 
@@ -23,7 +23,7 @@ describe("vipSettings", () => {
 
   it("provides the prefixes that cover the pools", () => {
     const ranges = (given: Readonly<Record<string, string>>) => vipRanges(settings(given)).map(formatPrefix);
-    expect(ranges({})).to.deep.equal(["11.0.0.0/8", "fd01:c::/64"]);
+    expect(ranges({})).to.deep.equal(["10.239.0.0/16", "fd01:c::/64"]);
     const odd = { l4lb_pool: "10.64.0.0-10.64.1.127", l4lb_pool6: "" };
     expect(ranges(odd)).to.deep.equal(["10.64.0.0/24", "10.64.1.0/25"]);
   });

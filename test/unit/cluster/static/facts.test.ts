@@ -1,14 +1,14 @@
 import { expect } from "chai";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { buildStaticFacts, diffStaticFacts } from "../../../../cluster/static/facts.ts";
 import { clusterFromFacts } from "../../../../cluster/view/facts-cluster.ts";
 import { canonicalizeFact } from "../../../../facts/codec.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 import { nodeFact } from "../../../support/cluster/facts.ts";
 
 const cluster = (...names: readonly string[]) => {
   const nodes = names.map((name) => ({ name, address: `10.0.0.${name.slice(1)}`, address6: `fd00::${name.slice(1)}` }));
-  return parseNodesFile(JSON.stringify({ nodes }));
+  return parseDcosNodes(JSON.stringify({ nodes }));
 };
 
 describe("static cluster facts", () => {

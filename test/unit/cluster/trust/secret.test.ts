@@ -29,7 +29,6 @@ describe("the cluster secret", () => {
         old_cluster_secret_file: former,
         cluster_identity: identity,
         state_dir: directory,
-        secret_passphrase: "on",
       },
       linuxFiles,
       SILENT_LOG,

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { buildAssignment } from "../../../../cluster/allocation/assignment.ts";
 import { toAssignmentBody } from "../../../../cluster/allocation/fact-body.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../../../cluster/allocation/network.ts";
 import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft } from "../../../../cluster/allocation/registry.ts";
 import {
@@ -161,7 +161,7 @@ describe("a flat network", () => {
       }),
     );
     const view = new FactView();
-    const all = [...facts(1, parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [flat] })), ...endpoints];
+    const all = [...facts(1, parseOverlayNetwork({ ...DCOS_NETWORK, overlays: [flat] })), ...endpoints];
     view.apply(all.map((fact) => ({ type: "put", fact })));
     return view;
   }

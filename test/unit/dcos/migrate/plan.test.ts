@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { parseDcosState } from "../../../../cluster/allocation/dcos-state.ts";
-import { DEFAULT_NETWORK } from "../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK } from "../../../../cluster/allocation/network.ts";
 import { readDcosNode } from "../../../../dcos/migrate/dcos-node.ts";
 import { formatPlan, planMigration } from "../../../../dcos/migrate/plan.ts";
 import type { Survey } from "../../../../dcos/migrate/survey.ts";
@@ -10,7 +10,7 @@ import { AGENT_FILES, filesWith } from "../../../support/dcos/dcos-files.ts";
 
 const vxlan = { vtep_ip: "44.128.0.9/20", vtep_mac: "70:b3:d5:80:00:09" };
 const STATE = {
-  network: DEFAULT_NETWORK,
+  network: DCOS_NETWORK,
   agents: [{ ip: "10.0.0.5", overlays: [{ backend: { vxlan }, info: { name: "dcos" }, subnet: "9.0.7.0/24" }] }],
 };
 const FOUND: Survey = {

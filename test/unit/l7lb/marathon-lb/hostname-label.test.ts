@@ -25,7 +25,7 @@ function build(labels: Labels, changes: Partial<Task> = {}, options: Partial<Ser
     isStandalone: false,
     isCurrent: true,
   });
-  const defaults = { groups: ["external"], strict: false, isGroupOptional: true, certificate: () => undefined };
+  const defaults = { groups: ["external"], strict: false, certificate: () => undefined };
   const built = buildServices(state ?? expect.fail("no state"), { ...defaults, ...options });
   const { services, problems, closures = [] } = built;
   return {
@@ -43,11 +43,6 @@ describe("a hostname label without a group label", () => {
       expect(build(SHOP, { framework })).to.deep.include({ routes: ["shop.example 80"], problems: [] });
     });
   }
-
-  it("is not served by default, so that an upgrade publishes nothing", () => {
-    const built = build(SHOP, {}, { isGroupOptional: false });
-    expect(built).to.deep.include({ routes: [], problems: ["note HAPROXY_GROUP"] });
-  });
 
   it("is not served for a Mesos task, even in a Docker container", () => {
     const built = build(SHOP, { framework: { id: "F-0000", name: "marathon" } });
@@ -91,20 +86,20 @@ describe("a hostname label without a group label", () => {
 describe("the cause that trace reports for a hostname without a route", () => {
   const GROUPED = { ...SHOP, HAPROXY_GROUP: "external" };
   const UDP: Task["ports"] = [{ protocol: "udp", container: 53, vips: [] }];
-  const REQUIRED = { isGroupOptional: false };
+  const STANDALONE = { standalone: { templates: {} } } as Partial<ServiceOptions>;
   const cases: [string, Parameters<typeof build>, string][] = [
     ["no port", [SHOP, { ports: [] }], `${LABEL} has no effect, because the task declares no TCP port`],
     [
       "no port, with a group",
-      [GROUPED, { ports: [] }, REQUIRED],
+      [GROUPED, { ports: [] }, STANDALONE],
       `${LABEL} has no effect, because the application has 0 ports`,
     ],
     [
       "a UDP port",
-      [GROUPED, { ports: UDP }, REQUIRED],
+      [GROUPED, { ports: UDP }, STANDALONE],
       "HAPROXY_0_PORT has no effect, because no task has a TCP port at index 0",
     ],
-    ["no group", [SHOP, {}, REQUIRED], "HAPROXY_GROUP is missing or empty, so the application is not served"],
+    ["no group", [SHOP, {}, STANDALONE], "HAPROXY_GROUP is missing or empty, so the application is not served"],
     [
       "TCP mode",
       [{ ...GROUPED, HAPROXY_0_MODE: "tcp", HAPROXY_0_PORT: "10001" }],

@@ -109,12 +109,12 @@ describe("a misspelled label", () => {
 });
 
 describe("the application ID port", () => {
-  it("is closed if it is limited to Marathon and has nothing to serve", () => {
+  it("is closed if it has no Marathon application to serve", () => {
     const ports = [true, false].map((isMarathon) => {
       const services = build(WEB)
         .table.services()
         .map((service) => ({ ...service, isMarathon }));
-      return assemble(services, { ...SHARED, isMarathonOnly: true }).pool.frontends.map(({ port }) => port);
+      return assemble(services, SHARED).pool.frontends.map(({ port }) => port);
     });
     expect(ports).to.deep.equal([
       [80, 443, 9091, 10_001],

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../../lib/address.ts";
 import type { UplinkObstacle } from "../../../../overlay/direct/obstacles.ts";
 import { MAX_PATHS, type PathInput, selectPaths } from "../../../../overlay/direct/paths.ts";
 import { nameRange, selectRanges } from "../../../../overlay/direct/ranges.ts";
 import { formatDirectReport, summarizePeers } from "../../../../overlay/direct/report.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 
 const DUAL_STACK = { name: "dcos", subnet: "9.0.0.0/8", prefix: 24, subnet6: "fd01:b::/64", prefix6: 80 };
 const LINK_LOCAL = parseIp("fe80::2");
@@ -15,7 +15,7 @@ function buildCluster(count: number, overlays: readonly object[] = [DUAL_STACK])
     name: `n${index}`,
     address: `192.168.${index >> 7}.${(index & 127) + 1}`,
   }));
-  return parseNodesFile(JSON.stringify({ overlays, nodes }));
+  return parseDcosNodes(JSON.stringify({ overlays, nodes }));
 }
 
 function nodeOf({ nodes }: Cluster, name: string): ClusterNode {

@@ -51,23 +51,6 @@ function createPair(...modes: Mode[]) {
 }
 
 describe("the choice of the tunnel for a peer", () => {
-  it("lets one node remove its device once the peer has followed its withdrawal", () => {
-    const { a, b, run } = createPair("preferred");
-    a.setMode("off");
-    run();
-    expect([b.route, a.accepts("wireguard")]).to.deep.equal(["wireguard", true]);
-    b.paths?.setWithdrawing(new Set(["peer"]));
-    run();
-    expect([b.route, a.accepts("wireguard")]).to.deep.equal(["vxlan", false]);
-  });
-
-  it("ignores a withdrawal if encryption is required", () => {
-    const { b, run } = createPair("preferred", "required");
-    b.paths?.setWithdrawing(new Set(["peer"]));
-    run();
-    expect(b.route).to.equal("wireguard");
-  });
-
   for (const [history, mode, route] of [
     [[], "preferred", "wireguard"],
     [["preferred"], "required", "wireguard"],

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import type { NatPath } from "../../../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import type { WireguardPeer, WireguardState } from "../../../../kernel/links/wireguard.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { computePeers, type DesiredPeer, planDevice, recoverKeys } from "../../../../overlay/encryption/peers.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 
 const PORT = 64_001;
 const PRIVATE_KEY = `00${"11".repeat(30)}40`;
@@ -13,7 +13,7 @@ const NODES = [1, 2, 3].map((number) => ({
   address: `10.0.0.${number}`,
   address6: `fd00::${number}`,
 }));
-const CLUSTER = parseNodesFile(JSON.stringify({ nodes: NODES }));
+const CLUSTER = parseDcosNodes(JSON.stringify({ nodes: NODES }));
 const KEYS = { n1: "k1", n2: "k2", n3: "k3" };
 
 function listPeers(keys: Record<string, string> = KEYS, cluster: Cluster = CLUSTER): DesiredPeer[] {

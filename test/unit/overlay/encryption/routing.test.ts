@@ -1,16 +1,16 @@
 import { expect } from "chai";
 import type { EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import type { ClusterNode } from "../../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatPrefix, parseIp } from "../../../../lib/address.ts";
 import { planOverlay } from "../../../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../../../overlay/table.ts";
 import { traceAddress } from "../../../../overlay/trace.ts";
 import { settled } from "../../../bench/overlay.ts";
+import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
 
 function compute(changes: Partial<EncryptionSetup>, file: object = {}) {
   const nodes = [1, 2, 3].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
-  const cluster = parseNodesFile(JSON.stringify({ nodes, ...file }));
+  const cluster = parseDcosNodes(JSON.stringify({ nodes, ...file }));
   const self = cluster.nodes[0] as ClusterNode;
   const defaults = {
     port: 64_001,

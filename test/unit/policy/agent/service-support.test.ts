@@ -1,12 +1,8 @@
 import { expect } from "chai";
-import type { RollbackContext } from "../../../../agent/rollback/effects.ts";
 import { listNodeFeatures } from "../../../../cluster/membership/node-features.ts";
 import { FactView } from "../../../../facts/view.ts";
-import { PolicyStore } from "../../../../policy/agent/policy-store.ts";
-import { listHandOverEffects } from "../../../../policy/agent/rollback.ts";
 import { requireServiceSupport } from "../../../../policy/agent/service-support.ts";
 import { parsePolicy } from "../../../../policy/document.ts";
-import { memoryDefinition } from "../../../support/cluster/definition.ts";
 import { nodeFact } from "../../../support/cluster/facts.ts";
 
 const SERVICE = { service: "db" };
@@ -30,15 +26,5 @@ describe("policies with the selector key service", () => {
     requireServiceSupport(older, [policy("plain")]);
     for (const mode of ["none", "dcos"])
       requireServiceSupport(cluster(listNodeFeatures({ migration_mode: mode })), USERS);
-  });
-
-  it("prevent a rollback", () => {
-    const definition = memoryDefinition("a");
-    const store = new PolicyStore(definition, () => 1000);
-    const listEffects = () => listHandOverEffects({ release: "0.4.0", definition } as unknown as RollbackContext);
-    store.write({ put: [policy("plain")], remove: [] });
-    expect(listEffects()).to.deep.equal([]);
-    store.write({ put: USERS, remove: [] });
-    expect(listEffects()[0]?.blocker).to.include("(a, b, c)");
   });
 });

@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../../../cluster/allocation/network.ts";
+import { DCOS_NETWORK, parseOverlayNetwork } from "../../../../../cluster/allocation/network.ts";
 import { laneOf } from "../../../../../cluster/networks/lane.ts";
 import { parsePrefix } from "../../../../../lib/address.ts";
 import { planOverlay, type WriteRequest } from "../../../../../overlay/agent/networks/plan.ts";
 
 const BACK = { name: "back", subnet: "172.31.0.0/20", prefix: 24, internal: true, project: "shop" };
 const FLAT = { name: "flat", subnet: "192.168.9.0/24", prefix: 27, gateway: "192.168.9.1", static: ["192.168.9.2"] };
-const NETWORK = parseOverlayNetwork({ ...DEFAULT_NETWORK, overlays: [...DEFAULT_NETWORK.overlays, BACK, FLAT] });
+const NETWORK = parseOverlayNetwork({ ...DCOS_NETWORK, overlays: [...DCOS_NETWORK.overlays, BACK, FLAT] });
 
 function plan(
   options: Partial<WriteRequest>,

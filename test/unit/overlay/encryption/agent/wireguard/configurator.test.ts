@@ -1,16 +1,16 @@
 import { expect } from "chai";
 import type { ClusterNode } from "../../../../../../cluster/networks/cluster.ts";
-import { parseNodesFile } from "../../../../../../cluster/networks/nodes-file.ts";
 import type { Wireguard, WireguardChange } from "../../../../../../kernel/links/wireguard.ts";
 import type { Log } from "../../../../../../lib/log.ts";
 import { DeviceConfigurator } from "../../../../../../overlay/encryption/agent/wireguard/configurator.ts";
 import type { WireguardDevice } from "../../../../../../overlay/encryption/agent/wireguard/device.ts";
 import { computePeers } from "../../../../../../overlay/encryption/peers.ts";
+import { parseDcosNodes } from "../../../../../support/cluster/dcos-nodes.ts";
 
 const PORT = 64_001;
 const KEY = "22".repeat(32);
 const NODES = [1, 2].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
-const CLUSTER = parseNodesFile(JSON.stringify({ nodes: NODES }));
+const CLUSTER = parseDcosNodes(JSON.stringify({ nodes: NODES }));
 const SELF = CLUSTER.nodes[0] as ClusterNode;
 
 /** Returns the keys that a pass removes from a device that has the key of n2, once n2 has no verified key. */

@@ -1,0 +1,7 @@
+import type { UpgradeCheck } from "./check.ts";
+import { CONTAINER_CHECKS } from "./containers.ts";
+import { DEFAULTS_CHECKS } from "./defaults.ts";
+import { SERVICE_CHECKS } from "./services.ts";
+
+/** The checks that `preflight` runs on a host with an earlier release. */
+export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [...DEFAULTS_CHECKS, ...SERVICE_CHECKS, ...CONTAINER_CHECKS];
