@@ -80,7 +80,7 @@ const EXAMPLES: Examples = {
   ],
   "config unset": ["dcos-net config unset overlay_mtu"],
   "config check": ["dcos-net config check", "dcos-net --config new.json config check --json"],
-  "config explain": ["dcos-net config explain resync_ms"],
+  "config explain": ["dcos-net config explain dns_upstreams"],
   lab: [
     "dcos-net lab up --nodes 3",
     "dcos-net lab run --node 1 --name web --publish 8080:80 -- dcos-net lab serve --port 80",

@@ -38,7 +38,6 @@ import { dnsFeature } from "../dns/agent/feature.ts";
 import { drainFeature } from "../drain/agent/feature.ts";
 import { historyFeature } from "../history/feature.ts";
 import { isolationFeature } from "../isolation/agent/feature.ts";
-import { cniDnsOptOutFeature } from "../l4lb/agent/cni-dns.ts";
 import { l4lbFeature } from "../l4lb/agent/feature.ts";
 import { vipPoolsFeature } from "../l4lb/agent/pools/feature.ts";
 import { l7lbFeature, l7SharingFeature } from "../l7lb/agent/feature.ts";
@@ -71,7 +70,6 @@ export const FEATURES: readonly Feature[] = [
   bootBarrierFeature,
   natFeature,
   reachabilityFeature,
-  cniDnsOptOutFeature,
   staleDirectRoutesFeature,
   historyFeature,
   settingsFeature,

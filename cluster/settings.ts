@@ -32,7 +32,6 @@ export interface L7Settings {
 /** Settings for a node in a static cluster. */
 export interface StaticSettings extends TaskSettings, L7Settings {
   readonly nodes_file: string;
-  readonly nodes_poll_ms: number;
   readonly state_dir: string;
   readonly data_dir: string;
 }

@@ -11,7 +11,6 @@ import {
   unexpectedValueError,
 } from "../lib/formats/go-json.ts";
 import type { Files } from "../lib/storage/files.ts";
-import { noDnsLinkMarker } from "./dns-link-marker.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
@@ -55,7 +54,7 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
       const result = delegate === undefined ? requirePrevResult(call) : delegate.add(host);
       try {
         if (delegate !== undefined) host.kernel().setSysctl("net/ipv4/ip_forward", "1");
-        if (dnsLink !== undefined && !isDnsLinkSuppressed(call, host, settings)) addDnsLink(call, host, dnsLink);
+        if (dnsLink !== undefined) addDnsLink(call, host, dnsLink);
         if (settings.enabled) register(call, host, settings);
       } catch (error) {
         rollBack(call, host, settings, delegate);
@@ -75,8 +74,7 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
     check(call, host) {
       readOptionalDelegate(call)?.run("CHECK", host);
       const settings = readSettings(call.config);
-      if (readDnsLinkSettings(call.config) !== undefined && !isDnsLinkSuppressed(call, host, settings))
-        checkDnsLink(call, host);
+      if (readDnsLinkSettings(call.config) !== undefined) checkDnsLink(call, host);
       if (settings.enabled) checkRegistration(call, host, settings);
     },
 
@@ -93,11 +91,6 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
       readOptionalDelegate(call)?.run("STATUS", host);
     },
   };
-}
-
-/** The node's setting changes only the default. DEL ignores the setting, which may have changed since ADD. */
-function isDnsLinkSuppressed({ config }: Call, { files }: Host, { directory }: Settings): boolean {
-  return field(config, "spartan") === undefined && files.stat(noDnsLinkMarker(directory)) !== undefined;
 }
 
 function requirePrevResult(call: Call): Result {

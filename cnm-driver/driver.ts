@@ -26,8 +26,6 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly bootId: string;
   /** Returns the DNS addresses and virtual IP pools, which containers on internal networks need routes to. */
   readonly serviceRanges?: (overlay: DockerOverlay) => readonly Prefix[];
-  /** The `docker_address_order` setting. */
-  readonly addressOrder?: "stable" | "round-robin";
   /** Reads the `docker_reported_ports` setting. */
   readonly reportedPorts?: NetworkDependencies["reportedPorts"];
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
@@ -75,7 +73,6 @@ export class DockerDriver {
       onPortsChanged: () => dependencies.notifyStateChanged?.(),
     });
     this.ipam = new IpamDriver({
-      isRoundRobin: dependencies.addressOrder === "round-robin",
       history,
       removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(overlay, addresses),
       leaseLocation: { files, dataDir, bootId },

@@ -37,8 +37,6 @@ export interface IpamDependencies {
   readonly leaseLocation: LeaseLocation;
   readonly clock: Clock;
   readonly history: AddressHistory;
-  /** If true, the pools of open overlays are allocated like host-local ranges, without the history. */
-  readonly isRoundRobin: boolean;
   /** Removes the overlay's endpoints that no longer have a link. `addresses` limits the check to their holders. */
   readonly removeDeadEndpoints: (overlay: string, addresses?: readonly string[]) => void;
   /** Returns true if a running container uses the address or a network reserves it. */
@@ -184,8 +182,6 @@ export class IpamDriver {
     const { address, name: container } = request;
     const owner = { id: generateOwnerId(container), ifname: "docker" };
     if (address === undefined) {
-      if (this.#dependencies.isRoundRobin && pool.flat === undefined && overlay.closed !== true)
-        return this.#selectNextAddress(overlay.name, pool, sub, owner);
       return this.#selectAddress(overlay, pool, sub, owner, buildHistoryKey(`name ${container ?? ""}`));
     }
     if (pool.flat !== undefined) {
@@ -200,13 +196,6 @@ export class IpamDriver {
     const store = openLeaseStore(this.#dependencies.leaseLocation, overlay.name, pool.pool.ip.family);
     allocate(store, buildRangeSets(pool, undefined), owner, [address]);
     return address;
-  }
-
-  #selectNextAddress(overlay: string, pool: DockerPool, sub: Prefix | undefined, owner: Owner): Ip {
-    const store = openLeaseStore(this.#dependencies.leaseLocation, overlay, pool.pool.ip.family);
-    const [lease] = allocate(store, buildRangeSets(pool, sub), owner);
-    if (lease === undefined) throw new Error("expected one lease per range set");
-    return lease.address.ip;
   }
 
   /** Leases the first free address in the order of {@link AddressHistory.candidates}. */

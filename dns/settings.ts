@@ -7,6 +7,8 @@ import { isUnder, type Name, parseName } from "./name.ts";
 import type { CustomAlias } from "./naming.ts";
 import { backupPathIn, DEFAULT_RESOLV_CONF, type ResolvConfPaths } from "./resolv-conf-file.ts";
 
+export const CACHE_BYTES = 64 << 20;
+
 /** Listen addresses are limited because each worker polls all of its sockets. */
 const MAX_ADDRESSES = 15;
 /** Custom aliases must be under this domain, but outside the zones generated from facts. */
@@ -24,7 +26,6 @@ interface RawSettings {
   readonly dns_workers: number;
   readonly dns_upstreams: string;
   readonly dns_forward_zones: string;
-  readonly dns_cache_bytes: number;
   readonly dns_resolv_conf: string;
   readonly dns_aliases: string;
   readonly dns_public_addresses: string;
@@ -99,7 +100,7 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     untracked: config.dns_notrack === "on" ? addresses : [],
     ...(config.migration_mode === "dcos" && { avoidsNftables: true }),
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
-    cacheBytes: config.dns_cache_bytes,
+    cacheBytes: CACHE_BYTES,
     upstreams: upstreams.length === 0 ? undefined : upstreams,
     forwardZones,
     // DC/OS forwarded these queries, and services such as HDFS and Kerberos depend on the site's names for the hosts.

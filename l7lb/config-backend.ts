@@ -19,7 +19,7 @@ const MAX_CHECK_INTERVAL_S = 5;
 /** Renders a backend section without its servers. */
 export function renderBackend(
   backend: Backend,
-  { forwarding, keepsCheckInterval = false }: Pick<HaproxyEnvironment, "forwarding" | "keepsCheckInterval"> = {},
+  { forwarding }: Pick<HaproxyEnvironment, "forwarding"> = {},
   timeouts: TimeoutDefaults = {},
 ): Directive[] {
   const {
@@ -42,7 +42,7 @@ export function renderBackend(
     ...renderTimeouts(backend, timeouts),
     ...(http === undefined || mode === "tcp" ? [] : renderHttpOptions(http, name, forwarding)),
     ...(sticky === undefined || mode === "tcp" ? [] : renderStickyCookie(sticky)),
-    ...(check === undefined ? [] : renderHealthCheck(check, keepsCheckInterval)),
+    ...(check === undefined ? [] : renderHealthCheck(check)),
     ...(serverTls === undefined ? [] : [renderServerTls(serverTls)]),
     ...(http2 === true ? [directive`  default-server proto h2`] : []),
     ...extra.map((line) => directive`  ${line}`),
@@ -185,8 +185,7 @@ function renderStickyCookie(cookie: string): Directive[] {
 }
 
 /** Failed servers are checked frequently, so that they receive traffic as soon as they are ready. */
-function renderCheckTiming({ intervalSeconds, fall }: Check, keepsInterval: boolean): Directive {
-  if (keepsInterval) return directive`inter ${intervalSeconds}s fastinter 1s downinter 500ms fall ${fall} rise 1`;
+function renderCheckTiming({ intervalSeconds, fall }: Check): Directive {
   const interval = Math.min(intervalSeconds, MAX_CHECK_INTERVAL_S);
   // Scale the failure count with the interval, so that a server can fail for as long as its definition allows.
   const failures = 1 + Math.ceil(((fall - 1) * intervalSeconds) / interval);
@@ -195,9 +194,9 @@ function renderCheckTiming({ intervalSeconds, fall }: Check, keepsInterval: bool
   return directive`${timing} observe layer4 error-limit 3 on-error sudden-death`;
 }
 
-function renderHealthCheck(check: Check, keepsInterval: boolean): Directive[] {
+function renderHealthCheck(check: Check): Directive[] {
   const { kind, path, timeoutSeconds, port } = check;
-  const server = directive`  default-server check ${renderCheckTiming(check, keepsInterval)}`;
+  const server = directive`  default-server check ${renderCheckTiming(check)}`;
   return [
     ...(kind === "http" ? [directive`  option httpchk GET ${word(path ?? "/")}`] : []),
     directive`  timeout check ${timeoutSeconds}s`,

@@ -30,7 +30,7 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
   // Ordinary paths can skip these checks only if nothing follows them. A raw `allow` rule must not skip them.
   const checksLast = conditionChecks.length > 0 && !rawLines.some((line) => line.startsWith("http-request allow"));
   return [
-    directive`frontend ${word(proxyName(frontend, pool, environment))}`,
+    directive`frontend ${word(proxyName(frontend, pool))}`,
     ...renderBinds(frontend, environment),
     ...(frontend.tls?.revision ? [directive`  # certificates ${word(frontend.tls.revision)}`] : []),
     ...(mode === "http" ? [directive`  mode http`, directive`  option httplog`] : [directive`  mode tcp`]),
@@ -63,12 +63,8 @@ function indent(line: Directive): Directive {
 }
 
 /** Returns a listener's name in HAProxy. HAProxy 3.3 and later reject a frontend that has the name of a backend. */
-export function proxyName(
-  { name }: Listener,
-  { backends }: Pick<Pool, "backends">,
-  environment?: HaproxyEnvironment,
-): string {
-  return backends.has(name) && !environment?.sharesProxyNames?.() ? `${name}:frontend` : name;
+export function proxyName({ name }: Listener, { backends }: Pick<Pool, "backends">): string {
+  return backends.has(name) ? `${name}:frontend` : name;
 }
 
 /** The comments identify the owner of the lines if HAProxy rejects one of them. */

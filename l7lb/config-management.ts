@@ -20,7 +20,7 @@ export function renderManagement(
 ): Directive[][] {
   const { name, statistics, forward } = listener;
   const head = [
-    directive`frontend ${word(proxyName(listener, pool, environment))}`,
+    directive`frontend ${word(proxyName(listener, pool))}`,
     ...renderBinds(listener, environment),
     directive`  mode http`,
     directive`  monitor-uri /_haproxy_health_check`,

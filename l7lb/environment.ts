@@ -16,10 +16,6 @@ export interface HaproxyEnvironment {
   readonly errorPages?: readonly ErrorPage[];
   /** True if the host supports IPv6. */
   readonly ipv6: boolean;
-  /** Returns true if a frontend keeps its name although a backend has the same name. */
-  readonly sharesProxyNames?: () => boolean;
-  /** Checks healthy servers at the declared interval, however long that is. */
-  readonly keepsCheckInterval?: boolean;
   /** Returns the current default for `Backend.timeoutMs`, if the operator has set one. */
   readonly timeoutMs?: () => number | undefined;
   /** Returns true if a response rule can change a timeout. */

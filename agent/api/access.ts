@@ -14,10 +14,7 @@ import { hostName } from "../http/host.ts";
 const USERS_FILE = "/etc/passwd";
 
 export interface ApiAccessOptions {
-  readonly config: Pick<
-    Config,
-    "api_names" | "api_users" | "api_remote_changes" | "api_port" | "api_proxy_routes" | "migration_mode"
-  >;
+  readonly config: Pick<Config, "api_names" | "api_users" | "api_remote_changes" | "api_port" | "migration_mode">;
   readonly kernel: Pick<Kernel, "addresses">;
   readonly files: Pick<Files, "read">;
   readonly log: Log;
@@ -45,9 +42,7 @@ export function buildAccessPolicy({ config, kernel, files, log }: ApiAccessOptio
     names: new Set(names),
     users: new Set(users),
     remoteChanges: config.api_remote_changes === "yes",
-    ...(config.migration_mode !== "none" && {
-      adminRouter: { apiPort: config.api_port, exposesAllRoutes: config.api_proxy_routes === "all" },
-    }),
+    ...(config.migration_mode !== "none" && { adminRouter: { apiPort: config.api_port } }),
     ownerOf: (peer) => identifyClient(peer, config.api_port, kernel),
     nameClient: nameLocalUser,
   };

@@ -10,7 +10,6 @@ export const CLUSTER_SETTINGS = {
       remedy: "use it with the nodes_file setting or `dcos-net agent --nodes`",
     },
   }),
-  nodes_poll_ms: integer(1000, "ms", 100, 60_000, "Interval between checks for changes to the nodes file."),
   cluster_secret_file: optionalPath({
     doc:
       "Cluster secret file: at least 16 bytes, readable only by root. If set, the node finds its peers by " +

@@ -28,8 +28,6 @@ export const NODE_SETTINGS = {
     doc: "Directory for the node ID, the identity key and the saved cluster state. Must survive a reboot.",
     hazard: "gives this node a new identity unless you have copied the directory",
   }),
-  kernel_poll_ms: integer(500, "ms", 50, 5000, "Interval between checks for kernel changes."),
-  resync_ms: integer(30_000, "ms", 1000, 3_600_000, "Maximum interval between full reconciliation passes."),
   api_address: text("127.0.0.1", "HTTP API listen address. If empty, the API is disabled."),
   api_port: integer(62_080, "port", 1, 65_535, "HTTP API port."),
   lab_dir: path("/run/dcos-net/lab", {
@@ -64,10 +62,6 @@ export const NODE_SETTINGS = {
   }),
   protect_tables: choice(["on", "off"], "on", {
     doc: "Keep open NAT connections (Linux 5.12), and isolation and policies (Linux 6.9), through firewall reloads.",
-    reload: "live",
-  }),
-  api_proxy_routes: choice(["daemon", "all"], "daemon", {
-    doc: "Routes that a proxy can reach by IP address or as localhost on a host migrated from DC/OS.",
     reload: "live",
   }),
 };

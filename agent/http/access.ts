@@ -14,11 +14,7 @@ export interface Access {
   /** Whether to accept write requests from proxies and other hosts. */
   readonly remoteChanges: boolean;
   /** Set on a host migrated from DC/OS, where Admin Router forwards requests with hostnames that are not configured. */
-  readonly adminRouter?: {
-    readonly apiPort: number;
-    /** Lets a proxy reach every route by IP address or as `localhost`, as on a host that is not migrated. */
-    readonly exposesAllRoutes?: boolean;
-  };
+  readonly adminRouter?: { readonly apiPort: number };
   /** Looks up the socket's owner in the kernel. */
   readonly ownerOf: (peer: Peer) => Owner;
   /** Gives each local user separate limits. It runs for every connection, and plays no part in authorization. */

@@ -1,6 +1,6 @@
 import type { HttpRequest, Peer } from "../../lib/listeners/http-server.ts";
 import { type Access, isForwarded } from "./access.ts";
-import { checkHost, hostName, isAllowedHost } from "./host.ts";
+import { checkHost, hostName } from "./host.ts";
 import { HttpError } from "./http-error.ts";
 import { matchesPath, type Target } from "./route.ts";
 
@@ -39,7 +39,7 @@ export function normalizeDaemonTarget(target: Target): Target {
 
 /**
  * Throws an HttpError unless the request's `Host` header permits access to `path`. On a migrated host, a proxied request
- * whose hostname is not in `api_names` can read the daemon's routes, and by default nothing else.
+ * whose hostname is not in `api_names` can read the daemon's routes, and nothing else.
  */
 export function authorizeHost(request: HttpRequest, path: string, peer: Peer | undefined, access: Access): void {
   const host = request.headers.get("host") ?? "";
@@ -47,7 +47,6 @@ export function authorizeHost(request: HttpRequest, path: string, peer: Peer | u
     checkHost(host, access.names);
     return;
   }
-  if (access.adminRouter.exposesAllRoutes && isAllowedHost(host, access.names)) return;
   if (!mayBeAdminRouter(host, access.adminRouter.apiPort, peer, access)) checkHost(host, access.names);
   if ((request.method === "GET" || request.method === "HEAD") && isDaemonPath(path)) return;
   throw new HttpError(403, "permission", {

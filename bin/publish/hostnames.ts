@@ -1,13 +1,12 @@
 import type { Config } from "../../agent/config/config.ts";
 import { register } from "../../facts/inventory/registrations.ts";
 import type { Task } from "../../inventory/task.ts";
-import { CertificateReader, omitIgnoredFiles, scanDirectory } from "../../l7lb/agent/certificate-files.ts";
+import { CertificateReader, scanDirectory } from "../../l7lb/agent/certificate-files.ts";
 import type { LocalCertificate } from "../../l7lb/api/certificate-query.ts";
 import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit.ts";
-import { readIgnoredInputs } from "../../l7lb/optional-inputs.ts";
 import { explainOutage, isInService } from "../../l7lb/report.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { toWildcard } from "../../l7lb/tls/wildcard.ts";
@@ -59,7 +58,7 @@ function formatUrl(hostname: string, isTls: boolean, config: Config): string {
 
 /** Reads the certificate directory, because the agent knows no certificates while the load balancer is off. */
 export function listInstalledNames(config: Config): string[] {
-  const scan = omitIgnoredFiles(scanDirectory(config.l7_certificates), readIgnoredInputs(config));
+  const scan = scanDirectory(config.l7_certificates);
   const { identities } = findIdentities(new CertificateReader(config.l7_certificates).read(scan));
   return identities.flatMap(({ certificate }) => certificate.names);
 }

@@ -68,9 +68,9 @@ export class StaticCluster implements ClusterSource {
 
   constructor(options: StaticClusterOptions) {
     const { config, name, linux, bootId, files, log, clock, random, retries } = options;
-    const { nodes_file: path, nodes_poll_ms: pollMs, state_dir: stateDir } = config;
+    const { nodes_file: path, state_dir: stateDir } = config;
     this.#options = options;
-    this.#file = new NodesFile({ path, node: name, stateDir, pollMs, files, log, clock });
+    this.#file = new NodesFile({ path, node: name, stateDir, files, log, clock });
     this.origin = path;
     const addresses = nodeAddresses(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };

@@ -12,6 +12,8 @@ import { parseNodesFile } from "../networks/nodes-file.ts";
 import type { KnownCluster } from "../source.ts";
 import { dcosRangesPath } from "../state-paths.ts";
 
+const POLL_MS = 1000;
+
 /**
  * Reads a nodes file and logs any duplicate keys. Throws a NetError if the file is missing, is invalid or does not list
  * `node`.
@@ -41,11 +43,10 @@ export interface NodesFileOptions extends Pick<Services, "files" | "log" | "cloc
   /** Name of this node in the file. */
   readonly node: string;
   readonly stateDir: string;
-  readonly pollMs: number;
 }
 
 /**
- * Loads the nodes file and, after `watch`, polls it every `pollMs`. An invalid update is reported and the last valid
+ * Loads the nodes file and, after `watch`, polls it. An invalid update is reported and the last valid
  * version stays in effect. The constructor throws a NetError if the initial file is invalid.
  */
 export class NodesFile {
@@ -81,9 +82,9 @@ export class NodesFile {
   }
 
   watch(onChange: () => void): void {
-    const { clock, pollMs } = this.#options;
+    const { clock } = this.#options;
     this.#onChange = onChange;
-    this.#cancel = startTimer(clock, "nodes-file", pollMs, () => this.#poll());
+    this.#cancel = startTimer(clock, "nodes-file", POLL_MS, () => this.#poll());
   }
 
   reload(): void {

@@ -79,7 +79,7 @@ export function addCommands(program: Command, app: App): void {
       };
       const inspect = (name: string) => inspectEngine(config.docker_socket, name);
       const result = await prepareProject({ ...project, inspectEngine: inspect, gateHost }, connect(app, options));
-      print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
+      print(app, options, result);
     });
   withApi(compose.command("status"))
     .description("show each service's hosts, health and exit status, and whether the hosts' files differ")
@@ -126,15 +126,6 @@ async function showStatus(app: App, directory: string | undefined, options: Comp
   }
   show(app.out, json, status, formatComposeStatus);
   if (status.projects.some(({ filesDiffer, failed }) => filesDiffer || failed.length > 0)) app.exitCode = EXIT.bad;
-}
-
-/** A host that was upgraded from 0.1.0 has short names off without an entry in its configuration file. */
-function checkShortNames(app: App): string[] {
-  const { config, origins } = app.inspectSettings();
-  if (config.short_names === "on") return [];
-  return [
-    `services on other hosts will not resolve, because short_names is off (${origins.short_names}); run \`dcos-net config set short_names on\``,
-  ];
 }
 
 function withProjectOptions(command: Command): Command {

@@ -18,9 +18,6 @@ export const DOCKER_SETTINGS = {
   docker_internal_services: choice(["on", "off"], "on", {
     doc: "Let containers on Docker networks that were created with `--internal` reach the DNS addresses and virtual IPs.",
   }),
-  docker_address_order: choice(["stable", "round-robin"], "stable", {
-    doc: "Allocation order of `--ipam-driver dcos`. `stable` starts at the top and reuses addresses; `round-robin` counts upward.",
-  }),
   docker_reported_ports: choice(["projects", "closed", "all"], "closed", {
     doc: "The cluster networks on which `docker ps` and Traefik see ports. An existing Docker network does not change.",
     scope: "cluster-default",

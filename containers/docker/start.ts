@@ -90,7 +90,6 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     serviceRanges: ({ internal }) =>
       internal === true || config.docker_internal_services === "on" ? listServiceRanges(config) : [],
     reportedPorts: () => config.docker_reported_ports,
-    addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
     awaitGatewayNetwork: (network) => parts.gatewayNetwork.wait(network, () => parts.requestPass?.()),

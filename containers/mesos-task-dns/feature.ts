@@ -1,15 +1,13 @@
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { choice } from "../../agent/config/kinds.ts";
 import type { Feature } from "../../agent/feature.ts";
+import { listUsableNameServers } from "../../cluster/networks/name-servers.ts";
 import { mesosTaskDnsPath } from "../../cni/mesos-task-dns-file.ts";
-import { listNameservers } from "../../overlay/agent/container-services.ts";
 import { FLAGS_REFUSAL_STATE, MESOS_TASK_DNS_RULES } from "./rules.ts";
 
 const SETTINGS = {
   mesos_task_dns: choice(["on", "checked", "off"], "on", {
-    doc:
-      "Give Mesos tasks the node's DNS server; with `checked`, only if no conflict is possible. Requires " +
-      "short_names.",
+    doc: "Give Mesos tasks the node's DNS server; with `checked`, only if no conflict is possible.",
   }),
 };
 
@@ -21,7 +19,8 @@ declare module "../../agent/config/schema.ts" {
 export const mesosTaskDnsFeature: Feature = {
   name: "mesos-task-dns",
   settings: SETTINGS,
-  isEnabled: (config) => config.mesos_task_dns !== "off" && !isDcosMode(config) && listNameservers(config).length > 0,
+  isEnabled: (config) =>
+    config.mesos_task_dns !== "off" && !isDcosMode(config) && listUsableNameServers(config).length > 0,
   async start(context) {
     const { config, files, clock } = context;
     const { RunningMesosTaskDns } = await import("./start.ts");

@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
+import { listUsableNameServers } from "../../cluster/networks/name-servers.ts";
 import {
   MAX_TASK_DNS_BYTES,
   type MesosDnsFlags,
@@ -10,7 +11,6 @@ import {
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
-import { listNameservers } from "../../overlay/agent/container-services.ts";
 import { FLAGS_REFUSAL_STATE } from "./rules.ts";
 
 /** The flags change only when Mesos restarts, but must be known before it starts the next task. */
@@ -75,7 +75,7 @@ export class RunningMesosTaskDns implements RunningFeature {
     const flags = this.#flags;
     // Other upstreams than the host's servers could lack names that tasks have resolved so far.
     const isHarmless = flags?.exceptNetworks.length === 0 && config.dns_upstreams === "";
-    const nameservers = config.mesos_task_dns === "on" || isHarmless ? listNameservers(config) : [];
+    const nameservers = config.mesos_task_dns === "on" || isHarmless ? listUsableNameServers(config) : [];
     // musl accepts the first NXDOMAIN of any server. With `checked`, tasks keep the servers that they have always had.
     const isExclusive = config.mesos_task_dns === "on" && flags?.hasImages === true;
     const settings: MesosTaskDns = { nameservers, device: config.dns_device, isExclusive, ...flags };

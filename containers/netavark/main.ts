@@ -51,7 +51,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
       }
     }
     // Without short names, only the shared domain resolves the names of other containers.
-    const hasShortNames = config.short_names === "on" && !isDcosMode(config);
+    const hasShortNames = !isDcosMode(config);
     const search = (hasShortNames ? attached.dns?.search : undefined) ?? (hasSharedNames ? [SEARCH_DOMAIN] : []);
     const { mac, ips } = attached;
     const subnets = ips.map(({ address, gateway }) => ({ ipnet: address, ...(gateway ? { gateway } : {}) }));

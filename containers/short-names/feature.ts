@@ -7,7 +7,6 @@ import { dockerFeature } from "../docker/feature.ts";
 export const shortNamesFeature: Feature = {
   name: "short-names",
   needs: [clusterFeature, dnsFeature],
-  isEnabled: (config) => config.short_names === "on",
   async start(context) {
     const { RunningShortNames } = await import("./start.ts");
     return new RunningShortNames({

@@ -1,5 +1,5 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { choice, path } from "../../agent/config/kinds.ts";
+import { path } from "../../agent/config/kinds.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import { watchable, watchJson } from "../../agent/http/route-builders.ts";
@@ -19,10 +19,6 @@ const SETTINGS = {
     "/var/log/dcos-net/cni.log",
     "CNI call log in which the agent looks for failed ADD calls. Must match dcosNet.logFile if your networks set it.",
   ),
-  health_scope: choice(["network", "all"], "network", {
-    doc: "Findings that count in /health and dcos_net_findings. `all` includes application findings.",
-    reload: "live",
-  }),
 };
 
 declare module "../../agent/config/schema.ts" {

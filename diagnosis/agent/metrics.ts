@@ -2,7 +2,7 @@ import { SEVERITIES } from "../../agent/health/finding.ts";
 import { countBy, gauge, labelled, type Metric } from "../../agent/http/metric.ts";
 import { isLossy, lossRatio } from "../../reachability/loss.ts";
 import type { PathObservation } from "../../reachability/observation.ts";
-import { isInHealthScope } from "./health.ts";
+import { isNetworkFinding } from "./health.ts";
 import { PATH_STATE } from "./state.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
@@ -13,9 +13,9 @@ const STATES = ["good", "lossy", "narrow", "silent"] as const;
  */
 export const DIAGNOSIS_METRICS: readonly Metric[] = [
   countFindings(
-    isInHealthScope,
+    isNetworkFinding,
     "dcos_net_findings",
-    "Number of network findings, or of all findings if health_scope is all. Failing findings make the node unhealthy.",
+    "Number of network findings. Failing findings make the node unhealthy.",
   ),
   countFindings(
     ({ area }) => area === "application",
@@ -37,11 +37,11 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
   ),
 ];
 
-function countFindings(isCounted: typeof isInHealthScope, name: string, help: string): Metric {
+function countFindings(isCounted: typeof isNetworkFinding, name: string, help: string): Metric {
   return labelled("gauge", name, "severity", help, ({ state }) =>
     countBy(
       SEVERITIES,
-      state.findings().flatMap((finding) => (isCounted(finding, state) ? [finding.severity] : [])),
+      state.findings().flatMap((finding) => (isCounted(finding) ? [finding.severity] : [])),
     ),
   );
 }

@@ -31,13 +31,6 @@ export const DNS_SETTINGS = {
     },
     " ",
   ),
-  dns_cache_bytes: integer(
-    67_108_864,
-    "bytes",
-    0,
-    999_999_999,
-    "Cache size for upstream responses. 0 disables the cache.",
-  ),
   dns_resolv_conf: optionalPath(
     "File to point at this node's DNS server, usually /etc/resolv.conf. If empty, no file is changed.",
   ),
@@ -73,9 +66,6 @@ export const DNS_SETTINGS = {
     "Program that prints this node's public addresses, one per line, such as " +
       "/opt/mesosphere/bin/detect_ip_public. It runs every 30 minutes if dns_public_addresses is empty.",
   ),
-  short_names: choice(["on", "off"], "on", {
-    doc: "Resolve container and cluster names in Docker, Podman and nerdctl containers on overlays. Requires dns.",
-  }),
 };
 
 declare module "../../agent/config/schema.ts" {

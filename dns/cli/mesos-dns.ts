@@ -18,11 +18,8 @@ import type { SourceRule } from "../mesos/records.ts";
 import { withoutWildcards } from "../mesos/zone.ts";
 import { parseName } from "../name.ts";
 import { DnsServer } from "../server.ts";
-import { defaultWorkers } from "../settings.ts";
+import { CACHE_BYTES, defaultWorkers } from "../settings.ts";
 import { Zones } from "../zones.ts";
-
-/** The cache size for upstream responses. */
-const CACHE_BYTES = 64 << 20;
 
 interface Options {
   readonly ipSourceRule: SourceRule;

@@ -167,7 +167,7 @@ paths:
     post: { operationId: writePool, tags: [Layer 7 load balancer], summary: "Create, update or delete a pool",
       description: "Send `pool` (at most 32 KiB), or `name` to delete. Waits up to 10 seconds for the pool's nodes. Returns 409 for an existing name, or for a port conflict without `force`.",
       requestBody: { required: true, content: { application/json: { schema: { oneOf: [{ type: object, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean }, force: { type: boolean } } }, { type: object, required: [action, name], properties: { action: { const: delete }, name: { type: string }, dryRun: { type: boolean } } }] } } } },
-      responses: { "200": { $ref: "#/components/responses/Object", description: "`live` and `reload` list the changes that apply without and with an HAProxy reload. `nodes` is the placement, `warnings` lists the parts that do not take effect as written, and `notes` needs no action. `results` is as in GET /v1/pools/{name} without `outages`, and is empty if l7_pool_errors is warn." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Object", description: "`live` and `reload` list the changes that apply without and with an HAProxy reload. `nodes` is the placement, `warnings` lists the parts that do not take effect as written, and `notes` needs no action. `results` is as in GET /v1/pools/{name} without `outages`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/pools/{name}:
     get: { operationId: pool, tags: [Layer 7 load balancer], summary: Show a pool's nodes and state,
       parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }],
@@ -429,7 +429,7 @@ paths:
       responses: { "200": { description: Server-sent events, content: { text/event-stream: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } } }
   /health:
     get: { operationId: health, tags: [Health and diagnosis], summary: Check node health,
-      description: "Returns 503 if a network finding is failing (`problems`), otherwise 200. Failing applications (`applicationProblems`) count only if health_scope is `all`. Other findings are `warnings`.",
+      description: "Returns 503 if a network finding is failing (`problems`), otherwise 200. Failing applications (`applicationProblems`) do not count. Other findings are `warnings`.",
       responses: { "200": { $ref: "#/components/responses/Health" }, "503": { $ref: "#/components/responses/Health" } } }
   /v1/debug/controllers:
     get: { operationId: controllers, tags: [Health and diagnosis], summary: List the agent's controllers,

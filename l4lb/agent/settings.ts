@@ -47,9 +47,6 @@ export const VIPS_SETTINGS = {
       "labels.",
     scope: "cluster",
   }),
-  l4lb_cni_dns: choice(["on", "off"], "on", {
-    doc: "Let the `dcos-l4lb` plugin add a DNS interface if its configuration has a `delegate` and no `spartan` key.",
-  }),
 };
 
 declare module "../../agent/config/schema.ts" {

@@ -1,7 +1,6 @@
 import { type Dirent, readdirSync, type Stats, statSync } from "node:fs";
 import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/storage/text-file.ts";
-import type { IgnoredInputs } from "../optional-inputs.ts";
 import { hasCertificateExtension } from "../tls/file-names.ts";
 import { mayHoldCertificates } from "../tls/formats.ts";
 import type { FileContent, FileProblem } from "../tls/identities.ts";
@@ -50,12 +49,6 @@ export function scanDirectory(directory: string, maxFiles = MAX_FILES): Certific
     problems.push({ file, problem, remedy, isNotice: group === others });
   }
   return { signatures, directories, problems };
-}
-
-/** Applies the entry `other-extensions` of the setting `l7_ignore`. */
-export function omitIgnoredFiles(scan: CertificateFiles, ignored: IgnoredInputs): CertificateFiles {
-  if (!ignored.has("other-extensions")) return scan;
-  return { ...scan, signatures: new Map([...scan.signatures].filter(([path]) => hasCertificateExtension(path))) };
 }
 
 /** Reads certificate files and caches them until they change. */

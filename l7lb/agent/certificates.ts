@@ -5,11 +5,10 @@ import { createCheckInterval } from "../../lib/scheduling/check-interval.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { ProblemRegistry } from "../../lib/scheduling/problems.ts";
 import type { Services } from "../../lib/services.ts";
-import type { IgnoredInputs } from "../optional-inputs.ts";
 import { ACME_PREFIX } from "../tls/choice.ts";
 import type { FileProblem } from "../tls/identities.ts";
 import { CertificateStore } from "../tls/store.ts";
-import { CertificateReader, fileSignature, omitIgnoredFiles, readContent, scanDirectory } from "./certificate-files.ts";
+import { CertificateReader, fileSignature, readContent, scanDirectory } from "./certificate-files.ts";
 import { checkConfigFile } from "./haproxy.ts";
 
 /** Files written within this interval are loaded together. */
@@ -31,7 +30,6 @@ export interface CertificateOptions extends Pick<Services, "files" | "log" | "cl
   /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
   readonly stateDir: string;
   readonly spareDirectory?: string;
-  readonly ignored: IgnoredInputs;
   readonly haproxy: string;
   /** Called when the load balancers must update their certificates. */
   readonly onChange: () => void;
@@ -154,7 +152,7 @@ export class RunningCertificates {
     const { clientAuthorities: clientCaFile } = this.#options;
     const scans = this.#sources.map((source) => ({
       ...source,
-      found: omitIgnoredFiles(scanDirectory(source.directory), this.#options.ignored),
+      found: scanDirectory(source.directory),
     }));
     const signatures = scans.map(({ found }) => [...found.signatures, JSON.stringify(found.problems)].join("\n"));
     return {

@@ -17,7 +17,6 @@ import { formatRemark, selectRemarks } from "../edge-lb/remark.ts";
 import type { DefinitionState, DocumentReport } from "../edge-lb/report.ts";
 import { DocumentTable } from "../edge-lb/table.ts";
 import { hideSecrets } from "../hide-secrets.ts";
-import { readIgnoredInputs } from "../optional-inputs.ts";
 import { EMPTY_POOL } from "../pool.ts";
 import type { PoolProblem } from "../report.ts";
 import type { CertificateStore } from "../tls/store.ts";
@@ -392,7 +391,6 @@ export function buildCompileOptions(config: Config, certificateStore: Certificat
   return {
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
     certificate: (name) => certificateStore.pathOf(name),
-    ignored: readIgnoredInputs(config),
     templates: config.l7_templates === "on",
     statistics: listManagementListeners(config).find(({ statistics }) => statistics),
   };

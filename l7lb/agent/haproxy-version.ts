@@ -6,20 +6,11 @@ const TIMEOUT_MS = 5000;
 /** Keyed by the executable's signature, because the HAProxy package can be upgraded while the agent runs. */
 let cached: { readonly signature: string; readonly version: string | undefined } | undefined;
 
-/** Returns false for HAProxy 3.3 and later, which reject a frontend that has the name of a backend. */
-export function acceptsSharedNames(program: string): boolean {
-  return hasVersion(program, "<3.3");
-}
-
 /** Returns true if HAProxy has `http-response set-timeout`. */
 export function hasResponseTimeouts(program: string): boolean {
-  return hasVersion(program, ">=2.9");
-}
-
-function hasVersion(program: string, range: string): boolean {
   const signature = fileSignature(program);
   if (cached?.signature !== signature) cached = { signature, version: readHaproxyVersion(program) };
-  return cached.version !== undefined && Bun.semver.satisfies(`${cached.version}.0`, range);
+  return cached.version !== undefined && Bun.semver.satisfies(`${cached.version}.0`, ">=2.9");
 }
 
 /** Returns the major and minor version, such as `2.6`. */

@@ -9,7 +9,6 @@ import { findUnservedPods } from "../marathon-lb/pods.ts";
 import { parseGroups } from "../marathon-lb/port.ts";
 import type { StandaloneOptions } from "../marathon-lb/standalone-options.ts";
 import { LabelTable, type LabelTableOptions, type TableChange, type TableProblem } from "../marathon-lb/table.ts";
-import { readIgnoredInputs } from "../optional-inputs.ts";
 import type { Pool } from "../pool.ts";
 import { MAX_CONFIG_BYTES } from "../process.ts";
 import type { PoolProblem, PoolReport } from "../report.ts";
@@ -196,9 +195,7 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
   return new LabelTable({
     groups: parseGroups(config.l7_groups),
     templates: config.l7_templates === "on",
-    ignored: readIgnoredInputs(config),
     usesHostPorts: config.task_reach === "declared",
-    hasPlainNames: config.l7_proxy_names === "plain",
     strict: config.l7_strict === "on",
     standalone,
     addresses,

@@ -26,9 +26,8 @@ export function l7Routes(state: ApiState): Route[] {
     }),
     watchJson("/v1/pools", (caller) => loadPools().listDocumentEntries(loadPools().restrictPools(state, caller))),
     post("/v1/pools", async (body) => {
-      const onlyStores = state.config.l7_pool_errors === "warn";
-      const written = await loadPools().writePool(state, body, onlyStores);
-      if (onlyStores || written.did === "nothing") return { ...written, results: [] };
+      const written = await loadPools().writePool(state, body);
+      if (written.did === "nothing") return { ...written, results: [] };
       return { ...written, results: await loadPoolStatus().collectResults(state, written.name, systemClock) };
     }),
     getJson("/v1/pools/{name}", (name) => loadPoolStatus().buildPoolStatus(state, name)),

@@ -18,7 +18,7 @@ import { ProcessCertificates } from "../tls/process.ts";
 import type { CertificateStore } from "../tls/store.ts";
 import { validatePool } from "../validate.ts";
 import { checkConfigFile, createHaproxyHost, findWorkerUser } from "./haproxy.ts";
-import { acceptsSharedNames, hasResponseTimeouts } from "./haproxy-version.ts";
+import { hasResponseTimeouts } from "./haproxy-version.ts";
 import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
 import { L7_SETTINGS } from "./schema/l7.ts";
 import { parseTrustedProxies, scratchDirectory } from "./settings.ts";
@@ -105,13 +105,11 @@ export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironmen
     masterSocket: `${run}/master.sock`,
     user: findWorkerUser(),
     ipv6: hasIpv6(),
-    sharesProxyNames: () => config.l7_proxy_names === "plain" && acceptsSharedNames(config.l7_haproxy),
-    keepsCheckInterval: config.l7_check_timing === "declared",
     timeoutMs: () => config.l7_timeout_ms || undefined,
     hasResponseTimeouts: () => hasResponseTimeouts(config.l7_haproxy),
     forwarding: {
       trustedProxies: parseTrustedProxies(config),
-      keepsProto: keepsForwardedProto && config.l7_standalone_defaults === "marathon-lb",
+      keepsProto: keepsForwardedProto,
       ...(config.l7_proxy_protocol === "on" && { proxyProtocolPorts: [config.l7_http_port, config.l7_https_port] }),
     },
     oldWorkers: { drainMs: config.l7_drain_ms, count: config.l7_max_old_workers },

@@ -11,7 +11,6 @@ import { ADMIN_ROUTER } from "../admin-router.ts";
 import type { LocalCertificate } from "../api/certificate-query.ts";
 import { listListeners, PortClaims } from "../listeners.ts";
 import type { StandaloneOptions } from "../marathon-lb/standalone-options.ts";
-import { readIgnoredInputs } from "../optional-inputs.ts";
 import type { ManagementListener, Pool } from "../pool.ts";
 import type { L7State, PoolReport } from "../report.ts";
 import { adaptSharedListeners } from "../shared-listeners.ts";
@@ -83,7 +82,6 @@ export class RunningL7 implements L7State {
       stateDir: `${config.state_dir}/l7`,
       spareDirectory: scratchDirectory(config),
       haproxy: config.l7_haproxy,
-      ignored: readIgnoredInputs(config),
       files: dependencies.files,
       log: dependencies.log,
       onChange: () => this.#applyCertificates(),

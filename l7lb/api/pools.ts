@@ -11,7 +11,6 @@ import { type DocumentDifference, diffDocuments } from "../edge-lb/difference.ts
 import { MAX_DOCUMENT, type PoolDocument, poolName } from "../edge-lb/document.ts";
 import { formatRemark } from "../edge-lb/remark.ts";
 import { reviewDefinition } from "../edge-lb/review.ts";
-import { readIgnoredInputs } from "../optional-inputs.ts";
 import { explainReservedName, type PlanState, type PoolPlan, planPool } from "./pool-plan.ts";
 
 /** An entry of `GET /v1/pools`. */
@@ -92,7 +91,7 @@ const PLACEMENT_REMEDY = "correct the field; see docs/mesos/load-balancers.md#pl
  * Creates, updates or deletes a pool. A dry run only reports the changes. Throws a NetError `invalid` (with the field's
  * path), `already-exists`, `not-found` or `conflict`.
  */
-export async function writePool(state: WriteState, body: unknown, allowsConflicts = false): Promise<WrittenPool> {
+export async function writePool(state: WriteState, body: unknown): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun, force: isForced } = request;
   const change = state.openChange({ tried: `${action} the pool`, force: isForced });
@@ -112,7 +111,7 @@ export async function writePool(state: WriteState, body: unknown, allowsConflict
   const difference = diffDocuments(readPrevious(state, action, name), document);
   const text = serializePool(request.pool);
   const plan = wrapShapeErrors(tried, PLACEMENT_REMEDY, () => planPool(state, name, text));
-  if (!isForced && !allowsConflicts) rejectConflicts(tried, plan);
+  if (!isForced) rejectConflicts(tried, plan);
   const receipt = dryRun ? undefined : await state.writePool(name, text, plan.selected, change);
   const allWarnings = [...warnings, ...plan.conflicts, ...plan.warnings];
   return { name, did, ...difference, nodes: plan.nodes, warnings: allWarnings, notes, ...(receipt && { receipt }) };
@@ -122,15 +121,14 @@ export function poolNotFoundError(tried: string): NetError {
   return new NetError("not-found", { tried, said: "the pool does not exist", remedy: "see `dcos-net pool list`" });
 }
 
-function review({ facts, config }: WriteState, pool: unknown) {
+function review({ facts }: WriteState, pool: unknown) {
   const tried = "read the pool definition";
   if (hasHiddenText(JSON.stringify(pool))) {
     const reason = "the raw configuration is hidden, because the definition was exported with read-only access";
     throw new NetError("invalid", { tried, said: reason, remedy: "run `dcos-net pool show` again as root" });
   }
   const templates = [...facts().nodes.values()].some(({ fact }) => fact.body.l7?.templates === true);
-  const options = { templates, ignored: readIgnoredInputs(config) };
-  const { document, errors, warnings, notes } = reviewDefinition(pool, options);
+  const { document, errors, warnings, notes } = reviewDefinition(pool, { templates });
   if (document !== undefined) return { document, warnings: warnings.map(formatRemark), notes: notes.map(formatRemark) };
   const reason = errors.map(formatRemark).join("; ");
   throw new NetError("invalid", { tried, said: reason, remedy: FIELD_REMEDY });

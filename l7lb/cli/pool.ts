@@ -2,7 +2,6 @@ import type { Command } from "commander";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { type Line, show, table } from "../../agent/cli/output.ts";
-import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskPage } from "../../agent/http/tasks.ts";
 import { NetError } from "../../lib/error.ts";
@@ -80,14 +79,8 @@ async function showStatus(app: App, options: ApiOptions, name: string): Promise<
     ...(local.length === 0 ? [`pool ${name}: not served by this node`] : formatPools(shown)),
     ...(status === undefined ? [] : formatStatus(status)),
   ]);
-  const isWorking = onlyWarns(app)
-    ? local.length > 0
-    : local.every(isServed) && (status === undefined || isHealthy(status));
+  const isWorking = local.every(isServed) && (status === undefined || isHealthy(status));
   if (!isWorking || !local.every(isApplied)) app.exitCode = EXIT.bad;
-}
-
-function onlyWarns(app: App): boolean {
-  return readTolerantConfig(app).l7_pool_errors === "warn";
 }
 
 function isApplied({ failure, problems, blockedPorts = [] }: PoolEntry): boolean {
@@ -123,12 +116,9 @@ async function showEndpoints(app: App, options: ApiOptions, name: string): Promi
   for (const line of formatNodeResults(status?.results.filter(isUnhealthy) ?? [])) app.out.note(line);
   if (listeners.length === 0) {
     const remedy = `run \`dcos-net pool status ${name}\``;
-    const error =
-      status === undefined && local.length + tasks.length === 0
-        ? poolNotFoundError(tried)
-        : new NetError("unavailable", { tried, said: "no node has opened a port of the pool", remedy });
-    if (!onlyWarns(app)) throw error;
-    app.out.note(`warning: ${error.message}`);
+    throw status === undefined && local.length + tasks.length === 0
+      ? poolNotFoundError(tried)
+      : new NetError("unavailable", { tried, said: "no node has opened a port of the pool", remedy });
   }
   const found = [...Map.groupBy(listeners, ({ port }) => port)].map(([port, entries]) => ({
     port,

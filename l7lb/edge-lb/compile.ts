@@ -1,17 +1,14 @@
 import { ShapeError } from "../../lib/formats/shape.ts";
-import type { IgnoredInputs } from "../optional-inputs.ts";
 import type { Frontend, Listener, ManagementListener } from "../pool.ts";
 import { type CompiledBackend, compileBackend } from "./compile-backend.ts";
 import { compileFrontend, type FrontendOptions } from "./compile-frontend.ts";
 import type { PoolDocument } from "./document.ts";
 import { withFieldPath } from "./field-errors.ts";
-import { omitIgnoredFields } from "./ignored-fields.ts";
 import { compileStats, PortPicker } from "./ports.ts";
 import { listLinkedBackends, resolveBackendProtocol, resolveFrontendProtocol } from "./protocols.ts";
 import { type ClassifiedRemark, collectInto, reportBelow } from "./remark.ts";
 
 export interface CompileOptions extends FrontendOptions {
-  readonly ignored?: IgnoredInputs;
   /** The node's `l7_statistics` setting. Absent if statistics are disabled. */
   readonly statistics?: Omit<Listener, "name"> | undefined;
 }
@@ -41,7 +38,7 @@ export const NODE_INDEPENDENT_OPTIONS: CompileOptions = {
 export function compile(document: PoolDocument, options: CompileOptions): CompiledPool {
   const remarks: ClassifiedRemark[] = [];
   const report = collectInto(remarks);
-  const { name, haproxy } = omitIgnoredFields(document, options.ignored, report);
+  const { name, haproxy } = document;
   const { backends: backendSpecs = [], stats = {} } = haproxy;
   const names = new Set(backendSpecs.map((backend) => backend.name));
   if (names.size < backendSpecs.length) throw new ShapeError("haproxy.backends", "two backends have the same name");

@@ -14,8 +14,6 @@ export type Effect =
   | "waiting"
   /** The pool is served without the field. */
   | "skipped"
-  /** The node's `l7_ignore` setting excludes the field. */
-  | "ignored"
   /** The field is probably a mistake, or has no equivalent. */
   | "warning"
   | "note";

@@ -23,7 +23,7 @@ export interface Review {
 /** Checks every field of one pool definition. Certificates are checked only if `options` can resolve them. */
 export function reviewDefinition(
   value: unknown,
-  options: Partial<Pick<CompileOptions, "templates" | "certificate" | "statistics" | "ignored">> = {},
+  options: Partial<Pick<CompileOptions, "templates" | "certificate" | "statistics">> = {},
 ): Review {
   const remarks: ClassifiedRemark[] = [];
   const report = collectInto(remarks);
@@ -41,7 +41,7 @@ export function reviewDefinition(
   return {
     ...(errors.length === 0 && document && { document }),
     errors,
-    warnings: selectRemarks(remarks, "waiting", "skipped", "ignored", "warning").slice(0, MAX_REMARKS),
+    warnings: selectRemarks(remarks, "waiting", "skipped", "warning").slice(0, MAX_REMARKS),
     notes: selectRemarks(remarks, "note").slice(0, MAX_REMARKS),
   };
 }

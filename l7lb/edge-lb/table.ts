@@ -118,7 +118,6 @@ export class DocumentTable {
   problems(): readonly (Remark & { readonly isNote?: boolean })[] {
     return this.#compiled.remarks.flatMap(({ effect, problem, ...remark }) => {
       if (effect === "warning" || effect === "note") return [];
-      if (effect === "ignored") return [{ ...remark, problem, isNote: true }];
       const part = remark.at.startsWith("haproxy.frontends") ? "the frontend is closed" : "its servers get no traffic";
       return [{ ...remark, problem: `${problem}, so ${effect === "skipped" ? "the field is ignored" : part}` }];
     });

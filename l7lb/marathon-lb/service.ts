@@ -1,5 +1,4 @@
 import type { Task } from "../../inventory/task.ts";
-import type { IgnoredInputs } from "../optional-inputs.ts";
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route } from "../pool.ts";
 import { type DefinedCheck, type Definition, isMarathonTask, listTaskPorts } from "./application.ts";
 import {
@@ -9,7 +8,6 @@ import {
   findMisspelledAccessLabels,
   findOverflow,
 } from "./audit.ts";
-import { planBasicPorts } from "./basic-edge-labels.ts";
 import { type PortPlan, planPorts } from "./edge-labels.ts";
 import { addDefaultGroup, listHostnameIndexes, reviewHostnamePorts, usesHostnameLabel } from "./hostname-label.ts";
 import {
@@ -37,8 +35,6 @@ export interface ApplicationState {
   readonly application: BalancedApplication;
   readonly labels: Readonly<Record<string, string>>;
   readonly definition: Definition | undefined;
-  /** Replaces the application's ID in backend names. */
-  readonly backendId?: string;
   /** Distinguishes the backends of a service while it has several versions. */
   readonly version?: string;
   readonly instances: readonly Instance[];
@@ -51,7 +47,6 @@ export interface ServiceOptions {
   readonly strict: boolean;
   /** Allows template labels, which contain raw configuration lines. */
   readonly templates?: boolean;
-  readonly ignored?: IgnoredInputs;
   /** Reaches a task on a container network at its host port, unlike marathon-lb. */
   readonly usesHostPorts?: boolean;
   /** Set if the load balancer replaces marathon-lb and follows its defaults. */
@@ -145,8 +140,7 @@ function buildPorts(appState: ApplicationState, options: ServiceOptions): Servic
   const services: Service[] = [];
   const problems: LabelProblem[] = [];
   const closures: Closure[] = [];
-  const planner = options.ignored?.has("auto-pool-options") ? planBasicPorts : planPorts;
-  for (const plan of planner(labels, names, count, options.certificate)) {
+  for (const plan of planPorts(labels, names, count, options.certificate)) {
     const portProblems = [
       ...plan.problems,
       ...findOverflow(labels),
@@ -189,10 +183,6 @@ export function selectsGroups(labels: Labels, groups: readonly string[]): boolea
   return groups.includes("*") || listGroups(labels).some((group) => groups.includes(group));
 }
 
-function followsMarathonLb({ standalone }: ServiceOptions): boolean {
-  return standalone !== undefined && standalone.hasAgentDefaults !== true;
-}
-
 function isServed({ enabled, groups }: PortLabels, options: Pick<ServiceOptions, "groups" | "strict">): boolean {
   if (!(enabled ?? !options.strict)) return false;
   return options.groups.includes("*") || groups.some((group) => options.groups.includes(group));
@@ -214,7 +204,13 @@ function buildPlannedService(
   const isStandalone = options.standalone !== undefined;
   // Auto pool labels have their own reports.
   const own = { ...portLabels, hosts: `HAPROXY_${index}_VHOST` in appState.labels ? portLabels.hosts : [] };
-  for (const note of describeDifferences(appState.labels, index, own, service.backend.mode, followsMarathonLb(options)))
+  for (const note of describeDifferences(
+    appState.labels,
+    index,
+    own,
+    service.backend.mode,
+    options.standalone !== undefined,
+  ))
     report(note);
   const templated = applyTemplates(plan.finish(service), {
     labels,
@@ -223,13 +219,12 @@ function buildPlannedService(
     check,
     applicationId: appState.application.id,
     allowsLabels: options.templates === true,
-    ignoresEmpty: options.ignored?.has("empty-templates") === true,
     defaults: options.standalone?.templates ?? {},
     certificate: options.certificate,
     isStandalone,
     report,
   });
-  if (templated === undefined || !followsMarathonLb(options)) return templated;
+  if (templated === undefined || options.standalone === undefined) return templated;
   return { ...templated, backend: redirectRootOfHosts(templated.backend, portLabels.hosts) };
 }
 
@@ -261,7 +256,7 @@ function buildService(
   const name = formatBackendName(appState, index, port);
   const source = { certificate: options.certificate, isStandalone: options.standalone !== undefined };
   const tls = resolveCertificates(portLabels.certificates, source, `HAPROXY_${index}_SSL_CERT`, report);
-  const backend = buildBackend({ name, mode, servers }, portLabels, check, followsMarathonLb(options));
+  const backend = buildBackend({ name, mode, servers }, portLabels, check, options.standalone !== undefined);
   const frontend: Frontend | undefined =
     port === undefined
       ? undefined
@@ -391,8 +386,9 @@ function buildRoutes({ hosts, paths, ignoreCase, weight }: PortLabels, backend: 
  * Mesos frameworks cannot collide with those.
  */
 function formatBackendName(state: ApplicationState, index: number, port: number | undefined): string {
-  const { application, backendId: id = application.id, version } = state;
-  const { framework, group } = application.claimant;
+  const { application, version } = state;
+  const { id, claimant } = application;
+  const { framework, group } = claimant;
   if (!application.isMesos) {
     const service = `${escapeName(id.slice(1))}.${escapeName(group).replaceAll(".", ":2e:")}`;
     return `${service}${version === undefined ? "" : `:${version}`}${port === undefined ? `:${index}` : `_${port}`}`;

@@ -10,8 +10,6 @@ export interface MarathonLogin {
 /** The marathon-lb options that have no corresponding setting. */
 export interface StandaloneOptions {
   readonly login: MarathonLogin;
-  /** Interprets labels as the agent does, where marathon-lb differs. */
-  readonly hasAgentDefaults?: boolean;
   /** `--health-check`: a task needs a passing Marathon health result before it receives traffic. */
   readonly requiresHealthResults: boolean;
   /** The service ports for IP-per-task applications that define none. Undefined disables the assignment. */

@@ -30,8 +30,6 @@ const RULE_LABEL = new RegExp(`^HAPROXY_(?:\\d+_)?(?:${Object.keys(DEFAULT_TEXT)
 export interface LabelTableOptions extends ServiceOptions {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
-  /** Names the backends of one container in each pod after the pod. */
-  readonly hasPlainNames?: boolean;
   readonly shared: () => SharedPorts;
   /** Returns undefined if Marathon is not configured or does not have the application. */
   readonly definitionOf: (application: Application) => Definition | undefined;
@@ -62,8 +60,6 @@ interface Unit {
   readonly name: string;
   readonly tasks: Map<string, RegisteredTask>;
   built: Services;
-  /** The pod whose name the unit's backends use. */
-  readonly pod: string | undefined;
   /** The last configuration that was built without an exception. */
   valid?: Configuration;
 }
@@ -79,8 +75,6 @@ export class LabelTable {
   readonly #versions = new IndexedKeys();
   /** Maps task keys to unit keys. */
   readonly #unitByTask = new Map<string, string>();
-  /** The pods whose name a unit uses. */
-  readonly #namedPods = new Set<string>();
   #assembled: Assembled | undefined;
   readonly #owners: Owners;
   #ownersRevision = 0;
@@ -183,24 +177,13 @@ export class LabelTable {
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
     if (state !== "running" && state !== "killing") return undefined;
-    const { name, id, pod, claimant, isMesos } = resolveBalancedApplication(fact);
+    const { name, id, claimant, isMesos } = resolveBalancedApplication(fact);
     const family = `${isMesos ? claimant.framework : claimant.group}\n${id}\n${isMesos}`;
     const unitKey = `${family}\n${findVersion(fact)}`;
-    const create = (): Unit => ({ family, name, tasks: new Map(), built: NO_SERVICES, pod: this.#claimName(pod) });
+    const create = (): Unit => ({ family, name, tasks: new Map(), built: NO_SERVICES });
     this.#units.getOrInsertComputed(unitKey, create).tasks.set(key, fact);
     this.#unitByTask.set(key, unitKey);
     return unitKey;
-  }
-
-  #claimName(pod: string | undefined): string | undefined {
-    if (pod === undefined || !this.#options.hasPlainNames || this.#namedPods.has(pod)) return undefined;
-    this.#namedPods.add(pod);
-    return pod;
-  }
-
-  #removeUnit(name: string, { pod }: Unit): void {
-    this.#units.delete(name);
-    if (pod !== undefined) this.#namedPods.delete(pod);
   }
 
   #removeTask(key: string): string | undefined {
@@ -226,7 +209,7 @@ export class LabelTable {
       pool ||= !Bun.deepEquals(stripServers(before), stripServers(unit.built));
       pool ||= before.services.some(({ backend }) => this.#tied.has(backend.name));
       if (!pool) for (const service of unit.built.services) this.#updateServers(service);
-      if (unit.tasks.size === 0) this.#removeUnit(key, unit);
+      if (unit.tasks.size === 0) this.#units.delete(key);
     }
     if (pool) this.#assembled = undefined;
     return { backends, pool };
@@ -254,12 +237,12 @@ export class LabelTable {
   }
 
   #createContext(): UnitContext {
-    const { addresses, definitionOf, standalone, isMarathonCurrent, ignored } = this.#options;
+    const { addresses, definitionOf, standalone, isMarathonCurrent } = this.#options;
     return {
       addresses,
       definitionOf,
       isDrained: (key, fact) => this.#drainRequests.since(key, fact) !== undefined,
-      requiresResults: !ignored?.has("marathon-results") && (standalone?.requiresHealthResults ?? true),
+      requiresResults: standalone?.requiresHealthResults ?? true,
       isStandalone: standalone !== undefined,
       isCurrent: isMarathonCurrent?.() ?? true,
     };
@@ -271,7 +254,6 @@ export class LabelTable {
     try {
       state = buildUnitState(unit.tasks, context);
       if (state === undefined) return NO_SERVICES;
-      if (unit.pod !== undefined) state = { ...state, backendId: unit.pod };
       if (this.#versions.list(unit.family).length > 1) state = { ...state, version: Bun.hash.crc32(key).toString(16) };
       const built = buildServices(state, this.#options);
       unit.valid = { labels: state.labels, definition: state.definition };

@@ -7,6 +7,10 @@ import { waitAtMost } from "./time-limit.ts";
 export const REST_MS = 30_000;
 /** The interval at rest of a check whose subject changes silently. Readers take a status file of 20 s for a hang. */
 export const WATCHFUL_REST_MS = 10_000;
+/** The interval of a check for changes to the kernel while the node is not at rest. */
+export const KERNEL_POLL_MS = 500;
+/** The longest interval between two full passes of a reconciler. */
+export const RESYNC_MS = 30_000;
 /** Covers two rounds of the slowest checks, which confirm a fault in their second round. */
 export const QUIET_MS = 13_000;
 /** Covers the confirmation of a failed probe. */

@@ -12,15 +12,10 @@ export function followContainerServices(config: Config): () => ContainerServices
   // The arguments are the settings that can change without a restart.
   const describe = memoLast((_pool4: string, _pool6: string, _access: string) => ({
     recordDirectory: recordDirectory(config.run_dir),
-    nameservers: listNameservers(config),
+    nameservers: listUsableNameServers(config),
     taskDnsFile: mesosTaskDnsPath(config.state_dir),
     ranges: listServiceRanges(config),
     mesosAgent: findMesosAgentPort(config),
   }));
   return () => describe(config.l4lb_pool, config.l4lb_pool6, config.mesos_agent_access);
-}
-
-/** Lists the name servers that the CNI plugin can give to containers. */
-export function listNameservers(config: Config): string[] {
-  return config.short_names === "on" ? listUsableNameServers(config) : [];
 }

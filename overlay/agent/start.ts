@@ -19,7 +19,7 @@ import {
   startController,
   startTimer,
 } from "../../lib/scheduling/controller.ts";
-import { WATCHFUL_REST_MS } from "../../lib/scheduling/rest.ts";
+import { KERNEL_POLL_MS, RESYNC_MS, WATCHFUL_REST_MS } from "../../lib/scheduling/rest.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
 import { OverlayReconciler, type OverlayReport } from "../apply.ts";
@@ -158,11 +158,8 @@ export class RunningOverlay implements RunningFeature {
         this.#controller?.requestUrgently();
       });
     }
-    this.#stopPolling = startTimer(
-      clock,
-      "drift",
-      [config.kernel_poll_ms, WATCHFUL_REST_MS],
-      ({ previousIntervalMs }) => this.#pollKernel(previousIntervalMs),
+    this.#stopPolling = startTimer(clock, "drift", [KERNEL_POLL_MS, WATCHFUL_REST_MS], ({ previousIntervalMs }) =>
+      this.#pollKernel(previousIntervalMs),
     );
     this.stateChanged();
   }
@@ -270,7 +267,7 @@ export class RunningOverlay implements RunningFeature {
     return startController(this.#dependencies.clock, {
       name: "overlay",
       run: () => this.#runPass(),
-      pace: this.#dependencies.config.resync_ms,
+      pace: RESYNC_MS,
       minGapMs: MIN_GAP_MS,
       backoff: BACKOFF_MS,
       random: this.#dependencies.random,

@@ -12,6 +12,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { type Controller, startController, startTimer } from "../../lib/scheduling/controller.ts";
+import { KERNEL_POLL_MS, RESYNC_MS } from "../../lib/scheduling/rest.ts";
 import { WAKE_UP_MS } from "../../lib/scheduling/wake-ups.ts";
 import { writeIfPossible } from "../../lib/storage/errors.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
@@ -113,13 +114,13 @@ export class PolicyReconciler {
           request();
         }),
       ],
-      pace: config.resync_ms,
+      pace: RESYNC_MS,
       minGapMs: MIN_GAP_MS,
       backoff: BACKOFF_MS,
       random,
       onFailure: (error) => this.#reportFailure(error),
     });
-    this.#stopPolling = startTimer(clock, "drift", [config.kernel_poll_ms, 2 * WAKE_UP_MS], () => this.#poll());
+    this.#stopPolling = startTimer(clock, "drift", [KERNEL_POLL_MS, 2 * WAKE_UP_MS], () => this.#poll());
     this.#setFollowing(false);
     // The overlay's first pass would otherwise remove the guards of the previous run.
     if (this.#isAgentStarting) this.#requestGuards(policies.current().policies);

@@ -188,12 +188,12 @@ describeLab("the nftables tables of an agent", function () {
     it("lose the address bindings of a deleted policy without a periodic pass", async () => {
       const readBindings = (listing: string) => /^table bridge dcos_bind \{.*?^\}/ms.exec(listing)?.[0] ?? "";
       const expectUnbound = () => expect(readBindings(ruleset.save())).not.to.include('comment "dcos ');
-      await lab.restart(1, { resync_ms: "3600000", canary: "off" });
+      await lab.restart(1, { canary: "off" });
       await lab.agree([1, 2], 2);
       await retry(expectUnbound);
       expect(readBindings(saved)).to.include('comment "dcos ');
-      // The passes that follow a start can hide a missing trigger in the first rounds.
-      for (let round = 0; round < 8; round++) {
+      // Without a trigger, each round would wait for a periodic pass, and the test would exceed its time limit.
+      for (let round = 0; round < 30; round++) {
         ruleset.load(`delete table bridge dcos_bind\n${readBindings(saved)}`);
         await retry(expectUnbound);
       }

@@ -28,11 +28,11 @@ describeLab("config set for the settings of a node", function () {
 
   it("restarts the agent with its environment, and loses neither of two concurrent changes", async () => {
     const pid = readPid();
-    const results = await Promise.all([change("set dns_workers 2"), change("set resync_ms 20000")]);
+    const results = await Promise.all([change("set dns_workers 2"), change("set l7_timeout_ms 20000")]);
     expect(results.map(({ appliedBy }) => appliedBy)).to.deep.equal(["restart", "restart"]);
     expect(readPid()).to.not.equal(pid);
-    const { dns_workers, resync_ms, cni_log_file } = readRunning();
-    expect([dns_workers?.value, resync_ms?.value]).to.deep.equal([2, 20_000]);
+    const { dns_workers, l7_timeout_ms, cni_log_file } = readRunning();
+    expect([dns_workers?.value, l7_timeout_ms?.value]).to.deep.equal([2, 20_000]);
     expect(cni_log_file?.origin).to.equal("DCOS_NET_CNI_LOG_FILE");
   });
 
@@ -65,10 +65,10 @@ describeLab("config set for the settings of a node", function () {
   it("leaves the agent alone while another setting is invalid, and applies the repair", async () => {
     const pid = readPid();
     lab.configure(2, { ...lab.config(2), dns_wrokers: "1" });
-    await lab.refused(2, "config set resync_ms 25000");
-    expect([readPid(), lab.config(2)["resync_ms"]]).to.deep.equal([pid, 25_000]);
+    await lab.refused(2, "config set l7_timeout_ms 25000");
+    expect([readPid(), lab.config(2)["l7_timeout_ms"]]).to.deep.equal([pid, 25_000]);
     await change("unset dns_wrokers");
-    expect(await change("set resync_ms 25000")).to.include({ appliedBy: "restart", isFileChanged: false });
-    expect(readRunning().resync_ms?.value).to.equal(25_000);
+    expect(await change("set l7_timeout_ms 25000")).to.include({ appliedBy: "restart", isFileChanged: false });
+    expect(readRunning().l7_timeout_ms?.value).to.equal(25_000);
   });
 });

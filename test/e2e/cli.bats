@@ -60,21 +60,21 @@ write_agent_config() {
 }
 
 @test "an invalid configuration file is rejected with all of its errors and has no effect" {
-  echo '{"run_dri": "/x", "resync_ms": "soon"}' >config.json
+  echo '{"run_dri": "/x", "api_port": "soon"}' >config.json
   run --separate-stderr "$PROGRAM" --config config.json node ls
   [ "$status" -eq 1 ]
   [ -z "$output" ]
   [[ "$stderr" == *'did you mean "run_dir"?'* ]]
-  [[ "$stderr" == *resync_ms* ]]
+  [[ "$stderr" == *api_port* ]]
 }
 
 @test "status lists the errors in an invalid configuration file and still reports on the agent" {
-  echo '{"run_dri": "/x", "resync_ms": "soon"}' >config.json
+  echo '{"run_dri": "/x", "api_port": "soon"}' >config.json
   DCOS_NET_RUN_DIR=$PWD run --separate-stderr "$PROGRAM" --config config.json status --json
   [ "$status" -eq 1 ]
   echo "$output" | jq -e '.healthy == false'
   [[ "$stderr" == *'did you mean "run_dir"?'* ]]
-  [[ "$stderr" == *resync_ms* ]]
+  [[ "$stderr" == *api_port* ]]
 }
 
 @test "the environment overrides the configuration file" {
@@ -249,10 +249,10 @@ write_agent_config() {
   [ ! -e run/agent.pid ]
 }
 
-@test "an agent reloads its nodes file on SIGHUP" {
+@test "an agent survives SIGHUP, and loads its changed nodes file" {
   as_root
   echo '{"nodes": [{"name": "a", "address": "10.0.0.1"}]}' >nodes.json
-  write_agent_config '{"nodes_poll_ms": 60000}'
+  write_agent_config '{}'
   run timeout 180 unshare --net sh -euc '
     status() { "$1" --config config.json status --json; }
     "$1" --config config.json agent >agent.log &

@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import { SEARCH_DOMAIN } from "../../containers/netavark/names.ts";
-import { SHORT_NAME_DOMAIN } from "../../lib/host/container-records.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { DOCKER, type NamedRuntime, NERDCTL_RUNTIME, PODMAN_4, PODMAN_5 } from "../support/machine/named-runtimes.ts";
@@ -245,17 +244,6 @@ for (const runtime of [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME]) {
       await remote.expectAnswer("shop_db", "late", "late");
       await local.expectAnswer("late", "db", "shop_db");
       await remote.expectRecord("blog_db", "web", "");
-    });
-
-    it("are published but not resolved with `short_names: off`", async () => {
-      const config = "/etc/dcos-net/config.json";
-      await hosts.a.must(`text=$(jq '.short_names = "off"' ${config}) && echo "$text" >${config}`);
-      await hosts.a.must("systemctl restart dcos-net-agent");
-      await local.do("restart --time 0 shop_web");
-      expect(await local.do("exec shop_web cat /etc/resolv.conf")).not.to.contain(SHORT_NAME_DOMAIN);
-      expect(await local.dig("shop_web", "nas.lan.test")).to.equal(LAN_ADDRESS);
-      await local.expectRecord("late", "db", "");
-      await remote.expectAnswer("shop_db", "web", "shop_web");
     });
 
     it("leave no files after `leave`", async () => {

@@ -1,4 +1,4 @@
-import { choice, listOf } from "../../../agent/config/kinds.ts";
+import { listOf } from "../../../agent/config/kinds.ts";
 
 /** The settings for Edge-LB pools. */
 export const L7_POOL_SETTINGS = {
@@ -12,11 +12,4 @@ export const L7_POOL_SETTINGS = {
     /^[\w./-]+:[\w./-]+$/,
     "Attributes of this node for pool constraints, such as zone:east.",
   ),
-  l7_pool_errors: choice(["fail", "warn"], "fail", {
-    doc:
-      "Result of pool commands on this node if a port is in use, or if other nodes or backends fail. With " +
-      "`warn`, a change succeeds once it is stored, and `pool status` fails only if this node does not serve " +
-      "the definition.",
-    reload: "live",
-  }),
 };

@@ -1,6 +1,5 @@
-import { choice, integer, list, listOf, path, text } from "../../../agent/config/kinds.ts";
+import { choice, integer, list, path, text } from "../../../agent/config/kinds.ts";
 import { MAX_TIMEOUT_MS, MIN_TIMEOUT_MS } from "../../config-timeouts.ts";
-import { OPTIONAL_L7_INPUTS } from "../../optional-inputs.ts";
 import { L7_MARATHON_SETTINGS } from "./l7-marathon.ts";
 import { L7_POOL_SETTINGS } from "./l7-pools.ts";
 import { L7_TLS_SETTINGS } from "./l7-tls.ts";
@@ -113,26 +112,6 @@ export const L7_SETTINGS = {
     10_000,
     "Number of HAProxy reloads that a connection survives. 0 means no limit.",
   ),
-  l7_ignore: listOf(
-    `entries from ${OPTIONAL_L7_INPUTS.join(", ")}`,
-    new RegExp(`^(?:${OPTIONAL_L7_INPUTS.join("|")})$`),
-    {
-      doc: "Kinds of labels, pool fields and files that the load balancer does not apply.",
-    },
-  ),
-  l7_check_timing: choice(["frequent", "declared"], "frequent", {
-    doc:
-      "Timing of HAProxy's health checks. `frequent` checks at least every 5 seconds; `declared` follows the " +
-      "application's interval.",
-  }),
-  l7_proxy_names: choice(["qualified", "plain"], "qualified", {
-    doc:
-      "Names in HAProxy's statistics, logs and metrics. `plain` omits `:frontend` and a pod's container name " +
-      "where possible.",
-  }),
-  l7_standalone_defaults: choice(["marathon-lb", "agent"], "marathon-lb", {
-    doc: "The load balancer whose defaults `l7 marathon-lb` follows.",
-  }),
   l7_timeout_ms: {
     ...TIMEOUT,
     type: `${TIMEOUT.type}, or 0`,

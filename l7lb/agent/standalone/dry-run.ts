@@ -9,7 +9,6 @@ import type { Files } from "../../../lib/storage/files.ts";
 import { buildConfig, renderConfigFile } from "../../config.ts";
 import { planHandover } from "../../handover.ts";
 import { PortClaims } from "../../listeners.ts";
-import { readIgnoredInputs } from "../../optional-inputs.ts";
 import type { PoolReport } from "../../report.ts";
 import { adaptSharedListeners } from "../../shared-listeners.ts";
 import { computeSlotCount } from "../../slots.ts";
@@ -53,9 +52,7 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
   const { config, standalone, notices } = prepareStandalone(settings, options);
   logNotices(log, notices);
   const forward = describeForwarding(config);
-  const management = listManagementListeners(config).map((each) =>
-    each.statistics && !standalone.hasAgentDefaults ? { ...each, forward } : each,
-  );
+  const management = listManagementListeners(config).map((each) => (each.statistics ? { ...each, forward } : each));
   const certificates = new RunningCertificates({
     clock: systemClock,
     directory: config.l7_certificates,
@@ -63,7 +60,6 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
     clientAuthorities: config.l7_client_authorities,
     stateDir: `${config.state_dir}/l7`,
     haproxy: config.l7_haproxy,
-    ignored: readIgnoredInputs(config),
     files,
     log,
     onChange() {},

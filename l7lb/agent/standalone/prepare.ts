@@ -7,7 +7,6 @@ import { systemClock } from "../../../lib/clock.ts";
 import type { Log } from "../../../lib/log.ts";
 import type { StandaloneOptions } from "../../marathon-lb/standalone-options.ts";
 import { restrictsStatistics } from "../../marathon-lb/templates/global.ts";
-import { describeIgnored, readIgnoredInputs } from "../../optional-inputs.ts";
 import { gatherCertificates } from "./certificates.ts";
 import { loadLogin } from "./login.ts";
 import type { Notice } from "./notice.ts";
@@ -19,10 +18,12 @@ const ID = "marathon-lb";
 /** Marathon checks the load balancer's health on this port. */
 const STATISTICS = "0.0.0.0:9090";
 
-/** The defaults that differ from the built-in defaults, keyed by `l7_standalone_defaults`. */
-const DEFAULTS: Readonly<Record<Config["l7_standalone_defaults"], Partial<Config>>> = {
-  "marathon-lb": { l7_templates: "on", l7_statistics: STATISTICS, l7_drain_ms: 0, l7_max_old_workers: 0 },
-  agent: { l7_statistics: STATISTICS },
+/** The defaults of marathon-lb that differ from the agent's. */
+const DEFAULTS: Partial<Config> = {
+  l7_templates: "on",
+  l7_statistics: STATISTICS,
+  l7_drain_ms: 0,
+  l7_max_old_workers: 0,
 };
 
 /** Combines marathon-lb's defaults, the operator's explicit settings and the options, in increasing precedence. */
@@ -30,9 +31,7 @@ export function buildStandaloneConfig(
   { config, origins }: Pick<Settings, "config" | "origins">,
   options: MarathonLbOptions,
 ): Config {
-  const defaults = Object.entries(DEFAULTS[config.l7_standalone_defaults]).filter(
-    ([key]) => origins[key as Key] === "default",
-  );
+  const defaults = Object.entries(DEFAULTS).filter(([key]) => origins[key as Key] === "default");
   return {
     ...config,
     ...Object.fromEntries(defaults),
@@ -62,15 +61,7 @@ export function loadStandaloneFiles(
   const notices: Notice[] = [];
   const [login, templates] = [loadLogin(options.login), loadTemplates(options.templates, notices)];
   notices.push(...gatherCertificates(certificateDirectory(config), options.certificates));
-  if (requiresHealthResults && readIgnoredInputs(config).has("marathon-results")) {
-    notices.push({ name: "--health-check", ...describeIgnored("marathon-results") });
-  }
-  const standalone = { login, templates, requiresHealthResults, assignedPorts, ownApplication };
-  if (config.l7_standalone_defaults === "marathon-lb") return { standalone, notices };
-  const problem = "global templates are ignored, because l7_standalone_defaults is agent";
-  const remedy = "to apply the template, set l7_standalone_defaults to marathon-lb";
-  notices.push(...Object.keys(templates).map((name) => ({ name, problem, remedy })));
-  return { standalone: { ...standalone, templates: {}, hasAgentDefaults: true }, notices };
+  return { standalone: { login, templates, requiresHealthResults, assignedPorts, ownApplication }, notices };
 }
 
 /** Combines {@link buildStandaloneConfig} and {@link loadStandaloneFiles}, and returns all notices. */

@@ -50,7 +50,7 @@ export async function runStandalone(dependencies: StandaloneDependencies, stoppe
     files,
     log,
     standalone,
-    ...(!standalone.hasAgentDefaults && { forward }),
+    forward,
     source: createStandaloneSource(log),
   });
   // The label pool exists, because `buildStandaloneConfig` enables `l7`.

@@ -3,12 +3,11 @@ import type { Config } from "../../../agent/config/config.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import type { Log } from "../../../lib/log.ts";
 import type { Files } from "../../../lib/storage/files.ts";
-import { CertificateReader, omitIgnoredFiles, readContent, scanDirectory } from "../../agent/certificate-files.ts";
+import { CertificateReader, readContent, scanDirectory } from "../../agent/certificate-files.ts";
 import { checkConfigFile } from "../../agent/haproxy.ts";
 import { buildEnvironment } from "../../agent/start-balancer.ts";
 import type { Finding } from "../../check/report.ts";
 import type { StandaloneOptions } from "../../marathon-lb/standalone-options.ts";
-import { readIgnoredInputs } from "../../optional-inputs.ts";
 import type { Pool } from "../../pool.ts";
 import { CertificateStore } from "../../tls/store.ts";
 import { type Validation, validatePool } from "../../validate.ts";
@@ -39,7 +38,7 @@ export async function openTarget(
     check: (file) => runHaproxyCheck({ config, hasHaproxy }, file),
     isUsed: () => false,
   });
-  const scan = omitIgnoredFiles(scanDirectory(config.l7_certificates), readIgnoredInputs(config));
+  const scan = scanDirectory(config.l7_certificates);
   await certificateStore.update(
     new CertificateReader(config.l7_certificates).read(scan),
     config.l7_client_authorities === "" ? undefined : readContent(config.l7_client_authorities),

@@ -1,4 +1,3 @@
-import { describeIgnored } from "../../optional-inputs.ts";
 import { type LabelProblem, type Labels, UNREADABLE } from "../port.ts";
 import { BadValue } from "../values.ts";
 import { hasAccessRule } from "./access.ts";
@@ -10,8 +9,6 @@ export interface OverrideOptions {
   readonly index: number;
   /** The `l7_templates` setting. */
   readonly allowsLabels: boolean;
-  /** True if `l7_ignore` contains `empty-templates`. */
-  readonly ignoresEmpty?: boolean;
   /** The operator's templates, which apply to every port that has no label of the same name. */
   readonly defaults: Labels;
   readonly report: (problem: LabelProblem) => void;
@@ -32,7 +29,7 @@ export class Overrides {
   readonly #restricting = new Set<TemplateName>();
 
   constructor(options: OverrideOptions) {
-    this.#options = options.ignoresEmpty ? { ...options, labels: omitEmptyTemplates(options) } : options;
+    this.#options = options;
   }
 
   /** Returns undefined if the default applies. An override that cannot be applied is reported and ignored entirely. */
@@ -109,22 +106,6 @@ export class Overrides {
       ...(shared === undefined ? [] : [{ label: variable, text: shared, isTrusted: true }]),
     ];
   }
-}
-
-/** Reports and removes the port's empty template labels. */
-function omitEmptyTemplates({ labels, index, allowsLabels, report }: OverrideOptions): Labels {
-  const kept = { ...labels };
-  for (const name of Object.keys(PORT_TEMPLATES)) {
-    const label = `HAPROXY_${index}_${name}`;
-    const text = labels[label];
-    if (text === undefined || text === UNREADABLE || splitLines(text).length > 0) continue;
-    // This label is the only way to turn off the X-Forwarded headers, and it closes nothing.
-    if (allowsLabels && name === "BACKEND_HTTP_OPTIONS") continue;
-    delete kept[label];
-    // Not a note, because the author may have meant to close the port.
-    report({ label, closes: false, ...describeIgnored("empty-templates"), isNote: false });
-  }
-  return kept;
 }
 
 function isDefault(name: TemplateName, lines: readonly string[]): boolean {

@@ -17,10 +17,6 @@ const SETTINGS = {
     doc: "Subnets from which VXLAN is accepted in addition to the members' addresses.",
     scope: "cluster-default",
   }),
-  vxlan_notrack: choice(["auto", "off"], "auto", {
-    doc: "Exempt VXLAN packets from connection tracking, unless the host's firewall may need their state.",
-    reload: "live",
-  }),
 };
 
 declare module "../../../agent/config/schema.ts" {

@@ -181,8 +181,7 @@ export class TunnelGuard {
   }
 
   #mayUntrack(): boolean {
-    const { config, kernel, log } = this.#dependencies;
-    if (config.vxlan_notrack === "off") return false;
+    const { kernel, log } = this.#dependencies;
     const reason = this.#findTrackingNeedAt(kernel.nftables.generation());
     if (reason !== undefined && reason !== this.#trackingNeed) log.info("VXLAN packets stay tracked", { reason });
     this.#trackingNeed = reason;

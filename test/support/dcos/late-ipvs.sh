@@ -25,7 +25,7 @@ busybox httpd -p 8080 -h /run/www
 echo '{"nodes": [{"name": "n1", "address": "10.0.0.1"}]}' >/run/nodes.json
 echo '{"tasks": [{"name": "web", "ports": [{"host": 8080, "vips": ["11.0.0.1:80"]}]}]}' >/run/tasks/web.json
 echo '{"node": "n1", "migration_mode": "dcos", "dns": "off", "nodes_file": "/run/nodes.json",
-  "task_dir": "/run/tasks", "state_dir": "/run/state", "resync_ms": 5000}' >/run/config.json
+  "task_dir": "/run/tasks", "state_dir": "/run/state"}' >/run/config.json
 export DCOS_NET_CONFIG=/run/config.json
 PATH=/run/bin:$PATH dist/dcos-net agent >/run/agent.log 2>&1 &
 agent=$!

@@ -400,7 +400,6 @@ const OPERATIONS: readonly Walk[] = [
     steps: {
       "mkdir -p /etc/etcd": { copiesToNodeB: "/etc/etcd" },
       "dcos-net store move \\": { isRetried: true, verify: `${CLUSTER_INTACT}; dcos-net status` },
-      "dcos-net config set": { verify: "dcos-net config set change_majority required 2>&1 | grep 'in ZooKeeper'" },
       "dcos-net store move zk": { before: START_ZOOKEEPER, verify: `${CLUSTER_INTACT}; dcos-net status` },
       "dcos-net store show": {
         prints: /etcd:.*\n.*node-a, node-b/,

@@ -251,11 +251,11 @@ describe("the command line", () => {
   });
 
   it("explains a setting, and suggests a correction for an unknown key", async () => {
-    const known = await run(["config", "explain", "kernel_poll_ms"]);
-    expect(known.output).to.include("whole number from 50 to 5000, in ms");
-    const unknown = await run(["config", "explain", "kernel_pol_ms"]);
+    const known = await run(["config", "explain", "gossip_port"]);
+    expect(known.output).to.include("whole number from 1 to 65535");
+    const unknown = await run(["config", "explain", "gosip_port"]);
     expect(unknown.status).to.equal(2);
-    expect(unknown.notes).to.include('did you mean "kernel_poll_ms"?');
+    expect(unknown.notes).to.include('did you mean "gossip_port"?');
   });
 
   it("reports failures with a suggested fix, as text or JSON", async () => {

@@ -111,10 +111,10 @@ const CASES: readonly Remedied[] = [
   },
   {
     title: "an invalid setting",
-    files: { "c.json": '{"resync_ms": 5}' },
+    files: { "c.json": '{"api_port": 0}' },
     command: "--config @/c.json ipam show --data-dir @",
     remedy: /list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`/,
-    apply: type("config explain resync_ms"),
+    apply: type("config explain api_port"),
   },
   {
     title: "an unknown key in `config explain`",

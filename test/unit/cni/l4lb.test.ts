@@ -2,7 +2,6 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { noDnsLinkMarker } from "../../../cni/dns-link-marker.ts";
 import { createL4lbPlugin } from "../../../cni/l4lb.ts";
 import type { Plugin } from "../../../cni/protocol.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
@@ -98,18 +97,6 @@ describe("the l4lb plugin", () => {
         for (let times = 0; times < 2; times++) expect(run(kernel, "DEL", config(), plugin, env).exitCode).to.equal(0);
         expect([listLeases(), listRoutes(kernel), listRoutes(container(kernel))].flat()).to.deep.equal([]);
       }
-    });
-
-    it("adds the link only on request if l4lb_cni_dns is off", () => {
-      linuxFiles.makeDirectory(directory);
-      linuxFiles.write(noDnsLinkMarker(directory), "");
-      const kernel = cniMachine();
-      const implicit = { ...config(), spartan: undefined };
-      expect(run(kernel, "ADD", implicit, plugin)).to.include({ exitCode: 0 });
-      expect(container(kernel).link("spartan")).to.equal(undefined);
-      expect(run(kernel, "CHECK", { ...implicit, prevResult: PREVIOUS }, plugin)).to.include({ exitCode: 0 });
-      expect(run(kernel, "ADD", config(), plugin)).to.include({ exitCode: 0 });
-      expect(container(kernel).link("spartan")).to.include({ up: true });
     });
 
     it("detects a missing link on CHECK", () => {

@@ -75,7 +75,7 @@ describe("the name servers of a Mesos task", () => {
     return JSON.parse(stdout).dns ?? {};
   }
 
-  it("are only the node's if tasks can have images, unless the host was upgraded", async () => {
+  it("are only the node's if tasks can have images, unless the setting is `checked`", async () => {
     const images = [{ name: "image_providers", value: "docker" }];
     // The second run cannot read the flags, and uses the saved ones.
     for (const reply of ["", 503]) {
@@ -136,15 +136,15 @@ describe("the name servers of a Mesos task", () => {
     expect(add()).to.deep.equal({});
   });
 
-  it("change on an upgraded host only if no conflict is possible", async () => {
-    const inherited = { mesos_task_dns: "checked" };
+  it("change with `checked` only if no conflict is possible", async () => {
+    const checked = { mesos_task_dns: "checked" };
     for (const reply of [undefined, 403, formatEntry("mesos", "CNI", "db")]) {
-      await runAgent(reply, inherited);
+      await runAgent(reply, checked);
       expect(add()).to.deep.equal({});
     }
-    await runAgent("", { ...inherited, dns_upstreams: "10.0.0.53" });
+    await runAgent("", { ...checked, dns_upstreams: "10.0.0.53" });
     expect(add()).to.deep.equal({});
-    await runAgent("", inherited);
+    await runAgent("", checked);
     expect(add().nameservers).to.deep.equal(SERVERS);
   });
 });

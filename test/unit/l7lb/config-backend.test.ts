@@ -9,9 +9,4 @@ describe("the health check of a backend", () => {
   it("runs every 5 seconds, and tolerates failures for the declared three minutes", () => {
     expect(renderBackend(backend).join("\n")).to.include("check inter 5s downinter 500ms fall 37 ");
   });
-
-  it("can keep the declared interval", () => {
-    const line = "  default-server check inter 60s fastinter 1s downinter 500ms fall 4 rise 1";
-    expect(renderBackend(backend, { keepsCheckInterval: true })).to.include(line);
-  });
 });

@@ -10,6 +10,7 @@ import type { Cancel } from "../../../../lib/clock.ts";
 import { memoLast, memoUntilChange } from "../../../../lib/collections/memo.ts";
 import { messageOf, NetError } from "../../../../lib/error.ts";
 import { type Controller, startController, startTimer } from "../../../../lib/scheduling/controller.ts";
+import { RESYNC_MS } from "../../../../lib/scheduling/rest.ts";
 import type { GuardRequest } from "../../../guard/request.ts";
 import {
   ENCRYPTION_TABLE,
@@ -79,7 +80,7 @@ export class EncryptedTunnel implements RunningFeature {
   #isRemoved = false;
 
   constructor(options: TunnelOptions) {
-    const { config, kernel, files, log, clock, random, usesIpvs } = options;
+    const { kernel, files, log, clock, random, usesIpvs } = options;
     this.#options = options;
     this.#device = new WireguardDevice(kernel, files);
     this.#configurator = new DeviceConfigurator(this.#device, log);
@@ -94,7 +95,7 @@ export class EncryptedTunnel implements RunningFeature {
     this.#controller = startController(clock, {
       name: "device",
       run: () => this.#reconcile(),
-      pace: config.resync_ms,
+      pace: RESYNC_MS,
       minGapMs: MIN_GAP_MS,
       backoff: BACKOFF_MS,
       random,

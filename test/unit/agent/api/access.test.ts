@@ -16,7 +16,6 @@ describe("API access settings", () => {
         api_users: "ops, 1001, nobody-here",
         api_remote_changes: "no",
         api_port: 62_080,
-        api_proxy_routes: "daemon",
         migration_mode: "none",
       },
       kernel: { addresses: () => [] },

@@ -47,9 +47,9 @@ describe("the configuration", () => {
   });
 
   it("prefers the environment, then the file, then the default, and records the source", () => {
-    const { config, origins } = read({ run_dir: "/a", resync_ms: 2000 }, { DCOS_NET_RUN_DIR: "/b" });
+    const { config, origins } = read({ run_dir: "/a", vxlan_vni: 2000 }, { DCOS_NET_RUN_DIR: "/b" });
     expect([config.run_dir, origins.run_dir]).to.deep.equal(["/b", "DCOS_NET_RUN_DIR"]);
-    expect([config.resync_ms, origins.resync_ms]).to.deep.equal([2000, FILE]);
+    expect([config.vxlan_vni, origins.vxlan_vni]).to.deep.equal([2000, FILE]);
   });
 
   it("prefers the file, then the unit's default, then the built-in default", () => {
@@ -62,16 +62,14 @@ describe("the configuration", () => {
   });
 
   it("reads numbers from the environment as numbers", () => {
-    expect(read(undefined, { DCOS_NET_KERNEL_POLL_MS: "250" }).config.kernel_poll_ms).to.equal(250);
+    expect(read(undefined, { DCOS_NET_API_PORT: "250" }).config.api_port).to.equal(250);
   });
 
   it("reports all errors together and suggests corrections for unknown keys", () => {
-    const output = refusal({ run_dri: "/x", resync_ms: 1, log_level: "loud" }, { DCOS_NET_CNI_DIR: "relative" });
+    const output = refusal({ run_dri: "/x", vxlan_vni: 0, log_level: "loud" }, { DCOS_NET_CNI_DIR: "relative" });
     expect(output).to.include('unknown setting "run_dri", did you mean "run_dir"?');
     expect(output).to.include(`${FILE}, line 1, column 2: unknown setting "run_dri"`);
-    expect(output).to.include(
-      `${FILE}, line 1, column 17: resync_ms must be a whole number from 1000 to 3600000, not 1`,
-    );
+    expect(output).to.include(`${FILE}, line 1, column 17: vxlan_vni must be a whole number from 1 to 16777215, not 0`);
     expect(output).to.include(
       `${FILE}, line 1, column 31: log_level must be one of debug, info, warn, error, not "loud"`,
     );

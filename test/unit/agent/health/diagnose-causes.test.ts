@@ -4,7 +4,6 @@ import { formatStatus } from "../../../../bin/status/format.ts";
 import { buildHealthBody } from "../../../../diagnosis/agent/health.ts";
 import { toReport } from "../../../../diagnosis/rules/remote.ts";
 import { RULES } from "../../../support/agent/features.ts";
-import { readConfigFromEnv } from "../../../support/agent/settings.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../../support/diagnosis/examples/all.ts";
 
 const find = (...seen: readonly (object | undefined)[]) =>
@@ -109,7 +108,7 @@ describe("a finding", () => {
 
   it("about an application leaves the node healthy, and is listed separately", () => {
     const findings = find(example("vip-idle"));
-    expect(buildHealthBody({ config: readConfigFromEnv({}), findings: () => findings })).to.deep.equal({
+    expect(buildHealthBody({ findings: () => findings })).to.deep.equal({
       healthy: true,
       problems: [],
       applicationProblems: ["web.marathon:80: both tasks are unhealthy"],
@@ -138,7 +137,7 @@ describe("a finding", () => {
 
   it("about an application does not replace the network's verdict", () => {
     const findings = find(example("vip-idle"), example("tunnel-silent"));
-    expect(buildHealthBody({ config: readConfigFromEnv({}), findings: () => findings }).healthy).to.equal(false);
+    expect(buildHealthBody({ findings: () => findings }).healthy).to.equal(false);
     const [verdict] = formatStatus({ healthy: false, findings, agent: undefined }, SEEN_AT);
     expect(verdict).to.equal("NOT HEALTHY: local containers cannot reach containers on n2");
   });

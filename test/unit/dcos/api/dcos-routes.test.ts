@@ -75,17 +75,6 @@ describe("the API for clients of the DC/OS daemon", () => {
     expect(await statusOf("/v1/facts", ADMIN_ROUTER)).to.equal(200);
   });
 
-  it("exposes all routes by address if api_proxy_routes is all, but no more under other hostnames", async () => {
-    access.adminRouter = { apiPort: 62_080, exposesAllRoutes: true };
-    [owner, access.remoteChanges] = [0, false];
-    for (const Host of ["10.0.0.1", "localhost:62080"]) {
-      expect(await statusOf("/v1/facts", { ...ADMIN_ROUTER, Host })).to.equal(200);
-      expect(await statusOf("/v1/drains", { ...ADMIN_ROUTER, Host }, "POST")).to.equal(403);
-    }
-    expect(await statusOf("/v1/nodes", ADMIN_ROUTER)).to.equal(200);
-    expect(await statusOf("/v1/facts", ADMIN_ROUTER)).to.equal(403);
-  });
-
   it("rejects an unknown hostname if the client can be a browser, or if the host is not migrated", async () => {
     expect(await statusOf("/v1/nodes", { Host: "dcos.example.com" })).to.equal(421);
     expect(await statusOf("/v1/nodes", { ...ADMIN_ROUTER, Host: "other.example:62080" })).to.equal(421);

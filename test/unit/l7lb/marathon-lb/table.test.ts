@@ -74,24 +74,21 @@ describe("LabelTable", () => {
     expect([listServers(false), listServers(true)]).to.deep.equal([["9.0.1.6:80"], ["10.0.0.1:31000"]]);
   });
 
-  it("routes a pod's ID to its first container, which has the pod's name if names are plain", () => {
+  it("routes a pod's ID to its first container", () => {
     const node = new Node();
     const put = (name: string) =>
       node.put("shop", 1, { HAPROXY_0_MODE: "http" }, { id: `shop.instance-00001000${UUID}.${name}` });
     const listIds = (table: LabelTable) => Object.fromEntries(table.assembled().pool.applications);
     put("api");
-    const plain = node.createTable(false, { hasPlainNames: true });
-    node.view.subscribe((delta) => void plain.change(delta));
     put("web");
     expect(listIds(node.table)).to.deep.equal({
       "/shop": "shop_api.0",
       "/shop/api": "shop_api.0",
       "/shop/web": "shop_web.0",
     });
-    expect(listIds(plain)).to.deep.equal({ "/shop": "shop.0", "/shop/api": "shop.0", "/shop/web": "shop_web.0" });
   });
 
-  it("does not wait for Marathon's results if they are ignored", () => {
+  it("waits for Marathon's readiness result", () => {
     const node = new Node();
     const labels = { HAPROXY_GROUP: "external" };
     const pending = { hasReadinessCheck: true, tasks: {} };
@@ -104,8 +101,7 @@ describe("LabelTable", () => {
       ...pending,
     });
     node.put("shop", 1, {});
-    const tables = [node.table, node.createTable(false, { ignored: new Set(["marathon-results"]) })];
-    expect(tables.map((table) => table.backend("shop_10001")?.servers[0]?.weight)).to.deep.equal([0, 1]);
+    expect(node.table.backend("shop_10001")?.servers[0]?.weight).to.equal(0);
   });
 
   it("does not send the application ID port's requests to another port while the first port is closed", () => {
