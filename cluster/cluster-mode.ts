@@ -57,6 +57,7 @@ import type {
 } from "./source.ts";
 import { snapshotPath } from "./state-paths.ts";
 import { createTaskSources } from "./tasks/create-sources.ts";
+import { followForeignProjects } from "./tasks/foreign-projects.ts";
 import { OwnSubnets } from "./tasks/own-subnets.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./tasks/sources.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
@@ -430,6 +431,7 @@ export class ClusterMode implements ClusterSource {
       agent,
       overlays: this.#ownSubnets,
       findLocalPorts: this.#options.findLocalPorts,
+      foreignProjects: followForeignProjects(this.#options.definition, member.id, files, config.state_dir),
       bootId,
       previousBoot,
       files,

@@ -12,6 +12,8 @@ export interface Identity {
   readonly ignored?: IgnoredLabels;
   /** Set for a container of `compose run`. It is no task, but has the `framework` and `name` that its task would have. */
   readonly isOneOff?: boolean;
+  /** Like `isOneOff`, for a container that is excluded because only other nodes have prepared its project. */
+  readonly isUnprepared?: boolean;
 }
 
 /** The labels that only a container's image supplies, if dcos-net or a selector could have used them. */
@@ -112,6 +114,7 @@ const parseIdentity = object<Identity>({
     }),
   ),
   isOneOff: maybe(flag),
+  isUnprepared: maybe(flag),
 });
 
 /** The identities in use, by hash. The replicas of a service arrive from different nodes, in any order. */

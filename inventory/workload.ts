@@ -134,6 +134,11 @@ export function findShortNames({
   return { id: runtimeId, name: instance, networks };
 }
 
+/** Returns false for a container that has a service's name, but must not get its traffic. */
+export function isReplica({ container }: Pick<Workload, "container">): boolean {
+  return !(container?.identity?.isOneOff || container?.identity?.isUnprepared);
+}
+
 /** Returns `SERVICE.GROUP`, the name of all replicas. */
 export function formatService({ service, group }: Pick<Workload, "service" | "group">): string {
   return `${service}.${group}`;

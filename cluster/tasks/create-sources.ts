@@ -27,7 +27,7 @@ const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
     config.task_dir === ""
       ? undefined
       : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, overlays, findLocalPorts, clock, random, hasMasterStream, nomad, reported }) =>
+  ({ config, agent, overlays, findLocalPorts, foreignProjects, clock, random, hasMasterStream, nomad, reported }) =>
     config.docker_tasks === "on"
       ? new DockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS, reported),
@@ -35,6 +35,7 @@ const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
           agent,
           overlays,
           findLocalPorts,
+          foreignProjects,
           allocations: nomad,
           hasEndpoints: config.migration_mode !== "dcos",
           followsMesos: () => config.mesos_agent !== "" || hasMasterStream(),

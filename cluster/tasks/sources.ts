@@ -6,6 +6,7 @@ import type { ViewDelta } from "../../facts/view.ts";
 import type { LocalAgent } from "../../inventory/adapters/agent.ts";
 import type { ContainerInspection } from "../../inventory/adapters/docker/container.ts";
 import type { FindLocalPorts } from "../../inventory/adapters/docker/ports.ts";
+import type { ForeignProjects } from "../../inventory/adapters/docker/projects.ts";
 import type { LocalOverlays } from "../../inventory/adapters/overlays.ts";
 import {
   type ContainerDelta,
@@ -35,6 +36,7 @@ export interface SourceOptions extends Pick<Services, "files" | "clock" | "rando
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
   readonly findLocalPorts?: FindLocalPorts | undefined;
+  readonly foreignProjects?: ForeignProjects;
   readonly bootId: string;
   /** Returns true while any node in the cluster receives updates from a Mesos master. */
   readonly hasMasterStream: () => boolean;

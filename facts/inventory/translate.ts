@@ -85,13 +85,13 @@ function selectIdentity({ tasks, containers, attachments }: Reports, container: 
   if (attachment !== undefined && (container === undefined || container.runtime === "mesos"))
     return select(attachment, nameAttachment(attachment.body));
   if (reported === undefined) throw new Error("a workload has no report");
-  return select(reported, addOneOffNames(nameContainer(reported.body), reported.body));
+  return select(reported, addTaskNames(nameContainer(reported.body), reported.body));
 }
 
-/** The selector keys `framework` and `name` match a one-off container as they match the task of its service. */
-function addOneOffNames(names: Names, { identity }: ContainerReport): Names {
+/** The selector keys `framework` and `name` match a one-off or excluded container as they would match its task. */
+function addTaskNames(names: Names, { identity }: ContainerReport): Names {
   const { legacy } = names;
-  if (legacy === undefined || identity?.isOneOff !== true) return names;
+  if (legacy === undefined || !(identity?.isOneOff || identity?.isUnprepared)) return names;
   const { "dcos.framework": framework, "dcos.task": name } = identity.labels ?? {};
   return { ...names, legacy: { ...legacy, framework: framework || legacy.framework, name: name || legacy.name } };
 }

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { type ChangeSource, callEveryNode, isSynced, requireSynced } from "../../../cluster/change-support.ts";
-import { composeKind, PROJECT_CLAIM, type ProjectClaim } from "../../../cluster/definition/kinds/compose.ts";
+import { composeKind, listProjectHolders, PROJECT_CLAIM, type ProjectClaim } from "../../../cluster/definition/kinds/compose.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { pollUntil, sleep } from "../../../lib/scheduling/poll.ts";
@@ -14,7 +14,7 @@ import type { ProjectRecords } from "./records.ts";
 const LIST_CLAIMS = defineMethod({
   name: "compose.claims",
   request: v.object({ project: v.string() }),
-  response: v.object({ recorded: v.array(PROJECT_CLAIM), pending: v.array(PROJECT_CLAIM) }),
+  response: v.object({ recorded: v.array(PROJECT_CLAIM), pending: v.array(PROJECT_CLAIM), running: v.array(PROJECT_CLAIM) }),
 });
 
 const SYNC_WAIT_MS = 10_000;
@@ -27,12 +27,16 @@ export interface ClaimDependencies extends Pick<FeatureContext, "log" | "clock" 
   readonly source: ChangeSource;
   readonly records: ProjectRecords;
   readonly gather: (project: string) => Promise<ProjectsReport>;
+  /** Returns the lists of Compose files from which this node's members of a project were started. */
+  readonly listStartedFiles: (project: string) => readonly (readonly string[])[];
   /** Returns undefined for a file that cannot be read. */
   readonly digest: (path: string) => Promise<string | undefined>;
 }
 
 interface Survey {
   readonly holders: readonly Holder[];
+  /** The other nodes whose containers use the name, whether or not they have prepared it. */
+  readonly runners: readonly Holder[];
   /** The claims that are being checked. Of two that conflict, the one with the lower `rank` wins. */
   readonly pending: readonly (Holder & { readonly rank: string })[];
   /** The nodes that may have the project, although no claim shows it. */
@@ -49,12 +53,17 @@ export class ProjectClaims {
   readonly #pending = new Set<ProjectClaim>();
 
   constructor(dependencies: ClaimDependencies) {
-    const { source, records, log, own } = dependencies;
+    const { source, records, log, own, listStartedFiles } = dependencies;
     this.#dependencies = dependencies;
     own(
-      source.rpc.handle(LIST_CLAIMS, ({ project }) => ({
+      source.rpc.handle(LIST_CLAIMS, async ({ project }) => ({
         recorded: records.list().flatMap((record) => (record.project === project ? toClaim(record) : [])),
         pending: [...this.#pending].filter((claim) => claim.project === project),
+        running: await Promise.all(
+          listStartedFiles(project).map(async (files) =>
+            toClaim({ project, files, digests: await this.#readDigests(files) }),
+          ),
+        ),
       })),
     );
     const publish = (): void =>
@@ -102,11 +111,14 @@ export class ProjectClaims {
     const ownRank = toRank(source.self.id, files[0]);
     const deadline = clock.monotonic() + RIVAL_WAIT_MS;
     for (;;) {
-      const { holders, pending, uncertain } = await this.#survey(project);
+      const { holders, runners, pending, uncertain } = await this.#survey(project);
       if (holders.length > 0) return requireSameProject(candidate, holders);
+      // The first record would tolerate these containers. Their files can end with a generated override file.
+      const started = runners.map((each) => ({ ...each, current: each.current?.slice(0, files.length) }));
+      const warnings = requireSameProject(candidate, started);
       const rivals = pending.filter((each) => each.rank !== ownRank && isSameProject(candidate, each) === false);
       if (claim === undefined || (rivals.length === 0 && this.#pending.has(claim)))
-        return uncertain.length === 0 ? [] : [describeUncompared(project, uncertain)];
+        return uncertain.length === 0 ? warnings : [describeUncompared(project, uncertain)];
       if (clock.monotonic() >= deadline) {
         const said = "another project with this name is being prepared";
         throw new NetError("busy", { tried: `prepare project ${project}`, said, remedy: "try again" });
@@ -150,6 +162,9 @@ export class ProjectClaims {
     ];
     return {
       holders: [...live, ...silent],
+      runners: answers.flatMap(({ id, name: node, response }) =>
+        id === source.self.id ? [] : response.running.map(({ file, digests }) => ({ node, file, current: digests })),
+      ),
       pending: answers.flatMap(({ id, name: node, response }) =>
         response.pending.map((claim) => ({ ...claim, node, rank: toRank(id, claim.file) })),
       ),
@@ -159,19 +174,21 @@ export class ProjectClaims {
 
   /** Copies this node's claims to the cluster definition. Returns true if they have changed. */
   async #publish(): Promise<boolean> {
-    const { records, source } = this.#dependencies;
+    const { records, source, clock } = this.#dependencies;
     const { definition, self } = source;
     const list = records.list();
     // A record of release 0.5.0 has no hashes. Its files stand in for them, also after they have been deleted.
     const digests = await Promise.all(list.map((record) => record.digests ?? this.#readDigests(record.files)));
     if (list !== records.list()) return this.#publish();
     const stored = definition.get(composeKind, self.id)?.claims ?? [];
-    const claims = list.map((record, index) =>
-      toClaim({
-        ...record,
-        digests: digests[index] ?? stored.find(({ project }) => project === record.project)?.digests,
-      }),
-    );
+    const holders = listProjectHolders(definition);
+    const claims = list.map((record, index) => {
+      const own = stored.find(({ project }) => project === record.project);
+      // A later host copies the time, so that it survives the removal of the first host's record.
+      const times = holders.flatMap(({ project, since }) => (project === record.project ? (since ?? []) : []));
+      const since = own?.since ?? Math.min(clock.now(), ...times);
+      return { ...toClaim({ ...record, digests: digests[index] ?? own?.digests }), since };
+    });
     if (Bun.deepEquals(claims, stored)) return false;
     definition.put(composeKind, self.id, { claims });
     return true;

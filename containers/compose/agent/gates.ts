@@ -3,6 +3,7 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { type ContainerInspection, isRunning } from "../../../inventory/adapters/docker/container.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { isReachable } from "../../../inventory/reachable.ts";
+import { isReplica } from "../../../inventory/workload.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { type Controller, startController } from "../../../lib/scheduling/controller.ts";
@@ -48,7 +49,7 @@ export function answerGates({ config, files, log, clock, source, gather }: GateD
     const candidates = report.unknown.length === 0 ? [] : [...source.facts.view.snapshot().inventory.containers()];
     const workloads = candidates
       .filter(({ labels }) => labels[COMPOSE_PROJECT] === project && labels[COMPOSE_SERVICE] === request.dependency)
-      .filter((workload) => isReachable(workload) && workload.container?.identity?.isOneOff !== true);
+      .filter((workload) => isReachable(workload) && isReplica(workload));
     return judgeDependency({ project, request, report, workloads });
   };
   const run = async (): Promise<void> => {

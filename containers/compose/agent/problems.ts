@@ -5,8 +5,8 @@ import { isReachable } from "../../../inventory/reachable.ts";
 import type { Workload } from "../../../inventory/workload.ts";
 import type { ProjectRecord } from "../api.ts";
 import { toClusterName } from "../names.ts";
-import type { LocalBridge, UnplacedService } from "./rules.ts";
-import type { LocalService } from "./services.ts";
+import type { LocalBridge, UnplacedService, UnpreparedProject } from "./rules.ts";
+import { findDirectory, type LocalService, type Member } from "./services.ts";
 
 /** Returns the other nodes on which a service's name resolves in the same cluster network, for each such service. */
 export function findCopies(
@@ -20,7 +20,7 @@ export function findCopies(
     const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name = "" } = labels;
     const service = isReachable(workload) ? byKey.get(`${project} ${name}`) : undefined;
     if (service === undefined || container === undefined) return [];
-    const named = container.networks.filter(({ aliases }) => container.name === name || aliases.includes(name));
+    const named = container.networks.filter(({ aliases, isUnnamed }) => !isUnnamed && (container.name === name || aliases.includes(name)));
     return named.filter(isOnOverlay).map(({ overlay }) => ({ service, overlay, node }));
   });
   const copies = [...Map.groupBy(members, ({ service }) => service)].map(([service, group]) => {
@@ -66,9 +66,27 @@ export function findUnplaced(services: readonly LocalService[], records: readonl
   });
 }
 
+/** `listHolders` returns `NODE:FILE` for each node that has prepared a project. */
+export function findUnprepared(
+  members: readonly Member[],
+  listHolders: (project: string) => readonly string[],
+): UnpreparedProject[] {
+  const marked = members.filter(({ container }) => container.unprepared !== undefined);
+  return [...Map.groupBy(marked, ({ project }) => project)].map(([project, all]) => {
+    const excluded = all.filter(({ container }) => container.unprepared === "excluded");
+    const affected = excluded.length > 0 ? excluded : all;
+    return {
+      ...describeProject({ project, directory: affected.map(findDirectory)[0] }, undefined),
+      services: [...new Set(affected.map(({ name }) => name))].sort(),
+      holders: listHolders(project),
+      isExcluded: excluded.length > 0,
+    };
+  });
+}
+
 /** Returns the arguments that select a project in `compose prepare`. */
 export function describeProject(
-  { project, directory = "DIRECTORY" }: LocalService,
+  { project, directory = "DIRECTORY" }: Pick<LocalService, "project" | "directory">,
   record: ProjectRecord | undefined,
 ): { readonly project: string; readonly selection: readonly string[]; readonly isRecorded: boolean } {
   const selection =

@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import { PROJECTS_FILE } from "../../../cluster/definition/kinds/compose.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 import { StateFile } from "../../../lib/storage/state-file.ts";
@@ -19,7 +20,7 @@ export class ProjectRecords {
 
   /** A damaged file counts as empty. `prepare` then asks for the placement again, instead of dropping it. */
   constructor(files: Files, stateDir: string, onDamage: (problem: string) => void = () => {}) {
-    this.#file = new StateFile(files, `${stateDir}/compose-projects.json`, { schema: SCHEMA });
+    this.#file = new StateFile(files, `${stateDir}/${PROJECTS_FILE}`, { schema: SCHEMA });
     this.#current = this.#file.tryRead((problem) => void onDamage(problem))?.projects ?? [];
   }
 

@@ -36,17 +36,30 @@ export interface UnplacedService extends ProjectRef {
   readonly service: string;
 }
 
+/** A project that runs on this node, but that only other nodes have prepared. */
+export interface UnpreparedProject extends ProjectRef {
+  readonly services: readonly string[];
+  /** `NODE:FILE` of each of those nodes. */
+  readonly holders: readonly string[];
+  /** False if all containers are older than the project's first record, so that they still receive its traffic. */
+  readonly isExcluded: boolean;
+}
+
 export interface ComposeObservations {
   readonly compose?:
     | {
         readonly divided?: readonly DividedService[];
         readonly localBridges?: readonly LocalBridge[];
         readonly unplaced?: readonly UnplacedService[];
+        readonly unprepared?: readonly UnpreparedProject[];
       }
     | undefined;
 }
 
 export const COMPOSE_PROBLEMS = new StateSlot<ComposeObservations["compose"]>("compose");
+
+const RENAME =
+  "otherwise, stop this project with Compose's down command, give it its own name with `name:` in its Compose file, and start it again, which also gives it new volumes";
 
 export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
   {
@@ -68,6 +81,24 @@ export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
     },
   },
   {
+    kind: "compose-unprepared",
+    severity: "failing",
+    area: "application",
+    *find({ compose }) {
+      for (const { project, selection, services, holders, isExcluded } of compose?.unprepared ?? []) {
+        const [names, fact] = [formatList(services), `the name was prepared for ${formatList(holders)}, but not on this host`];
+        yield {
+          object: `project ${project}`,
+          cause: isExcluded
+            ? `${fact}, so this host's containers of ${names} get none of the project's names, virtual IPs and routes`
+            : `${fact}; this host's containers of ${names} are older and still share its traffic, but their replacements will not`,
+          remedy: `if both are the same project, run \`${formatPrepare(selection)}\` and the commands that it prints; ${RENAME}`,
+          ...(isExcluded ? { impact: `clients do not reach ${names} of project ${project} on this host` } : { severity: "degraded" }),
+        };
+      }
+    },
+  },
+  {
     kind: "compose-local-bridge",
     severity: "degraded",
     area: "application",
@@ -80,7 +111,7 @@ export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
           object: `network ${network} of project ${project}`,
           ...(isPlanned && { subjects: subjectsOf("network", network) }),
           cause: `the network is local to this host, because ${reason}; ${formatList(services)} cannot reach the services on other hosts`,
-          remedy: `stop the project with Compose's down command, run \`${formatPrepare(selection)}\`, and start the project with the command that it prints`,
+          remedy: `stop the project with Compose's down command, run \`${formatPrepare(selection)}\`, and start the project with the command that it prints${isRecorded ? "" : "; if another host's project only has the same name, give this one its own with `name:` in its Compose file"}`,
           ...(isRecorded && { severity: "failing", impact: `project ${project} does not span hosts` }),
         };
       }

@@ -1,10 +1,14 @@
+import { resolve } from "node:path";
 import {
   type ContainerInspection,
+  containerAddresses,
   containerName,
   isOneOff,
   isRunning,
 } from "../../../inventory/adapters/docker/container.ts";
+import { shouldRegister } from "../../../inventory/adapters/docker/task.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
+import type { Inventory } from "../../../inventory/workload.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import type { ContainerState } from "../api.ts";
 import { GATE_LABEL } from "../gate-request.ts";
@@ -24,7 +28,7 @@ export interface LocalService {
   readonly networks: ReadonlyMap<string, string>;
 }
 
-interface Member {
+export interface Member {
   readonly project: string;
   readonly name: string;
   readonly container: ContainerInspection;
@@ -33,6 +37,23 @@ interface Member {
 /** Omits gates, and the containers of `compose run`. */
 export function listReplicas(containers: readonly ContainerInspection[]): Member[] {
   return listMembers(containers).filter(({ container }) => !isOneOff(container));
+}
+
+/** Returns true if other hosts can use a container by its project's names, because of its labels or its network. */
+export function isShared({ container }: Member, inventory: Pick<Inventory, "overlayOf">): boolean {
+  const isOnOverlay = containerAddresses(container).some(({ address }) => inventory.overlayOf(address) !== undefined);
+  return isRunning(container) && (isOnOverlay || shouldRegister(container.Config.Labels ?? {}));
+}
+
+/** Returns the directory in which Compose created a container. */
+export function findDirectory({ container }: Member): string | undefined {
+  return container.Config.Labels?.[`${COMPOSE_PROJECT}.working_dir`];
+}
+
+/** Compose 1 records the paths as they were typed. */
+export function listComposeFiles(member: Member): string[] {
+  const paths = member.container.Config.Labels?.[`${COMPOSE_PROJECT}.config_files`]?.split(",") ?? [];
+  return paths.map((path) => resolve("/", findDirectory(member) ?? "", path));
 }
 
 function listMembers(containers: readonly ContainerInspection[]): Member[] {
@@ -80,7 +101,7 @@ export function listLocalServices(containers: readonly ContainerInspection[]): L
       return {
         project: first.project,
         name: first.name,
-        directory: first.container.Config.Labels?.[`${COMPOSE_PROJECT}.working_dir`],
+        directory: findDirectory(first),
         containers: all.map(containerName).sort(),
         hasLocalData: all.some(({ hasLocalData }) => hasLocalData === true),
         networks: new Map(networks.map(([name, network]) => [name, network?.NetworkID ?? ""])),

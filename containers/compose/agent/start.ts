@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import * as v from "valibot";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { callEveryNode, nodeName } from "../../../cluster/change-support.ts";
+import { listProjectHolders } from "../../../cluster/definition/kinds/compose.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -23,10 +24,10 @@ import { toClusterName } from "../names.ts";
 import { isPinned } from "../placement.ts";
 import { ProjectClaims } from "./claims.ts";
 import { answerGates, listWaits } from "./gates.ts";
-import { describeProject, findCopies, findLocalBridges, findUnplaced } from "./problems.ts";
+import { describeProject, findCopies, findLocalBridges, findUnplaced, findUnprepared } from "./problems.ts";
 import { ProjectRecords } from "./records.ts";
 import type { ComposeObservations, DividedService } from "./rules.ts";
-import { type LocalService, listLocalServices, listReplicas, toContainerState } from "./services.ts";
+import { isShared, type LocalService, listComposeFiles, listLocalServices, listReplicas, type Member, toContainerState } from "./services.ts";
 
 const DESCRIBE_PROJECTS = defineMethod({
   name: "compose.describe",
@@ -69,7 +70,11 @@ export class ComposeProjects {
     own(source.rpc.handle(DESCRIBE_PROJECTS, ({ withFiles, project }) => this.#describe(withFiles, project)));
     const gather = (project: string) => this.gather(undefined, project);
     const digest = (path: string) => this.#digest(path);
-    this.claims = new ProjectClaims({ ...dependencies, records: this.#records, gather, digest });
+    const listStartedFiles = (project: string): string[][] => {
+      const lists = this.#listShared((member) => member.project === project).map(listComposeFiles);
+      return [...new Map(lists.map((paths) => [paths.join(), paths])).values()];
+    };
+    this.claims = new ProjectClaims({ ...dependencies, records: this.#records, gather, digest, listStartedFiles });
     answerGates({ ...dependencies, gather });
   }
 
@@ -97,11 +102,26 @@ export class ComposeProjects {
     const peers = new Set([...copies.values()].flat());
     for (const node of this.#peers.keys()) if (!peers.has(node)) this.#peers.delete(node);
     const overlays = source.current()?.cluster.overlays ?? [];
+    const unprepared = findUnprepared(
+      this.#listShared(({ container }) => container.unprepared !== undefined),
+      (name) =>
+        listProjectHolders(source.definition).flatMap(({ project, node, file }) =>
+          project === name ? `${nodeName(source, node)}:${file}` : [],
+        ),
+    );
+    const localBridges = findLocalBridges({ services, records: this.#records.list(), overlays, isOwnNetwork });
     return {
+      unprepared,
       divided: [...copies].flatMap(([service, nodes]) => this.#assess(service, nodes, services, copies) ?? []),
-      localBridges: findLocalBridges({ services, records: this.#records.list(), overlays, isOwnNetwork }),
+      localBridges: localBridges.filter((bridge) => !unprepared.some(({ project }) => project === bridge.project)),
       unplaced: findUnplaced(services, this.#records.list()),
     };
+  }
+
+  #listShared(matches: (member: Member) => boolean): Member[] {
+    const { source } = this.#dependencies;
+    const { inventory } = source.facts.view.snapshot();
+    return listReplicas(source.containers()).filter((member) => matches(member) && isShared(member, inventory));
   }
 
   /** Copies are deliberate if the service is placed on every node that runs it. */
@@ -138,10 +158,11 @@ export class ComposeProjects {
     return known?.projects?.some((each) => each.project === project && isPinned(each, name));
   }
 
-  /** Omits the projects that use no cluster network. */
+  /** Omits the projects that use no cluster network, and the containers that are excluded from their project. */
   #describe(withFiles: boolean, only: string | undefined): Promise<ProjectState[]> {
     const { source } = this.#dependencies;
-    const members = Map.groupBy(listReplicas(source.containers()), ({ project }) => project);
+    const replicas = listReplicas(source.containers()).filter(({ container }) => container.unprepared !== "excluded");
+    const members = Map.groupBy(replicas, ({ project }) => project);
     const owners = new Set(source.current()?.cluster.overlays.map(({ project }) => project));
     const records = new Map(this.#records.list().map((record) => [record.project, record]));
     const names = new Set([...records.keys(), ...members.keys().filter((name) => owners.has(toClusterName(name)))]);

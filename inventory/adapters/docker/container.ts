@@ -6,6 +6,8 @@ import type { PortMap } from "./ports.ts";
 export interface ContainerInspection {
   readonly Id: string;
   readonly Name: string;
+  /** RFC 3339. */
+  readonly Created?: string | undefined;
   readonly State: {
     readonly Status: string;
     readonly Pid?: number | undefined;
@@ -42,6 +44,8 @@ export interface ContainerInspection {
   readonly wasStopped?: true;
   /** Set if the container has the environment that Mesos gives to an executor. */
   readonly isMesosExecutor?: true;
+  /** Set if only other nodes have prepared the container's Compose project. If `excluded`, it has no task or names. */
+  readonly unprepared?: "tolerated" | "excluded" | undefined;
 }
 
 interface NetworkInspection {

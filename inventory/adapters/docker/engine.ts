@@ -219,7 +219,7 @@ class SocketEngine implements PodmanEngine {
   async #inspectOne(id: string): Promise<RawInspection | undefined> {
     try {
       return await this.#request(`inspect container ${id.slice(0, 12)}`, async (docker, abortSignal) => {
-        const { Id, Name, Image, State, Config, HostConfig, NetworkSettings, Mounts } = await docker
+        const { Id, Name, Created, Image, State, Config, HostConfig, NetworkSettings, Mounts } = await docker
           .getContainer(id)
           .inspect({ abortSignal });
         const { NetworkMode, PortBindings, PublishAllPorts } = HostConfig;
@@ -229,6 +229,7 @@ class SocketEngine implements PodmanEngine {
         return {
           Id,
           Name,
+          Created,
           Image,
           ...(Config.Env?.some((entry) => entry.startsWith("MESOS_SLAVE_PID=")) && { isMesosExecutor: true as const }),
           ...(Mounts?.some(holdsLocalData) && { hasLocalData: true as const }),

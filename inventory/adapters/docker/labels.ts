@@ -86,8 +86,12 @@ export function hasIgnoredSettings({ imageLabels = {} }: ContainerInspection): b
 export function identifyContainer(container: ContainerInspection): Identity | undefined {
   const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
   const ignored = describeIgnored(container.imageLabels ?? {});
-  if (ignored === undefined && !isOneOff(container)) return identity;
-  return identityShape({ ...identity, ignored, ...(isOneOff(container) && { isOneOff: true }) }, "identity");
+  const marks = {
+    ...(ignored !== undefined && { ignored }),
+    ...(isOneOff(container) && { isOneOff: true }),
+    ...(container.unprepared === "excluded" && { isUnprepared: true }),
+  };
+  return Object.keys(marks).length === 0 ? identity : identityShape({ ...identity, ...marks }, "identity");
 }
 
 function describeIgnored(inherited: Labels): IgnoredLabels | undefined {

@@ -80,6 +80,8 @@ function listNetworks(
       addresses: [...(networks.get(key)?.addresses ?? []), address],
       aliases: [...aliases].filter((alias) => alias !== "" && alias !== name).sort(),
       ...(links.length > 0 && { links }),
+      // Docker still resolves the names for the containers of this host.
+      ...(overlay !== undefined && container.unprepared === "excluded" && { isUnnamed: true }),
     });
   }
   return [...networks.values()];

@@ -16,6 +16,7 @@ import { type ContainerInspection, containerName, isRunning } from "./container.
 import type { DockerEngine, EngineEvent } from "./engine.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
 import type { FindLocalPorts } from "./ports.ts";
+import { type ForeignProjects, markUnprepared } from "./projects.ts";
 import { reportContainer, reportName } from "./report.ts";
 import { isStopSignal } from "./signal.ts";
 import { containerToTask } from "./task.ts";
@@ -37,6 +38,7 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
   readonly overlays: LocalOverlays;
   readonly findLocalPorts?: FindLocalPorts | undefined;
   readonly allocations?: LocalAllocations | undefined;
+  readonly foreignProjects?: ForeignProjects | undefined;
   /** Whether to report endpoints. Default: true. */
   readonly hasEndpoints?: boolean;
   /** Returns true if another source reports the Mesos tasks of this host. */
@@ -96,6 +98,10 @@ export class DockerSource implements Source {
     this.#subscriptions = [
       this.#options.overlays.subscribe(updateAll),
       this.#options.allocations?.subscribe(updateAll),
+      this.#options.foreignProjects?.subscribe(() => {
+        for (const [id, { container }] of this.#containers)
+          if (markUnprepared(container, this.#options.foreignProjects) !== container) this.#update(id, container);
+      }),
     ];
     this.#controller = startController(clock, {
       name: "docker-tasks",
@@ -221,7 +227,8 @@ export class DockerSource implements Source {
   }
 
   /** Reports the differences to the container's previous state. */
-  #update(id: string, container: ContainerInspection | undefined): void {
+  #update(id: string, inspected: ContainerInspection | undefined): void {
+    const container = inspected && markUnprepared(inspected, this.#options.foreignProjects);
     const before = this.#containers.get(id);
     if (this.#signaledStarts.has(id) && this.#signaledStarts.get(id) !== container?.State.StartedAt)
       this.#forgetSignals(id);

@@ -19,8 +19,8 @@ import { containerPorts, type FindLocalPorts } from "./ports.ts";
 
 /**
  * Converts a container to a task. Returns undefined if the container has no dcos-net labels, is not running, is a
- * one-off container, or is a Mesos task, which the Mesos sources report. `stopping` is true if the container has
- * received a stop signal. Throws a ShapeError for an invalid label.
+ * one-off container, is excluded from its project, or is a Mesos task, which the Mesos sources report. `stopping` is
+ * true if the container has received a stop signal. Throws a ShapeError for an invalid label.
  */
 export function containerToTask(
   inspected: ContainerInspection,
@@ -32,8 +32,8 @@ export function containerToTask(
   const container = addLocalPorts(omitGatewayPorts(inspected, overlays), overlays, findLocalPorts);
   const labels = container.Config.Labels ?? {};
   const state = containerState(container, stopping);
-  if (state === undefined || isMesosContainer(container) || isOneOff(container) || !shouldRegister(labels))
-    return undefined;
+  const isReplica = !isOneOff(container) && container.unprepared !== "excluded";
+  if (state === undefined || isMesosContainer(container) || !isReplica || !shouldRegister(labels)) return undefined;
   const mode = containerNetworkMode(container);
   const labeled = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const ports = mode === "container" ? labeled.map((port) => shareIfPublished(port, container, agent)) : labeled;
@@ -85,7 +85,7 @@ function addLocalPorts(
   return { ...container, NetworkSettings: { ...NetworkSettings, Ports: { ...NetworkSettings.Ports, ...ports } } };
 }
 
-function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
+export function shouldRegister(labels: Readonly<Record<string, string>>): boolean {
   const isNamed = labels["dcos.task"] !== undefined || labels["dcos.framework"] !== undefined;
   const hasL7Labels = extractL7Labels(Object.entries(labels)) !== undefined;
   return isNamed || hasL7Labels || Object.keys(labels).some(isVipLabel);

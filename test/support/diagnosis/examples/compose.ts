@@ -4,6 +4,9 @@ const DIVIDED = { ...PROJECT, service: "db", containers: ["shop-db-1"], nodes: [
 /** Observations that trigger the findings about Compose projects. */
 export const COMPOSE_EXAMPLES = {
   "compose-divided": [false, true].map((isPlaced) => ({ compose: { divided: [{ ...DIVIDED, isPlaced }] } })),
+  "compose-unprepared": [true, false].map((isExcluded) => ({
+    compose: { unprepared: [{ ...PROJECT, services: ["db"], holders: ["n2:/srv/shop/compose.yaml"], isExcluded }] },
+  })),
   "compose-local-bridge": [true, false].map((isPlanned) => ({
     compose: { localBridges: [{ ...PROJECT, network: "shop_back", services: ["web"], isPlanned }] },
   })),
