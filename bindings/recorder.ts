@@ -34,8 +34,8 @@ export class ClaimRecorder {
   readonly #changed = new Set<string>();
   /** The keys of the claims that this node holds for a service without tasks. */
   readonly #reserved = new Set<string>();
-  /** Since when each of those services has had no task, in monotonic time. A restart extends the reservation. */
-  readonly #idleSince = new WeakMap<KnownBid, number>();
+  /** When each of those reservations ends, in monotonic time and as published. A restart extends the reservation. */
+  readonly #ends = new WeakMap<KnownBid, { readonly deadline: number; readonly until: number }>();
 
   constructor(options: RecorderOptions) {
     this.#options = options;
@@ -74,19 +74,29 @@ export class ClaimRecorder {
   #update(key: string): void {
     const { ownership, publisher } = this.#options;
     const bids = ownership.listBids(key);
-    const isContested = bids.some(({ tasks, refusal }) => tasks > 0 && refusal?.owner !== undefined);
+    const isContested = hasRefusedTask(bids);
     const rivalry: Rivalry = { bids, isContested, isInvolved: bids.some(({ localTasks }) => localTasks > 0) };
     for (const bid of bids) {
       const own = bid.holdings.find(({ owner }) => owner === publisher.owner)?.body;
       const since = own === undefined ? this.#begin(bid, rivalry) : own.since;
-      if (bid.tasks > 0) this.#idleSince.delete(bid);
+      if (bid.tasks > 0) this.#ends.delete(bid);
       if (since === undefined) continue;
       if (bid.refusal !== undefined || isDuplicate(bid, since, publisher.owner)) this.#remove(bid);
       else if (bid.tasks > 0) this.#put({ claim: bid.claim, claimant: bid.claimant, since, isContested });
-      else if (this.#isReserved(bid) || (isContested && own?.isContested && !hasSuccessor(bid, bids)))
-        this.#reserved.add(key);
-      else this.#remove(bid);
+      else this.#reserve(bid, own, bids);
     }
+  }
+
+  #reserve(bid: KnownBid, own: Holding | undefined, bids: readonly KnownBid[]): void {
+    const { clock } = this.#options;
+    const { deadline, until } = this.#ends.getOrInsertComputed(bid, () => ({
+      deadline: clock.monotonic() + RESERVATION_MS,
+      until: clock.now() + RESERVATION_MS,
+    }));
+    if (own !== undefined && (clock.monotonic() < deadline || awaitsOperator(bid, bids))) {
+      this.#reserved.add(keyOfClaim(bid.claim));
+      this.#put({ ...own, until });
+    } else this.#remove(bid);
   }
 
   /**
@@ -101,11 +111,6 @@ export class ClaimRecorder {
     return Math.max(this.#options.clock.now(), earlier + 1);
   }
 
-  #isReserved(bid: KnownBid): boolean {
-    const now = this.#options.clock.monotonic();
-    return now - this.#idleSince.getOrInsert(bid, now) < RESERVATION_MS;
-  }
-
   #put(body: Holding): void {
     const { publisher } = this.#options;
     publisher.put({ kind: "claim", key: claims.keyOf(body, publisher.owner), body });
@@ -115,6 +120,15 @@ export class ClaimRecorder {
     const { publisher } = this.#options;
     publisher.remove({ kind: "claim", key: claims.keyOf({ ...bid, isContested: false }, publisher.owner) });
   }
+}
+
+/** Returns true if a reservation does not expire, because a group that was refused while the owner ran still waits. */
+export function awaitsOperator(bid: KnownBid, bids: readonly KnownBid[]): boolean {
+  return bid.holdings.some(({ body }) => body.isContested) && hasRefusedTask(bids) && !hasSuccessor(bid, bids);
+}
+
+function hasRefusedTask(bids: readonly KnownBid[]): boolean {
+  return bids.some(({ tasks, refusal }) => tasks > 0 && refusal?.owner !== undefined);
 }
 
 /** Replicas that start together are recorded by several nodes. The earliest holding is enough. */

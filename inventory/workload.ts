@@ -134,9 +134,16 @@ export function findShortNames({
   return { id: runtimeId, name: instance, networks };
 }
 
-/** Returns false for a container that has a service's name, but must not get its traffic. */
-export function isReplica({ container }: Pick<Workload, "container">): boolean {
-  return !(container?.identity?.isOneOff || container?.identity?.isUnprepared);
+/** The reason why a container that has a service's name is not one of its replicas. */
+export type Exclusion = "one-off" | "unprepared";
+
+export function findExclusion({ container }: Pick<Workload, "container">): Exclusion | undefined {
+  const { isOneOff, isUnprepared } = container?.identity ?? {};
+  return isOneOff ? "one-off" : isUnprepared ? "unprepared" : undefined;
+}
+
+export function isReplica(workload: Pick<Workload, "container">): boolean {
+  return findExclusion(workload) === undefined;
 }
 
 /** Returns `SERVICE.GROUP`, the name of all replicas. */

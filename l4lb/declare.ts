@@ -93,6 +93,12 @@ function admitLabel(
   return admitted;
 }
 
+/** Returns the reason if a task is no backend of a virtual IP because of a claim or a binding. */
+export function explainRefusedVip({ refusals }: RegisteredTask, vip: Vip): string | undefined {
+  const refusal = refusals?.get(keyOfClaim(toClaim(vip)));
+  return refusal && explainRefusal(toClaim(vip), refusal);
+}
+
 function checkBackends({ id, vip, endpoints }: Membership, task: Task): string[] {
   if (endpoints.length === 0) return [`${id} ${explainNoBackend(vip, task)}`];
   const isBackend = (address: string): boolean => endpoints.some(({ ip }) => equalIp(ip, parseIp(address)));

@@ -1,8 +1,9 @@
-import type { RegisteredTask } from "../inventory/task.ts";
+import type { Protocol, RegisteredTask } from "../inventory/task.ts";
 import { listNamespaces } from "../inventory/task-names.ts";
 import { describeTask, shortenId } from "../inventory/workload.ts";
 import { formatIp } from "../lib/address.ts";
 import { formatAge } from "../lib/text/age.ts";
+import { explainRefusedVip } from "./declare.ts";
 import { readVipLabel, type Vip } from "./label.ts";
 import type { Member, VipRow } from "./row.ts";
 import type { VipTable } from "./table.ts";
@@ -68,6 +69,9 @@ function explainIneligibleTask(name: string, { port }: VipTraceQuery, input: Vip
       );
     const refusal = input.table.problemsOf(fact.key).find((problem) => problem.includes(JSON.stringify(match.label)));
     if (refusal !== undefined) return fail("label", `${describeTask(fact)}: ${refusal}`);
+    // A name that no label has asked for is refused without a problem.
+    const claim = match.vip && explainRefusedVip(fact, { ...match.vip, protocol: match.protocol });
+    if (claim !== undefined) return fail("label", `${describeTask(fact)} is refused: ${claim}`);
     const reported = `reported by ${formatNode(owner, input.nodeOf)} ${formatAge(input.now - observedAt)} ago`;
     return fail("task", `${describeTask(fact)} is ${body.state}, ${reported}`);
   }
@@ -99,7 +103,7 @@ function explainUnknownName(name: string, { tasks, suggest }: VipTraceInput): Tr
 
 interface ParsedLabel {
   readonly label: string;
-  readonly protocol: string;
+  readonly protocol: Protocol;
   readonly vip?: Pick<Vip, "host" | "port">;
   readonly problem?: string;
 }

@@ -230,6 +230,10 @@ export interface Server {
   readonly reason?: string;
   /** The task ID, for display. */
   readonly task: string;
+  /** Set if the task is used although its host is unreachable, because no other task is left. For display. */
+  readonly isLost?: true;
+  /** Set if the task belongs to the backend of this name, which shares this backend's routes. For display. */
+  readonly sharedFrom?: string;
 }
 
 /** Returns `address:port`, which identifies a server within its backend. */

@@ -43,7 +43,7 @@ export type ServerState = "ok" | "missing" | "differs" | "unknown";
 /** A server's desired state and whether HAProxy matches it. */
 export interface ServerEntry
   extends Partial<Pick<ObservedServer, "health" | "lastCheck" | "connectError">>,
-    Pick<Server, "reason"> {
+    Pick<Server, "reason" | "isLost" | "sharedFrom"> {
   readonly task: string;
   readonly ip: string;
   readonly port: number;
@@ -71,6 +71,10 @@ export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" |
     if (fallback !== undefined) addRoute(fallback, listener);
     for (const { backend, host = "*", pathBegin = "" } of rules) addRoute(backend, `${listener} ${host}${pathBegin}`);
   }
+  // One backend serves the routes of all groups that share them.
+  for (const { name, servers } of backends.values())
+    for (const other of new Set(servers.flatMap(({ sharedFrom }) => sharedFrom ?? [])))
+      for (const route of routesByBackend.get(name) ?? []) addRoute(other, route);
   return [...backends.values()].map(({ name, mode, servers }) => {
     const observed = balancer()?.serversOf(name);
     return {
@@ -83,8 +87,13 @@ export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" |
 }
 
 function buildServerEntry(server: Server, observed: ReadonlyMap<string, ObservedServer> | undefined): ServerEntry {
-  const { task, ip, port, weight, reason } = server;
-  const entry = { task, ip, port, weight, ...(reason !== undefined && { reason }) };
+  const { task, ip, port, weight, reason, isLost, sharedFrom } = server;
+  const notes = {
+    ...(reason !== undefined && { reason }),
+    ...(isLost && { isLost }),
+    ...(sharedFrom && { sharedFrom }),
+  };
+  const entry = { task, ip, port, weight, ...notes };
   if (observed === undefined) return { ...entry, haproxy: "unknown" };
   const found = observed.get(endpointOf(server));
   if (found === undefined) return { ...entry, haproxy: "missing" };

@@ -1,5 +1,7 @@
+import { OWN_LABELS } from "../inventory/identity.ts";
 import { shortenId } from "../inventory/workload.ts";
 import { tryOr } from "../lib/error.ts";
+import { formatList } from "../lib/log.ts";
 import { confinesPath } from "./config-backend.ts";
 import { type Condition, endpointOf, type Frontend, type Listener, type Pool, type Route } from "./pool.ts";
 import {
@@ -61,6 +63,8 @@ export interface TraceInput {
   readonly certificates: ReadonlyMap<string, readonly string[]>;
   /** Suggests the closest match for a misspelled word. */
   readonly suggest: (word: string, among: Iterable<string>) => string | undefined;
+  /** Lists the services whose hostname labels are ignored. Only their own nodes know the values. */
+  readonly listIgnoring?: () => readonly string[];
 }
 
 /** Traces a request through HAProxy's routing. The first hop that is not `ok` identifies the problem. */
@@ -97,7 +101,7 @@ export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
       frontend?.by === "rules" || frontend?.by === "application"
         ? explainMissingRule(request, report, frontend)
         : explainMissingRoute(request, report, pool, input);
-    return { hops: [...hops, { ...missing, remedy: MISSING_ROUTE }], servers: [] };
+    return { hops: [...hops, { remedy: MISSING_ROUTE, ...missing }], servers: [] };
   }
   const subject = rule === undefined ? `port ${request.port}` : `${request.host}${request.path}`;
   hops.push(pass("route", found === undefined ? `${subject} routes to ${name}` : describeRoute(found)));
@@ -248,7 +252,16 @@ function explainMissingRoute({ host, path }: L7TraceRequest, report: PoolReport,
     return fail("route", `no application serves ${host}${path}; this hostname has routes for other paths only`);
   const suggestion = input.suggest(host, names);
   const hint = suggestion === undefined ? "" : `; did you mean ${suggestion}?`;
-  return fail("route", `no task in pool ${report.name} has a HAPROXY_0_VHOST label for ${host}${hint}`);
+  const text = `no task in pool ${report.name} has a HAPROXY_0_VHOST label for ${host}${hint}`;
+  const ignoring = input.listIgnoring?.() ?? [];
+  if (ignoring.length === 0) return fail("route", text);
+  return {
+    ...fail(
+      "route",
+      `${text}; the hostname label of ${formatList(ignoring)} is ignored, because the image has the same value`,
+    ),
+    remedy: `if that label should apply, list its name in the container's label ${OWN_LABELS}, such as ${OWN_LABELS}=HAPROXY_0_VHOST; otherwise, ${MISSING_ROUTE}`,
+  };
 }
 
 function describeRoute({ host, path, backend }: Route): string {

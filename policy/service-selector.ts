@@ -46,6 +46,15 @@ export function usesServiceKey(policy: Policy): boolean {
   return [policy.tasks, ...selectors].some(({ service }) => service !== undefined);
 }
 
+/** Lists the services that enforced policies protect by name. */
+export function listSelectedServices(policies: readonly Policy[]): { policy: string; service: string }[] {
+  return policies.flatMap(({ name: policy, mode, tasks: { service: match } }) =>
+    mode !== "enforce" || match?.negated !== false
+      ? []
+      : match.values.flatMap((service) => (isWholeGroup(service) ? [] : { policy, service })),
+  );
+}
+
 export function isWholeGroup(value: string): boolean {
   return value.startsWith(`${WILDCARD}.`);
 }

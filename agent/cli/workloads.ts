@@ -11,14 +11,18 @@ import { fields, type Line } from "./output.ts";
 
 type Details = Readonly<Record<string, string | readonly string[] | undefined>>;
 
-/** Fetches all pages of a workload route, and sorts the entries for display. */
+/** Fetches all pages of a workload route, and sorts the entries for display. Adds to `omittedNodes`. */
 export async function fetchWorkloads<Entry extends WorkloadEntry>(
   app: App,
   options: ApiOptions,
   path: string,
   filters: Readonly<Record<string, string | undefined>>,
+  omittedNodes = new Set<string>(),
 ): Promise<Entry[]> {
-  const entries = await queryAgentPages(app, options, path, filters, (page: WorkloadPage<Entry>) => page.workloads);
+  const entries = await queryAgentPages(app, options, path, filters, (page: WorkloadPage<Entry>) => {
+    for (const node of page.omittedNodes ?? []) omittedNodes.add(node);
+    return page.workloads;
+  });
   return entries.sort(compareWorkloads);
 }
 
@@ -72,9 +76,17 @@ export function formatWorkload(workload: FoundWorkload, more: Details = {}): Lin
   ];
 }
 
-export function formatState(workload: Pick<WorkloadEntry, "state" | "health" | "reachable" | "drained">): string {
-  const { state, health, reachable, drained } = workload;
-  const words = [state, health !== "unknown" && health, drained && "drained", reachable === false && "unreachable"];
+export function formatState(
+  workload: Pick<WorkloadEntry, "state" | "health" | "reachable" | "drained" | "excluded">,
+): string {
+  const { state, health, reachable, drained, excluded } = workload;
+  const words = [
+    state,
+    health !== "unknown" && health,
+    drained && "drained",
+    reachable === false && "unreachable",
+    excluded,
+  ];
   return words.filter(Boolean).join(", ");
 }
 

@@ -3,7 +3,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import { findService, matchWorkloads } from "../../inventory/find.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import { listNamespaces } from "../../inventory/task-names.ts";
-import type { Workload } from "../../inventory/workload.ts";
+import { type Exclusion, findExclusion, type Workload } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { type PageRequest, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
@@ -29,6 +29,8 @@ export type WorkloadEntry = Pick<
 > & {
   /** Set if the workload has no task, so that no load balancer sends it traffic. */
   readonly unregistered?: true;
+  /** Set if the container is not a replica of its service. */
+  readonly excluded?: Exclusion;
   /** Set if an operator has drained the workload or its node. */
   readonly drained?: true;
   /** Set if the agent of the workload's node is absent, so that the state may be outdated. */
@@ -52,6 +54,8 @@ export interface WorkloadPage<Entry = WorkloadEntry> {
   readonly total: number;
   readonly workloads: readonly Entry[];
   readonly next?: string;
+  /** The names of the nodes whose matching workloads are omitted, because they are unreachable. Absent if none is. */
+  readonly omittedNodes?: readonly string[];
 }
 
 const LIST_KEYS = ["name", "node", "group", "runtime", "network", "all", "limit", "after"] as const;
@@ -64,13 +68,17 @@ export function buildWorkloadPage(state: ApiState, query: URLSearchParams): Work
   const snapshot = state.facts();
   const { inventory, nodes } = snapshot;
   const matches = (workload: Workload): boolean =>
-    (listsAll || (isReachable(workload) && workload.state !== "terminal")) &&
+    (listsAll || workload.state !== "terminal") &&
     (node === undefined || isOnNode(workload, node, nodes)) &&
     (group === undefined || group === workload.group) &&
     (runtime === undefined || runtime === workload.runtime) &&
     (network === undefined || isOnNetwork(workload, network));
   const named = name === undefined ? inventory.values() : matchWorkloads(inventory, name).values();
-  return toPage(named.filter(matches), page, createEntryBuilder(snapshot));
+  const { listed = [], omitted = [] } = Object.groupBy(named.filter(matches), (workload) =>
+    listsAll || isReachable(workload) ? "listed" : "omitted",
+  );
+  const omittedNodes = [...new Set(omitted.map(({ nodeName }) => nodeName))].sort();
+  return { ...toPage(listed, page, createEntryBuilder(snapshot)), ...(omitted.length > 0 && { omittedNodes }) };
 }
 
 /** Returns a page of the replicas that the parameter `name` selects. Throws like `findService`. */
@@ -118,9 +126,11 @@ function createEntryBuilder(snapshot: Snapshot): (workload: Workload) => Workloa
   const drains = indexDrains(snapshot.drains, snapshot.nodes);
   return (workload) => {
     const isReportedByMaster = workload.tasks[0]?.body.observer === "master";
+    const excluded = findExclusion(workload);
     return {
       ...toWorkloadEntry(workload),
       ...(workload.tasks.length === 0 && { unregistered: true }),
+      ...(excluded && { excluded }),
       ...(workload.tasks.some((task) => drains.since(task.key, task) !== undefined) && { drained: true }),
       ...(!isReportedByMaster && snapshot.nodes.get(workload.node)?.liveness === "unreachable" && { stale: true }),
     };

@@ -38,7 +38,8 @@ export function addPs(program: Command, app: App): void {
 async function list(app: App, name: string | undefined, options: Options): Promise<void> {
   const { node, group, runtime, network, all, json = false } = options;
   const filters = { name, node, group, runtime, network };
-  const workloads = await fetchWorkloads(app, options, "/v1/workloads", { ...filters, all: all ? "true" : undefined });
+  const [query, omitted] = [{ ...filters, all: all ? "true" : undefined }, new Set<string>()];
+  const workloads = await fetchWorkloads(app, options, "/v1/workloads", query, omitted);
   show(app.out, json, { total: workloads.length, workloads }, () => [
     ...(workloads.length === 0 ? [] : (options.wide ? formatWide : formatTable)(workloads)),
     formatCount(workloads.length, "workload"),
@@ -47,7 +48,11 @@ async function list(app: App, name: string | undefined, options: Options): Promi
   const absent = new Set(workloads.flatMap(({ stale, nodeName }) => (stale ? escapeControls(nodeName) : [])));
   if (absent.size > 0)
     app.out.note(`the list may be outdated, because no agent reports from ${formatList([...absent])}`);
-  if (workloads.length > 0) return;
+  if (omitted.size > 0)
+    app.out.note(
+      `the unreachable workloads on ${formatList([...omitted].map(escapeControls))} are omitted; --all lists them`,
+    );
+  if (workloads.length > 0 || omitted.size > 0) return;
   app.out.note(
     Object.values(filters).some((value) => value !== undefined)
       ? "nothing matches; run `dcos-net ps --all` without filters to list every workload"
@@ -84,8 +89,9 @@ function formatWide(workloads: readonly WorkloadEntry[]): Line[] {
   return table(WIDE_HEADER, rows);
 }
 
-function summarizeState({ state, health, reachable, drained }: WorkloadEntry): Cell {
+function summarizeState({ state, health, reachable, drained, excluded }: WorkloadEntry): Cell {
   if (reachable === false) return verdict("unreachable", false);
+  if (excluded !== undefined) return excluded === "one-off" ? excluded : verdict(excluded, false);
   if (state !== "running" || drained) return { text: state === "running" ? "drained" : state, tone: "warning" };
   return verdict(health === "unknown" ? state : health, health !== "unhealthy");
 }

@@ -14,5 +14,5 @@ export async function listClaimProblems(app: App, config: Config, outcome: Outco
   return claims
     .filter(({ scope }) => scope === undefined || groups.includes("*") || groups.includes(scope))
     .filter(({ cause, isImplicit }) => !isImplicit && !shown.some((problem) => problem.includes(cause)))
-    .map(({ service, cause, remedy }) => ({ object: service, problem: cause, remedy }));
+    .map(({ service, cause, detail, remedy }) => ({ object: service, problem: cause + detail, remedy }));
 }

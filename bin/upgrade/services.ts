@@ -1,5 +1,4 @@
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import { listRefusedClaims } from "../../bindings/api/claims.ts";
 import { createBidReader } from "../../bindings/bids.ts";
 import { FactView } from "../../facts/view.ts";
 import { isSameOwner } from "../../inventory/claims/claim.ts";
@@ -24,8 +23,11 @@ export const SERVICE_CHECKS: readonly UpgradeCheck[] = [
     stopsService: true,
     remedy: "change the labels, or choose the owners with `dcos-net binding add` when the load balancers are upgraded",
     async find(context) {
-      const refused = listRefusedClaims((await loadView(context)).ownership);
-      return refused.map(({ service, title, owner }) => `${service} loses the ${title} to ${owner}`);
+      const refused = (await loadView(context)).ownership.listRefused();
+      const lines = refused.flatMap(({ claim, claimant, refusal: { owner } }) =>
+        owner ? `${formatService(claimant)} loses the ${formatClaim(claim)} to ${formatService(owner)}` : [],
+      );
+      return lines.sort();
     },
   },
   {

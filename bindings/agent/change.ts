@@ -2,43 +2,53 @@ import * as v from "valibot";
 import { validateBody } from "../../agent/http/body.ts";
 import { listOverlayRanges } from "../../cluster/allocation/network-ranges.ts";
 import { type ChangeSource, nodeName, requireSynced } from "../../cluster/change-support.ts";
+import { listBindings } from "../../cluster/definition/bindings.ts";
 import { bindingKind, frameworkNames } from "../../cluster/definition/kinds/binding.ts";
 import { LIMIT } from "../../facts/limit.ts";
+import type { FactView } from "../../facts/view.ts";
 import { ReservedAddresses } from "../../l4lb/reserved.ts";
 import { contains, formatIp, hostPrefix, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { Log } from "../../lib/log.ts";
-import { parseBindingTarget } from "../../lib/net/bindings.ts";
+import { Bindings } from "../../lib/net/bindings.ts";
 import type { BindingChange } from "../api/bindings.ts";
+import { formatLosses, type Loss, listLosses, requireTransfer } from "../losses.ts";
+import { parseTarget } from "../target.ts";
 
 /** Each literal virtual IP and each wildcard route is compared with the bindings one by one. */
 const MAX_BINDINGS = 4096;
-const EXAMPLE = '{"action": "add" or "remove", "target": "shop.example.com", "frameworks": ["sales"]}';
+const EXAMPLE = '{"action": "add", "set" or "remove", "target": "shop.example.com", "frameworks": ["sales"]}';
 
 const target = v.pipe(v.string(), v.maxLength(LIMIT.text));
 const force = v.optional(v.boolean(), false);
 const bindingRequest = v.variant("action", [
-  strictObject({ action: v.literal("add"), target, frameworks: frameworkNames, force }),
+  strictObject({ action: v.picklist(["add", "set"]), target, frameworks: frameworkNames, force }),
   strictObject({ action: v.literal("remove"), target, frameworks: v.optional(frameworkNames), force }),
 ]);
 type BindingRequest = v.InferOutput<typeof bindingRequest>;
 
-/** Adds groups to a binding or removes them, and waits until the reachable nodes have stored the change. */
-export async function changeBinding(source: ChangeSource, log: Log, body: unknown): Promise<BindingChange> {
+/** Changes the groups of a binding, and waits until the reachable nodes have stored the change. */
+export async function changeBinding(
+  source: ChangeSource & { readonly facts: { readonly view: Pick<FactView, "ownership"> } },
+  log: Log,
+  httpPort: number,
+  body: unknown,
+): Promise<BindingChange> {
   const { definition } = source;
   const request = validateBody(bindingRequest, body, "change a binding", EXAMPLE);
-  const key = parseBindingTarget(request.target);
+  const key = parseTarget(request.target);
   const tried = `${request.action} the binding of ${key}`;
   requireSynced(source, tried);
   const change = definition.changes.open({ tried, force: request.force });
   await change.admit();
-  if (request.action === "add") {
+  if (request.action !== "remove") {
     rejectReserved(source, key, tried);
     rejectFrameworkList(source, request.frameworks, tried);
   }
   let before: readonly string[] = [];
   let frameworks: string[] = [];
+  let losses: readonly Loss[] = [];
   await change.store("binding", () => {
     before = definition.get(bindingKind, key)?.frameworks ?? [];
     frameworks = applyRequest(before, request, tried);
@@ -46,6 +56,11 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
       const remedy = "remove unused bindings, or combine them into subnets and wildcards";
       throw new NetError("exhausted", { tried, said: `the cluster has ${MAX_BINDINGS} bindings`, remedy });
     }
+    const binding = { target: key, frameworks };
+    const others = listBindings(definition.list(bindingKind)).filter((each) => each.target !== key);
+    const next = new Bindings(frameworks.length === 0 ? others : [...others, binding]);
+    losses = listLosses(source.facts.view.ownership, next, httpPort);
+    if (!request.force) requireTransfer(losses, binding, tried);
     if (frameworks.length === 0) definition.delete(bindingKind, key);
     else definition.put(bindingKind, key, { frameworks });
     return [key];
@@ -59,7 +74,17 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
   const listNames = (test: (id: string) => boolean): string[] =>
     [...nodes.keys()].flatMap((id) => (id !== source.self.id && test(id) ? nodeName(source, id) : [])).sort();
   const pendingOn = listNames((id) => !stored.has(id) && !isOlder(id));
-  return { target: key, frameworks, before, pendingOn, unsupportedOn: listNames(isOlder), receipt };
+  const paths = listBindings(definition.list(bindingKind)).filter((each) => each.target.startsWith(`${key}/`));
+  return {
+    target: key,
+    frameworks,
+    before,
+    losses: formatLosses(losses),
+    paths,
+    pendingOn,
+    unsupportedOn: listNames(isOlder),
+    receipt,
+  };
 }
 
 /** Rejects an address that no label can use, because its binding would have no effect. */
@@ -91,6 +116,7 @@ function rejectFrameworkList({ facts }: ChangeSource, names: readonly string[], 
 
 function applyRequest(before: readonly string[], request: BindingRequest, tried: string): string[] {
   if (request.action === "add") return [...new Set([...before, ...request.frameworks])].sort();
+  if (request.action !== "remove") return [...new Set(request.frameworks)].sort();
   const removed = request.frameworks ?? before;
   const unknown = removed.find((name) => !before.includes(name));
   if (before.length > 0 && unknown === undefined) return before.filter((name) => !removed.includes(name));

@@ -2,14 +2,14 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { readChoice, readQuery } from "../../agent/http/query.ts";
-import { get, ok } from "../../agent/http/route-builders.ts";
+import { get, getJson, ok } from "../../agent/http/route-builders.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
 import { composeKind } from "../../cluster/definition/kinds/compose.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { startController } from "../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../lib/scheduling/rest.ts";
-import { listRefusedClaims, OWNERSHIP } from "../api/claims.ts";
+import { CLAIMS, listRefusedClaims, listReservations, readClaims } from "../api/claims.ts";
 import { createBidReader } from "../bids.ts";
 import { ClaimRecorder } from "../recorder.ts";
 import { CLAIM_RULES } from "./rules.ts";
@@ -48,19 +48,20 @@ export const claimsFeature: Feature = {
       onChange: (key) => recorder.notice(key) && controller.request(),
     });
     context.own(onProjectRemoved(source.definition, (project) => recorder.release(project)));
-    return { state: OWNERSHIP.provide(() => ownership) };
+    return { state: CLAIMS.provide(() => readClaims(view, clock.now())) };
   },
   routes: (state) => [
     get("/v1/claims/refused", ({ query }) => {
       const all = readChoice("all", readQuery(query, ["all"]).all, ["true", "false"]);
-      return ok(listRefusedClaims(OWNERSHIP.get(state), all === "true"));
+      return ok(listRefusedClaims(CLAIMS.get(state), all === "true"));
     }),
+    getJson("/v1/claims/reserved", () => listReservations(CLAIMS.get(state))),
   ],
   findings: {
     rules: CLAIM_RULES,
     observe(state) {
-      const ownership = OWNERSHIP.read(state);
-      return ownership === undefined ? {} : { refusedClaims: listRefusedClaims(ownership) };
+      const claims = CLAIMS.read(state);
+      return claims === undefined ? {} : { refusedClaims: listRefusedClaims(claims) };
     },
   },
 };

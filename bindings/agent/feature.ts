@@ -48,7 +48,8 @@ export const bindingsFeature: Feature = {
       });
     };
     publish();
-    const change = async (body: unknown) => (await import("./change.ts")).changeBinding(source, log, body);
+    const change = async (body: unknown) =>
+      (await import("./change.ts")).changeBinding(source, log, context.config.l7_http_port, body);
     const publishProbed = (next: ProbedAddresses): void => {
       if (Bun.deepEquals(next, probed)) return;
       probed = next;

@@ -52,7 +52,7 @@ function describeFirst(claims: readonly RefusedClaim[]): RuleMatch[] {
   const rest: RuleMatch = {
     object: "labels",
     subjects: [],
-    cause: `${claims.length - MAX_REFUSED_CLAIMS} more claims belong to other groups`,
+    cause: `${claims.length - MAX_REFUSED_CLAIMS} more claims are refused`,
     remedy: "resolve the listed claims to see the others",
     impact: "their services get none of that traffic",
     explains: (cause) => claims.some((each) => cause.includes(each.cause)),
@@ -60,13 +60,13 @@ function describeFirst(claims: readonly RefusedClaim[]): RuleMatch[] {
   return [...matches, rest];
 }
 
-function describe({ kind, target, title, service, owner, isOwnerRunning, cause, remedy }: RefusedClaim): RuleMatch {
+function describe({ kind, target, title, service, owner, isServed, cause, detail, remedy }: RefusedClaim): RuleMatch {
   return {
     object: `${title} of ${service}`,
     subjects: kind === "route" ? subjectsOf("hostname", target) : [],
-    cause: isOwnerRunning ? cause : `${cause}, and is reserved for its return`,
+    cause: cause + detail,
     remedy,
-    impact: `clients of the ${title} ${isOwnerRunning ? `reach ${owner} instead of` : "do not reach"} ${service}`,
+    impact: `clients of the ${title} ${isServed ? `reach ${owner} instead of` : "do not reach"} ${service}`,
     // The load balancers report the same refusal as a problem of the label.
     explains: (other) => other.includes(cause),
   };

@@ -6,6 +6,10 @@ import type { Binding } from "../../lib/net/bindings.ts";
 export interface BindingChange extends Binding {
   /** The frameworks before the change. An empty list, here or in `frameworks`, means that there is no binding. */
   readonly before: readonly string[];
+  /** A sentence for each running service that no longer gets the traffic of a claim. */
+  readonly losses: readonly string[];
+  /** The bindings of single paths on the target's hostname, which take precedence. */
+  readonly paths: readonly Binding[];
   /** Names of the nodes that did not respond. They receive the change when they reconnect. */
   readonly pendingOn: readonly string[];
   /** Names of the nodes that run an older release, which ignores bindings. */

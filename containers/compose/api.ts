@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import type { SelectedService } from "../../agent/contracts/selected-services.ts";
 import type { NodeRef } from "../../cluster/change-support.ts";
 import { PROJECT_HASHES } from "../../cluster/definition/kinds/compose.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
@@ -93,4 +94,6 @@ export interface ProjectsReport {
   readonly nodes: readonly (NodeRef & { readonly self: boolean; readonly projects: readonly ProjectState[] })[];
   /** The nodes that did not report their projects. */
   readonly unknown: readonly (NodeRef & { readonly cause: string })[];
+  /** The services that enforced policies select by name. Absent if there are none. */
+  readonly selected?: readonly SelectedService[];
 }

@@ -10,6 +10,7 @@ import type { EngineReport } from "./engine.ts";
 import { ensureClusterNetwork, planAction } from "./ensure.ts";
 import { findGateLimits, type Gate, type GateHost, listGates, locateContext, planContextEdits } from "./gates.ts";
 import { findLayout, type Layout, type ProjectSelection, planEdits } from "./layout.ts";
+import { listLiftedPolicies } from "./lifted-policies.ts";
 import { findPlacementLimits, hasLocalData } from "./limits.ts";
 import { type ComposeModel, parseModel } from "./model.ts";
 import { checkName, findRecord, isSamePath } from "./name-check.ts";
@@ -132,6 +133,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...warnings,
       ...placement.warnings,
       ...listServiceChanges(recorded, defined, options.here === undefined, [...compose.command, ...args]),
+      ...listLiftedPolicies(model, project, recorded?.defined ?? [], report.selected ?? []),
       ...listSharedPlacements(model, project, options.here ?? [], report),
       ...listUnplacedData(model, project, placement, report),
       ...listIgnoredKeys(model),
@@ -191,7 +193,15 @@ export async function removeProject(
   const warnings = isLeft
     ? [`the project was prepared in ${home}; to remove its generated files, run this command there too`]
     : [];
-  await deleteAll(true);
+  await deleteAll(true).catch(async (cause: unknown) => {
+    if (!(cause instanceof NetError) || cause.code !== "busy") throw cause;
+    const remedy = [
+      cause.remedy ?? [],
+      "if other hosts still run the project, add --keep-networks to remove it only here",
+    ];
+    const { tried, said = "" } = cause;
+    throw new NetError("busy", { tried, said, remedy: remedy.flat().join("; "), cause });
+  });
   if (!dryRun) {
     await applyEdits(edits, async () => {
       await deleteAll(false);

@@ -5,6 +5,7 @@ import { shortenId } from "../../inventory/workload.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
 import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
+import { NODE_PEER_HINT } from "../../lib/text/policies.ts";
 import { nameBalancerPort } from "../rules/firewall.ts";
 import { probeHttp } from "../trace/answer.ts";
 import { addClaimHops } from "../trace/claims.ts";
@@ -65,5 +66,6 @@ async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Tra
   const first = await connect(host, connection);
   if (first.result === "connected") return [];
   const refusal = await context.findPolicyRefusal(host, server.ip, `tcp/${server.port}`);
-  return [refusal ?? (await explainConnection(context, host, connection, first))];
+  if (refusal !== undefined) return [{ ...refusal, remedy: `${NODE_PEER_HINT}; ${refusal.remedy}` }];
+  return [await explainConnection(context, host, connection, first)];
 }

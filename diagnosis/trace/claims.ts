@@ -41,9 +41,12 @@ export async function addClaimHops(
   }
   const services = claims.length === 0 ? [] : (await fetchMatches(app, options, query.host)).map(formatService);
   const found = selectClaims(claims, query, services).filter(
-    ({ service, cause }) => !hops.some(({ text }) => text.includes(service) && text.includes(cause)),
+    ({ service, cause, detail }) => !hops.some(({ text }) => text.includes(service) && text.includes(cause + detail)),
   );
-  return [...found.map((claim) => toHop(claim, query.isStrict === true && services.includes(claim.service))), ...hops];
+  const isBroken = (claim: RefusedClaim): boolean =>
+    (query.isStrict === true && services.includes(claim.service)) ||
+    (!claim.isServed && isRequested(claim, query) && hops.some(({ ok }) => !ok));
+  return [...found.map((claim) => toHop(claim, isBroken(claim))), ...hops];
 }
 
 /** `services` are those that the destination names. An implicit claim matters only to a client that uses its name. */
@@ -75,8 +78,8 @@ function isRequested({ kind, name, target }: RefusedClaim, { host: word, port, p
   }
 }
 
-function toHop({ service, cause, isOwnerRunning, remedy }: RefusedClaim, isBroken: boolean): Hop {
-  const text = `${service} is refused: ${cause}${isOwnerRunning ? "" : ", and is reserved for its return"}`;
+function toHop({ service, cause, detail, remedy }: RefusedClaim, isBroken: boolean): Hop {
+  const text = `${service} is refused: ${cause}${detail}`;
   const hop = { hop: "claim", ok: false, text, remedy };
   return isBroken ? hop : asWarning(hop);
 }

@@ -90,7 +90,7 @@ function indexRoutes(state: ApiState): (task: Task) => WorkloadRoute[] {
   const byTaskId = new Map<string, (readonly [ServerEntry, WorkloadRoute])[]>();
   for (const pool of L7_STATE.read(state)?.pools() ?? [])
     for (const { name: backend, reachedBy, servers } of listBackendEntries(pool))
-      for (const server of servers) {
+      for (const server of servers.filter(({ sharedFrom }) => sharedFrom === undefined)) {
         const route = { pool: pool.name, backend, reachedBy, port: server.port, isInService: isInService(server) };
         byTaskId.getOrInsert(server.task, []).push([server, route]);
       }

@@ -251,15 +251,18 @@ paths:
   /v1/bindings:
     get: { operationId: bindings, tags: [Virtual IPs], summary: List the bindings,
       responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has a `target` and, in `frameworks`, the groups that may claim it." }, default: { $ref: "#/components/responses/Error" } } }
-    post: { operationId: changeBinding, tags: [Virtual IPs], summary: Add or remove a binding,
-      description: "`target` is a subnet, hostname, wildcard or `:PORT`, and `frameworks` lists groups. `remove` without `frameworks` removes the whole binding.",
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } }, force: { type: boolean } } } } } },
-      responses: { "200": { $ref: "#/components/responses/Object", description: "`target`, `frameworks`, the frameworks `before` the change, and the nodes that did not respond (`pendingOn`) or lack the feature (`unsupportedOn`)." }, default: { $ref: "#/components/responses/Error" } } }
+    post: { operationId: changeBinding, tags: [Virtual IPs], summary: Change a binding,
+      description: "`target` is a subnet, hostname, `HOSTNAME/PATH`, wildcard or `:PORT`, and `frameworks` lists groups. `set` replaces the groups, and `remove` without `frameworks` removes the whole binding. A change that cuts off a running service needs `force`, unless it transfers the target to another one.",
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, target], properties: { action: { enum: [add, set, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } }, force: { type: boolean } } } } } },
+      responses: { "200": { $ref: "#/components/responses/Object", description: "`target`, `frameworks`, the frameworks `before` the change, the `losses` of running services, the bound `paths` of the hostname, and the nodes that did not respond (`pendingOn`) or lack the feature (`unsupportedOn`)." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/claims/refused:
-    get: { operationId: refusedClaims, tags: [Virtual IPs], summary: List the claims that another group owns,
-      description: "`all=true` includes the claims that a binding excludes.",
+    get: { operationId: refusedClaims, tags: [Virtual IPs], summary: List the refused claims,
+      description: "`all=true` includes the claims that a binding gives to another running service.",
       parameters: [{ name: all, in: query, schema: { type: boolean } }],
-      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has the `kind` and `name` of the claim, the refused `service`, the `owner`, and the `target` for `binding add`." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has the `kind` and `name` of the claim, the refused `service`, the `owner`, the `cause` and the `remedy`." }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/claims/reserved:
+    get: { operationId: reservedClaims, tags: [Virtual IPs], summary: List the claims that are reserved for their owners,
+      responses: { "200": { $ref: "#/components/responses/List", description: "Each entry has the `kind` and `name` of the claim, its `owner`, `isOwnerRunning`, and in `until` the time or event that ends the reservation." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/drains:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
@@ -293,7 +296,7 @@ paths:
       responses: { "200": { description: "One page of tasks. `total` counts all pages, and `generation` changes with this node's copy of the cluster state.", content: { application/json: { schema: { type: object, required: [generation, total, tasks], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, tasks: { type: array, items: { $ref: "#/components/schemas/Task" } } } } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/workloads:
     get: { operationId: workloads, tags: [Tasks and drains], summary: List the containers and tasks of all runtimes,
-      description: "`name` is a service, `SERVICE.GROUP`, instance, ID or address, optionally followed by `@NODE`. `all=true` includes unreachable and ended workloads. Pages work as in `GET /v1/tasks`.",
+      description: "`name` is a service, `SERVICE.GROUP`, instance, ID or address, optionally followed by `@NODE`. `all=true` includes unreachable and ended workloads; otherwise, `omittedNodes` names the hosts of the unreachable ones. Pages work as in `GET /v1/tasks`.",
       parameters: [
         { name: name, in: query, schema: { type: string } },
         { name: node, in: query, schema: { type: string } },

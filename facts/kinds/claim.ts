@@ -31,6 +31,7 @@ export const claims: KindDefinition<ClaimFact> = {
     claimant: object<Claimant>({ group: name, service: name, framework: name, team: maybe(oneOf(...TEAMS)) }),
     since: natural,
     isContested: flag,
+    until: maybe(natural),
   }),
   keyOf: ({ claim, claimant: { group, service, framework, team } }, owner) =>
     `${owner}~${Bun.SHA256.hash(JSON.stringify([keyOfClaim(claim), group, service, framework, team]), "hex").slice(0, 24)}`,

@@ -10,7 +10,7 @@ export interface Claim {
   readonly name: string;
   /** The load balancer group of a route or port. Claims in different scopes do not compete. */
   readonly scope?: string;
-  /** The argument of `binding add` that shares or transfers the claim, in canonical form. */
+  /** The binding target that covers the claim, in canonical form. A route's `name` is a narrower target. */
   readonly target: string;
 }
 
@@ -42,13 +42,18 @@ export interface Holding extends Pick<Bid, "claim" | "claimant"> {
   readonly since: number;
   /** Another group was refused while this service ran. The claim then never passes to that group automatically. */
   readonly isContested: boolean;
+  /** Set once no task makes the bid: when the reservation ends, unless it is contested. Unix time in milliseconds. */
+  readonly until?: number;
 }
 
 /** Why a bid gets no traffic: a binding excludes the claimant, or another group owns the claim. */
 export type Refusal =
-  | { readonly binding: Binding; readonly owner?: undefined }
+  | { readonly binding: Binding; readonly owner?: undefined; readonly share?: undefined }
   /** `share` is the name under which a binding admits both groups. */
   | { readonly binding?: undefined; readonly owner: Claimant; readonly share?: string };
+
+/** The default port of a service that receives the requests for all hostnames without a route. */
+export const SHARED_HTTP_PORT = 80;
 
 /** Returns a key that is unique among all claims. */
 export function keyOfClaim({ kind, name, scope }: Omit<Claim, "target">): string {
@@ -62,4 +67,9 @@ export function isSameOwner(a: Claimant, b: Claimant): boolean {
 
 export function isSameClaimant(a: Claimant, b: Claimant): boolean {
   return a.service === b.service && a.group === b.group && a.framework === b.framework && a.team === b.team;
+}
+
+/** Returns true if a binding target names the claim itself, rather than a wildcard or a subnet that covers it. */
+export function isTargetOf(claim: Claim, target: string): boolean {
+  return target === claim.target || (claim.kind === "route" && target === claim.name);
 }

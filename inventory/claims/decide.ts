@@ -1,7 +1,7 @@
 import { parsePrefix } from "../../lib/address.ts";
 import { type Binding, type Bindings, excludes } from "../../lib/net/bindings.ts";
 import { compareText } from "../../lib/text/compare.ts";
-import { type Bid, type Claim, type Claimant, isSameOwner, type Refusal } from "./claim.ts";
+import { type Bid, type Claim, type Claimant, isSameOwner, isTargetOf, type Refusal } from "./claim.ts";
 
 /** A bid with its place in the queue for the claim. */
 export interface RankedBid extends Bid {
@@ -38,7 +38,8 @@ export function decideClaim(
     [group, framework].find((name) => shares.includes(name));
   const findViolation = (claimant: Claimant): Binding | undefined => {
     if (claimant.team === "pools") return undefined;
-    if (claim.kind === "route") return bindings.findHostnameViolation(claim.target, claimant);
+    if (claim.kind === "route" && binding?.target !== claim.name)
+      return bindings.findHostnameViolation(claim.target, claimant);
     return excludes(binding, claimant) ? binding : undefined;
   };
   // Copies of a project have the same framework label, so the group of that name precedes them.
@@ -61,16 +62,16 @@ export function decideClaim(
   };
 }
 
-function findBinding({ kind, target }: Claim, bindings: Bindings): Binding | undefined {
+function findBinding({ kind, name, target }: Claim, bindings: Bindings): Binding | undefined {
   if (bindings.isEmpty) return undefined;
-  if (kind === "route") return bindings.findForHostname(target);
+  if (kind === "route") return bindings.findExact(name) ?? bindings.findForHostname(target);
   if (kind === "port") return bindings.findExact(target);
   return isAddress(target) ? bindings.findForAddress(parsePrefix(target).ip) : bindings.findForClusterName(target);
 }
 
 /** A wildcard only lists the groups that may claim the names below it. */
-function isShared({ target }: Claim, binding: Binding | undefined): binding is Binding {
-  return binding !== undefined && (binding.target === target || isAddress(target));
+function isShared(claim: Claim, binding: Binding | undefined): binding is Binding {
+  return binding !== undefined && (isTargetOf(claim, binding.target) || isAddress(claim.target));
 }
 
 function isAddress(target: string): boolean {

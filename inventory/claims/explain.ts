@@ -1,7 +1,7 @@
 import { describeBinding } from "../../lib/net/bindings.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 import { formatService } from "../workload.ts";
-import type { Bid, Claim, Refusal } from "./claim.ts";
+import { type Bid, type Claim, isTargetOf, type Refusal } from "./claim.ts";
 
 const NOUNS: Readonly<Record<Claim["kind"], string>> = {
   route: "hostname",
@@ -16,18 +16,27 @@ export function formatClaim({ kind, name }: Claim): string {
 
 export function explainRefusal(claim: Claim, { binding, owner }: Refusal): string {
   if (binding !== undefined) return describeBinding(binding);
-  return `the ${formatClaim(claim)} belongs to ${formatService(owner)}, whose group claimed it first`;
+  return `the ${formatClaim(claim)} belongs to ${formatService(owner)}`;
 }
 
-/** Names the commands that end a refusal. */
-export function suggestRemedy({ claim: { target }, claimant }: Bid, refusal: Refusal): string {
-  const command = (...words: string[]): string => `\`dcos-net binding ${words.map(quoteWord).join(" ")}\``;
-  const admit = command("add", refusal.binding?.target ?? target, claimant.group);
-  if (refusal.owner === undefined) return `change the label, or admit the group with ${admit}`;
-  const { owner, share } = refusal;
-  if (owner.team === "pools" || claimant.team === "pools") return "change the label, or rename the pool";
-  if (share !== undefined)
-    return `change the label, or share the claim with ${admit}; to transfer it, then run ${command("rm", target, share)}`;
-  const both = command("add", target, owner.group, claimant.group);
-  return `change the label, transfer the claim with ${admit}, or share it with ${both}`;
+/** For example, `dcos-net binding set shop.example.com sales`, in backticks. */
+export function formatBindingCommand(action: "add" | "set", target: string, ...groups: string[]): string {
+  return `\`dcos-net binding ${[action, target, ...groups].map(quoteWord).join(" ")}\``;
+}
+
+/** Names the commands that end a refusal without an effect on other claims. `target` comes from `chooseTarget`. */
+export function suggestRemedy({ claim, claimant }: Bid, { binding, owner, share }: Refusal, target: string): string {
+  const change = `change the label of ${formatService(claimant)}`;
+  if (owner?.team === "pools" || claimant.team === "pools") return `${change}, or rename the pool`;
+  if (binding !== undefined && !isTargetOf(claim, binding.target)) {
+    // A name below a wildcard route keeps its groups if the route has its own binding.
+    const isBelow = claim.target.startsWith("*") && binding.target.endsWith(claim.target.slice(1));
+    return `${change}, or admit its group with ${formatBindingCommand("add", isBelow ? target : binding.target, claimant.group)}`;
+  }
+  const transfer = formatBindingCommand("set", target, claimant.group);
+  const both =
+    binding === undefined
+      ? formatBindingCommand("add", target, share ?? owner.group, claimant.group)
+      : formatBindingCommand("add", binding.target, claimant.group);
+  return `${change}, transfer the claim with ${transfer}, or share it with ${both}`;
 }

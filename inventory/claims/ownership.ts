@@ -1,7 +1,15 @@
 import { IndexedKeys } from "../../lib/collections/indexed-keys.ts";
 import { type Bindings, NO_BINDINGS } from "../../lib/net/bindings.ts";
 import type { RegisteredTask } from "../task.ts";
-import { type Bid, type Holding, isSameClaimant, keyOfClaim, type Refusal } from "./claim.ts";
+import {
+  type Bid,
+  type Claim,
+  type Holding,
+  isSameClaimant,
+  keyOfClaim,
+  type Refusal,
+  SHARED_HTTP_PORT,
+} from "./claim.ts";
 import { decideClaim, type RankedBid } from "./decide.ts";
 
 export interface ClaimOptions {
@@ -31,7 +39,10 @@ export interface KnownBid extends RankedBid {
 type Entry = { -readonly [K in keyof KnownBid]: KnownBid[K] };
 
 /** What the features may ask. The answers describe the view's current snapshot. */
-export type OwnershipReader = Pick<Ownership, "bindings" | "revision" | "judge" | "find" | "listBids" | "listRefused">;
+export type OwnershipReader = Pick<
+  Ownership,
+  "bindings" | "revision" | "judge" | "find" | "listBids" | "listRefused" | "listClaims" | "chooseTarget"
+>;
 
 const NO_HOLDINGS: readonly PublishedHolding[] = [];
 
@@ -45,6 +56,8 @@ export class Ownership {
   readonly #entries = new IndexedKeys<Entry>();
   /** The refused entries that have tasks, by group. */
   readonly #refused = new IndexedKeys<Entry>();
+  /** The entries for routes and service ports, by their claims' targets. */
+  readonly #byTarget = new IndexedKeys<Entry>();
   readonly #unsettled = new Set<string>();
   #options: ClaimOptions = { readBids: () => [] };
   #bindings = NO_BINDINGS;
@@ -76,6 +89,23 @@ export class Ownership {
 
   listBids(key: string): readonly KnownBid[] {
     return this.#entries.list(key);
+  }
+
+  /** Yields the bids for each claim. It visits all claims, so use it only for a command. */
+  *listClaims(): Generator<readonly KnownBid[]> {
+    for (const key of this.#entries.buckets()) yield this.#entries.list(key);
+  }
+
+  /**
+   * Returns a binding target that decides this claim and no other. A hostname is simpler than `HOSTNAME/PATH`, but its
+   * binding also applies to its other paths, and to the wildcards that match it.
+   */
+  chooseTarget({ kind, name, target }: Claim): string {
+    if (kind !== "route") return target;
+    if (name !== `${target}/` || target.startsWith("*") || this.#bindings.findExact(name) !== undefined) return name;
+    const wildcards = [...target.matchAll(/\./g)].map(({ index }) => `*${target.slice(index)}`);
+    const related = [target, ...wildcards, "*", `:${SHARED_HTTP_PORT}`].flatMap((each) => this.#byTarget.list(each));
+    return related.every(({ claim }) => claim.name === name) ? target : name;
   }
 
   /** Lists the refused bids that have tasks. */
@@ -141,7 +171,11 @@ export class Ownership {
     const before = this.#entries.list(key);
     const claim = before[0]?.claim;
     if (claim === undefined) return;
-    for (const entry of before) if (entry.tasks === 0 && entry.holdings.length === 0) this.#entries.delete(key, entry);
+    for (const entry of before) {
+      if (entry.tasks > 0 || entry.holdings.length > 0) continue;
+      this.#entries.delete(key, entry);
+      if (claim.scope !== undefined) this.#byTarget.delete(claim.target, entry);
+    }
     const isAlone = before.length === 1 && this.#bindings.isEmpty;
     const judge = isAlone ? undefined : decideClaim(claim, this.#entries.list(key), this.#bindings);
     for (const entry of before)
@@ -198,6 +232,7 @@ export class Ownership {
       refusal: undefined,
     };
     this.#entries.add(key, entry);
+    if (claim.scope !== undefined) this.#byTarget.add(claim.target, entry);
     return entry;
   }
 }

@@ -41,9 +41,9 @@ export function observeBalancer(report: PoolReport, findRefusal: FindRefusal = (
     // If the policies admit HAProxy to any task, the outage has another cause.
     const [first, ...others] = backend.servers.filter(({ weight }) => weight > 0);
     const refusal = first && others.every(findRefusal) ? findRefusal(first) : undefined;
-    return [
-      { backend: backend.name, cause, hostnames: listHostnames(report, backend.name), ...(refusal && { refusal }) },
-    ];
+    const isDrained = backend.servers.some(({ reason }) => reason === "drained");
+    const details = { ...(isDrained && { isDrained }), ...(refusal && { refusal }) };
+    return [{ backend: backend.name, cause, hostnames: listHostnames(report, backend.name), ...details }];
   });
   const unreachable = backends.flatMap(({ name: backend, servers }) =>
     servers.flatMap((server) =>

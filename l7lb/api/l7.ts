@@ -1,5 +1,6 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { formatService, type Workload } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
 import { L7_STATE } from "../agent/state.ts";
@@ -58,7 +59,7 @@ const ZERO_METRICS: BalancerMetrics = {
 const EMPTY_REQUEST = { isTls: false, host: "", port: 80, path: "/" };
 
 /** Handles `GET /v1/l7/trace`, which traces `url` through the local load balancers. */
-export function buildL7TraceBody(api: object, query: URLSearchParams): L7Trace {
+export function buildL7TraceBody(api: Partial<Pick<ApiState, "facts">>, query: URLSearchParams): L7Trace {
   const { url: text = "" } = readQuery(query, ["url"]);
   const state = L7_STATE.read(api);
   if (state === undefined)
@@ -81,5 +82,9 @@ export function buildL7TraceBody(api: object, query: URLSearchParams): L7Trace {
     pools: state.pools(),
     certificates: state.certificates(),
     suggest: (word, among) => findClosestMatch(word, among),
+    listIgnoring() {
+      const isIgnoring = ({ ignored }: Workload) => ignored?.names?.some((name) => /^HAPROXY_\d+_VHOST$/.test(name));
+      return [...new Set(api.facts?.().inventory.values().filter(isIgnoring).map(formatService))].sort();
+    },
   });
 }

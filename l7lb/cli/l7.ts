@@ -5,7 +5,14 @@ import { formatAge, type Line, show, table, verdict } from "../../agent/cli/outp
 import type { App } from "../../agent/feature.ts";
 import type { PoolEntry } from "../api/l7.ts";
 import { endpointOf } from "../pool.ts";
-import { type BackendEntry, explainOutage, explainServer, formatPoolProblem, isInService } from "../report.ts";
+import {
+  type BackendEntry,
+  explainOutage,
+  explainServer,
+  formatPoolProblem,
+  isInService,
+  type ServerEntry,
+} from "../report.ts";
 import { addL7Check } from "./l7-check.ts";
 import { addMarathonLb } from "./l7-marathon-lb.ts";
 
@@ -42,10 +49,11 @@ export function formatPools(pools: readonly PoolEntry[]): Line[] {
   return pools.flatMap((pool) => {
     const { name, failure, newestEvent, counters, backends, problems } = pool;
     const event = newestEvent === undefined ? "no event yet" : `last event ${formatAge(newestEvent * 1000)} ago`;
-    const rows = backends.map((backend) => [
+    const own = backends.map((each) => ({ ...each, servers: each.servers.filter(({ sharedFrom }) => !sharedFrom) }));
+    const rows = own.map((backend) => [
       backend.name,
       backend.mode,
-      `${backend.servers.filter(isInService).length}/${backend.servers.length}`,
+      `${backend.servers.filter((server) => isInService(server) && !isCutOff(server)).length}/${backend.servers.length}`,
       verdict(summarizeBackendState(backend), isHealthy(backend)),
       backend.reachedBy.join(" "),
     ]);
@@ -53,7 +61,9 @@ export function formatPools(pools: readonly PoolEntry[]): Line[] {
       `pool ${name}: ${event}, ${counters.changes} changes without reload, ${counters.reloads} reloads`,
       ...(failure === undefined ? [] : [`! ${failure}`]),
       ...table(["SERVICE", "MODE", "TASKS", "HAPROXY", "ROUTES"], rows),
-      ...backends.flatMap(formatIdleServers),
+      ...own.flatMap(formatIdleServers),
+      ...own.flatMap(formatCutOff),
+      ...backends.flatMap(formatSharing),
       ...problems.map(formatPoolProblem),
     ];
   });
@@ -68,9 +78,25 @@ function formatIdleServers(backend: BackendEntry): string[] {
   return [...lines, ...rest].map((line) => `${mark} ${backend.name}, ${line}`);
 }
 
+/** A passing check of HAProxy is better evidence than the probes of the task's host. */
+function isCutOff({ isLost, health }: ServerEntry): boolean {
+  return isLost === true && health !== "up";
+}
+
+function formatCutOff(backend: BackendEntry): string[] {
+  if (summarizeBackendState(backend) !== "unreachable") return [];
+  return [`! ${backend.name}: all hosts of its ready tasks are unreachable; run \`dcos-net status\``];
+}
+
+function formatSharing({ name, servers }: BackendEntry): string[] {
+  const others = [...new Set(servers.flatMap(({ sharedFrom }) => sharedFrom ?? []))].sort();
+  return others.length === 0 ? [] : [`note: ${name} shares its requests with ${others.join(", ")}`];
+}
+
 function summarizeBackendState(backend: BackendEntry): string {
   if (backend.servers.length === 0) return "no tasks";
   const states = new Set(backend.servers.map(({ haproxy }) => haproxy).filter((state) => state !== "ok"));
   if (states.size > 0) return [...states].join(" ");
-  return explainOutage(backend) === undefined ? "ok" : "down";
+  if (explainOutage(backend) !== undefined) return "down";
+  return backend.servers.filter(isInService).every(isCutOff) ? "unreachable" : "ok";
 }

@@ -188,6 +188,7 @@ export class DocumentTable {
         ...server,
         weight: reason ? 0 : weight,
         ...(reason && { reason }),
+        ...(!reason && !isReachable(fact) && { isLost: true }),
         ...(options && { options }),
         ...(isChecked && health !== "healthy" && { mustProve: true }),
       })),

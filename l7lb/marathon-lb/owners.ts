@@ -10,7 +10,7 @@ import { toPortClaim, toRouteClaim } from "./bids.ts";
 import type { ApplicationProblem } from "./port.ts";
 import type { Service } from "./service.ts";
 
-export type Owners = Pick<OwnershipReader, "bindings" | "revision" | "judge" | "find">;
+export type Owners = Pick<OwnershipReader, "bindings" | "revision" | "judge" | "find" | "chooseTarget">;
 
 /** One route or the service port of a service. */
 export interface Entrance {
@@ -39,13 +39,17 @@ export function listRefused(services: readonly Service[], owners: Owners, httpPo
     const ranked = rivals.toSorted((a, b) => compareAge(a, b, owners));
     for (const same of Map.groupBy(ranked, (each) => (isRoute(each.part) ? toClaim(each).name : "")).values()) {
       for (const entrance of same) {
+        if (isPathBound(entrance.part, owners.bindings)) continue;
         const first = same.find((other) => !refused.has(other) && collide(other.part, entrance.part)) ?? entrance;
         const owner = first.service.application.claimant;
         if (!isSameOwner(owner, entrance.service.application.claimant)) refused.set(entrance, { owner });
       }
     }
   }
-  return [...refused].map(([entrance, refusal]) => ({ ...entrance, problem: describeRefusal(entrance, refusal) }));
+  return [...refused].map(([entrance, refusal]) => ({
+    ...entrance,
+    problem: describeRefusal(entrance, refusal, owners),
+  }));
 }
 
 export function listEntrances(service: Service): Entrance[] {
@@ -147,14 +151,18 @@ function hasSeveralOwners([first, ...others]: readonly Entrance[], bindings: Bin
   return others.some(isRival) && bindings.findExact(toClaim(first).target) === undefined;
 }
 
-function describeRefusal(entrance: Entrance, refusal: Refusal): ApplicationProblem {
+function isPathBound(part: Route | Frontend, bindings: Bindings): boolean {
+  return isRoute(part) && !bindings.isEmpty && bindings.findExact(toRouteClaim(part, "").name) !== undefined;
+}
+
+function describeRefusal(entrance: Entrance, refusal: Refusal, owners: Owners): ApplicationProblem {
   const { name, claimant } = entrance.service.application;
   const claim = toClaim(entrance);
   return {
     application: name,
     label: labelOf(entrance),
     problem: `is refused: ${explainRefusal(claim, refusal)}`,
-    remedy: suggestRemedy({ claim, claimant }, refusal),
+    remedy: suggestRemedy({ claim, claimant }, refusal, owners.chooseTarget(claim)),
   };
 }
 
@@ -162,7 +170,7 @@ function describeRefusal(entrance: Entrance, refusal: Refusal): ApplicationProbl
 export function findSharedHostnames(services: readonly Service[], bindings: Bindings): SharedClaim[] {
   const claimants = new Map<string, Map<string, string>>();
   for (const { application, routes } of services)
-    for (const { host } of routes)
+    for (const { host } of routes.filter((route) => !isPathBound(route, bindings)))
       claimants.getOrInsertComputed(host, () => new Map()).getOrInsert(application.claimant.group, application.name);
   return [...claimants].flatMap(([host, own]) => {
     if (bindings.findForHostname(host) !== undefined) return [];

@@ -1,3 +1,4 @@
+import { isReachable } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { directive } from "../directive.ts";
 import type { Server } from "../pool.ts";
@@ -43,6 +44,7 @@ export function buildServers(
       ...endpoint,
       ...buildServerState(instance, check !== undefined),
       task: fact.body.id,
+      ...(!isReachable(fact) && instance.reason === undefined && { isLost: true }),
       ...(checkPort !== undefined && { checkPort }),
     });
   }

@@ -84,7 +84,10 @@ function isTwin(a: Service, b: Service): boolean {
 function addServers(service: Service, others: ReadonlySet<Service> | undefined): Service {
   if (others === undefined) return service;
   // If an active and a draining server share an endpoint, the active server is used.
-  const all = [service, ...others].flatMap(({ backend }) => backend.servers).sort((a, b) => a.weight - b.weight);
+  const shared = [...others].flatMap(({ backend }) =>
+    backend.servers.map((each) => ({ ...each, sharedFrom: backend.name })),
+  );
+  const all = [...service.backend.servers, ...shared].sort((a, b) => a.weight - b.weight);
   const servers = [...new Map(all.map((server) => [endpointOf(server), server])).values()];
   return { ...service, backend: { ...service.backend, servers } };
 }

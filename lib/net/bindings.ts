@@ -13,9 +13,9 @@ import type { Cancel } from "../clock.ts";
 import { TASK_ZONE, VIP_ZONE } from "../dcos/names.ts";
 import { NetError } from "../error.ts";
 
-/** An operator's decision that only these groups may claim an address range, a name or a service port. */
+/** An operator's decision that only these groups may claim an address range, a name, a route or a service port. */
 export interface Binding {
-  /** In the canonical form of {@link parseBindingTarget}. */
+  /** In the canonical form of {@link parseBindingTarget}, or the name of one route's claim, `HOSTNAME/PATH`. */
   readonly target: string;
   /** Exact names of groups or frameworks. */
   readonly frameworks: readonly string[];
@@ -64,7 +64,7 @@ export function parseBindingTarget(text: string): string {
   throw new NetError("invalid", {
     tried,
     said: "the value is not an address, a subnet, an ASCII hostname or a service port",
-    remedy: "use a value such as 10.1.2.3, 10.1.2.0/24, shop.example.com, *.example.com or :5432",
+    remedy: "use a value such as 10.1.2.3, 10.1.2.0/24, shop.example.com, shop.example.com/api, *.example.com or :5432",
   });
 }
 
@@ -119,7 +119,7 @@ export class Bindings {
     if (excludes(binding, names)) return binding;
     if (!host.startsWith("*") || binding?.target === host) return undefined;
     const isBelow = ({ target }: Binding): boolean =>
-      target.endsWith(host.slice(1)) && !isClusterName(target) && !target.startsWith(":");
+      target.endsWith(host.slice(1)) && !isClusterName(target) && !/^:|\//.test(target);
     return this.#names.values().find((each) => isBelow(each) && excludes(each, names));
   }
 }
@@ -151,6 +151,6 @@ export function formatClaimants(userByGroup: ReadonlyMap<string, string>): strin
   return [...shown, ...(all.length > shown.length ? [`${all.length - shown.length} more groups`] : [])].join(", ");
 }
 
-function isClusterName(target: string): boolean {
+export function isClusterName(target: string): boolean {
   return target.endsWith(`.${VIP_ZONE}`) || target.endsWith(`.${TASK_ZONE}`);
 }

@@ -13,3 +13,6 @@ export function formatPolicyNames(names: readonly string[]): string {
 export function formatDenialsCommand([first, ...others]: readonly string[]): string {
   return `\`dcos-net policy denied${first === undefined || others.length > 0 ? "" : ` --policy ${first}`}\``;
 }
+
+export const NODE_PEER_HINT =
+  'a load balancer connects from its node, so only an ingress rule with "from: nodes" admits it';

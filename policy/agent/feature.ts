@@ -4,12 +4,14 @@ import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { MesosContainerObservations } from "../../agent/contracts/containers.ts";
 import { RESTRICTS_INGRESS } from "../../agent/contracts/packet-path.ts";
 import { REFUSALS } from "../../agent/contracts/refusals.ts";
+import { SELECTED_SERVICES } from "../../agent/contracts/selected-services.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { NetError } from "../../lib/error.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
 import { POLICY_STATE, type PolicyState } from "../api/policies.ts";
 import type { Policy } from "../model.ts";
+import { listSelectedServices } from "../service-selector.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { AUDIT_METRICS } from "./audit/metrics.ts";
 import { auditRoutes } from "./audit/routes.ts";
@@ -53,6 +55,7 @@ export const policyFeature: Feature = {
       find(policyEngineFeature)?.restrictsIngress(address) === true;
     const state = {
       ...POLICY_STATE.provide(() => policy),
+      ...SELECTED_SERVICES.provide(() => listSelectedServices(policies())),
       ...RESTRICTS_INGRESS.provide(() => restrictsIngress),
       ...REFUSALS.provide(() => find(policyEngineFeature)?.audit.refusals()),
     };

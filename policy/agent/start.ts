@@ -1,5 +1,6 @@
 import { hasTable } from "../../agent/cleanup/feature-tables.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import type { SelectedService } from "../../agent/contracts/selected-services.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
@@ -9,6 +10,7 @@ import { memoLast } from "../../lib/collections/memo.ts";
 import { NetError } from "../../lib/error.ts";
 import { Subscribers } from "../../lib/scheduling/subscribers.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
+import { findAbsentServices } from "../absent-services.ts";
 import type {
   EnforcementBody,
   PolicyChangeBody,
@@ -21,6 +23,7 @@ import type { CheckBody, CheckQuery } from "../api/policy-check.ts";
 import { toDocument } from "../format.ts";
 import type { Policy, PolicySet } from "../model.ts";
 import { selects } from "../selector.ts";
+import type { SubjectIndex } from "../subject-index.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
@@ -46,6 +49,9 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   readonly #changeContext: ChangeContext;
   readonly #listeners = new Subscribers();
   readonly #listEnforcement = memoLast(listEnforcement);
+  readonly #findAbsent = memoLast((policies: readonly Policy[], index: SubjectIndex, ..._version: unknown[]) =>
+    findAbsentServices(policies, index.all()),
+  );
   /** Exists while a policy or the policy table does. Otherwise there are no timers and no index. */
   #reconciler: PolicyReconciler | undefined;
   #hasCheckedTable = false;
@@ -149,11 +155,24 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const audit = policies.filter(({ mode }) => mode === "audit").length;
     return {
       policies: { enforce: policies.length - audit, audit },
+      absentServices: this.#listAbsentServices(),
       nodes: nodes.map((node) => {
         const since = this.#behindSince.get(node.id);
         return since !== undefined && now - since < BEHIND_GRACE_MS ? { ...node, isRecent: true } : node;
       }),
     };
+  }
+
+  #listAbsentServices(): readonly SelectedService[] {
+    const index = this.workloads.current;
+    if (index?.isComplete !== true) return [];
+    // The index can lag behind the inventory, so its state is part of the key.
+    return this.#findAbsent(
+      this.current().policies,
+      index,
+      this.#source.facts.view.snapshot().inventory,
+      index.isCurrent,
+    );
   }
 
   /** Returns true if a policy may refuse or audit connections to a container address. */

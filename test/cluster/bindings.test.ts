@@ -101,9 +101,12 @@ describeLab("label claims in a running cluster", function () {
     declare("shop", "sales", [], labels);
     await fetches("shop", ...request);
     declare("blog", "marketing", [], labels);
-    await warns(1, "the hostname shop.example belongs to shop.sales, whose group claimed it first");
+    await warns(1, "the hostname shop.example belongs to shop.sales");
     await fetches("shop", ...request);
-    await cli(2, "binding add shop.example marketing");
+    expect(await cli(2, "binding set shop.example Marketing").catch(String)).to.include(
+      'did you mean the group "marketing"',
+    );
+    expect(await cli(2, "binding set shop.example marketing")).to.include("shop.sales loses the hostname shop.example");
     await fetches("blog", ...request);
     await warns(1, 'shop.example is bound to group "marketing"');
     await cli(2, "binding add shop.example sales");
@@ -112,6 +115,10 @@ describeLab("label claims in a running cluster", function () {
     expect(JSON.parse(await cli(1, "binding ls --json"))).to.deep.equal([
       { target: "shop.example", frameworks: ["marketing", "sales"] },
     ]);
+    expect(await cli(1, "inspect blog.marketing")).to.include("shop.example → port 80");
+    await cli(1, "binding set shop.example/ sales");
+    await fetches("shop", ...request);
+    expect(await cli(1, "binding set shop.example marketing")).to.include('shop.example/ is bound to group "sales"');
     for (const [line, message] of [
       ["binding rm shop.example Sales", 'the binding has no group "Sales"'],
       ["binding rm other.example", "the binding does not exist"],

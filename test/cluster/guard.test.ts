@@ -125,7 +125,7 @@ describeLab("the guards of isolated networks", function () {
     lab.setTask(1, "mixed", { addresses: [address("db"), "10.90.0.77"], ports });
     const status = async () => (await lab.tryCommand(1, "status")).stdout.replace(/\s+/g, " ");
     await retry(async () => expect(await status()).to.include("red are not shared"));
-    await lab.command(1, "binding", "add", "192.0.2.0/24", "another");
+    await lab.command(1, "binding", "add", "192.0.2.0/24", "another", "--force");
     await retry(async () => expect(await status()).not.to.include("red are not shared"));
     const vips = [1, 2, 3, 4, 5, 6, 7].map((host) => `192.0.2.${host}:80`);
     lab.setTask(1, "mixed", { addresses: [address("db")], ports: [{ container: 80, vips }] });

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import type { ProjectResult } from "../../containers/compose/project.ts";
+import type { VipEntry } from "../../l4lb/api/vips.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { atFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
@@ -146,6 +147,54 @@ function testProjects(program: string, engine: DockerEngine): void {
           /^web +node-b +yes +2 +(2 running, 1 stopped|1 stopped, 2 running)$/m,
         ),
       );
+    });
+
+    it("keeps a namesake out of a project's virtual IP, and lets a running project be prepared host by host", async () => {
+      const define = (text: string) => ({
+        services: { db: service(text, { expose: [80], labels: { VIP_0: "/db:80" } }) },
+        networks: { default: { external: true, name: "dcos" } },
+      });
+      const expectBackends = (count: number) =>
+        retry(async () => {
+          const vips: VipEntry[] = JSON.parse(await a.must("curl -s 127.0.0.1:62080/v1/vips"));
+          expect(vips.find(({ vip }) => vip.startsWith("db.twin."))?.backend).to.have.length(count);
+        });
+      for (const host of [a, b]) {
+        await write(host, "shop/twin", define("shop"));
+        await write(host, "blog/twin", define("blog"));
+        await compose(host, "shop/twin", "up --detach");
+      }
+      await expectBackends(2);
+      expect(await a.refused(command("blog/twin", "prepare"))).to.include(`node-b:${WORK_DIR}/shop/twin/`);
+      await prepare(a, "shop/twin");
+      await Remedies.on(b).command("compose-unprepared", "dcos-net compose prepare");
+      await expectBackends(2);
+      await compose(b, "blog/twin", "up --detach");
+      await retry(async () => expect(await a.must("dcos-net ps db.twin")).to.include("unprepared"));
+      await expectBackends(1);
+      expect((await b.type("dcos-net status")).code).to.equal(1);
+      await compose(b, "shop/twin", "up --detach");
+      await retry(async () =>
+        expect(await b.must("dcos-net status || true")).to.include(`prepare ${WORK_DIR}/shop/twin`),
+      );
+      await Remedies.on(b).apply("compose-unprepared", "dcos-net compose prepare");
+      await expectBackends(2);
+      for (const host of [a, b]) await compose(host, "shop/twin", "down");
+    });
+
+    it("reports a policy whose service was renamed, and suggests --keep-networks while another host runs", async () => {
+      const protect = (name: string) =>
+        a.must(`echo '{ name: db, tasks: { service: ${name}.pol }, ingress: [] }' >${WORK_DIR}/db.yaml
+          dcos-net policy apply ${WORK_DIR}/db.yaml`);
+      await protect("db");
+      for (const host of [a, b]) await write(host, "pol", { services: { pg: service("pg") } });
+      expect((await prepare(a, "pol")).warnings.join()).to.include("policy db selects the service db.pol");
+      await compose(a, "pol", "up --detach");
+      await Remedies.on(a).follow("policy-unmatched", /update the policy/, () => protect("pg"));
+      expect((await prepare(b, "pol")).warnings).to.deep.equal([]);
+      expect(await b.refused(command("pol", "remove"))).to.include("--keep-networks");
+      await compose(a, "pol", "down");
+      await a.must("dcos-net policy rm db");
     });
 
     it("keeps the name of a project without cluster networks while its host's agent is stopped", async () => {

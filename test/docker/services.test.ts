@@ -104,7 +104,7 @@ describeComposePrograms("services of several projects", (program, engine) => {
       await expectReceivers(0);
       await a.must("dcos-net drain task app.store --off");
       await expectReceivers(2);
-      await a.must(`dcos-net binding add ${host} trial`);
+      await a.must(`dcos-net binding set ${host} trial`);
       expect((await trace("app.store:80", "claim")).join()).to.include('is bound to group "trial"');
       await a.must(`dcos-net binding rm ${host}`);
     },
@@ -125,16 +125,16 @@ describeComposePrograms("services of several projects", (program, engine) => {
     await deploy("live", "/", 0);
     await expectReceiver(root, "live");
     await deploy("copy", "/api", 1);
-    await remedies.apply("name-taken", "dcos-net binding add");
+    await remedies.apply("name-taken", "dcos-net binding set");
     await expectReceiver({ to: "vip", name: "copy.docker" }, "copy");
     await remedies.apply("label-shared", "dcos-net binding add", { "GROUP...": "live copy" });
     await world.hosts[0].must(`dcos-net binding rm ${host}`);
     await deploy("copy", "/", 1);
-    const transfer = await remedies.command("claim-refused", "dcos-net binding add");
+    const transfer = await remedies.command("claim-refused", "dcos-net binding set");
     const { code, stdout, stderr } = await world.hosts[0].type("dcos-net publish --no-acme");
     expect([code, (stdout + stderr).includes(transfer)], stdout + stderr).to.deep.equal([1, true]);
     await expectReceiver(root, "live");
-    await remedies.run("claim-refused", "dcos-net binding add");
+    await remedies.run("claim-refused", "dcos-net binding set");
     await expectReceiver(root, "copy");
   });
 });

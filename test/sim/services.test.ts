@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { listRefusedClaims } from "../../bindings/api/claims.ts";
 import { RESERVATION_MS } from "../../bindings/recorder.ts";
 import type { Task } from "../../inventory/task.ts";
 import { byLevel } from "../support/level.ts";
@@ -35,7 +36,7 @@ class World {
       if (step.next) cluster.start(step.next.node, ...this.#buildTasks(step.next, false));
     } else if (step.do === "run once") cluster.start(step.deployment.node, ...this.#buildOneOff(step.deployment));
     else if (step.do === "restart") cluster.restart(step.node);
-    else if (step.do === "bind") cluster.bind(step.host, step.group);
+    else if (step.do === "bind") cluster.bind(step.target, step.group);
     else if (step.do === "wait") cluster.wait(RESERVATION_MS);
     else cluster.start(step.deployment.node, ...this.#buildTasks(step.deployment, step.do === "pause"));
   }
@@ -80,6 +81,16 @@ function listReceivers(node: TableNode, request: Request): string[] {
   return request.to === "vip" ? node.balance(request.name) : node.resolve(request.name);
 }
 
+/** Every printed command must work without `--force`, and take only the refused claim from other services. */
+function checkRemedies(cluster: TableCluster): void {
+  for (const { kind, title, remedy } of listRefusedClaims(cluster.claims, true)) {
+    // Each check visits all claims, and the other kinds of claims do not overlap.
+    if (kind !== "route") continue;
+    for (const command of cluster.readCommands(remedy))
+      for (const loss of cluster.preview(...command)) expect(loss.split(" loses the ")[1], remedy).to.equal(title);
+  }
+}
+
 describe("services of several projects and runtimes", () => {
   it("reach only ready replicas of each claim's owner, under their access rules, and reach them all", () => {
     for (let run = 0; run < RUNS; run++) {
@@ -95,6 +106,7 @@ describe("services of several projects and runtimes", () => {
         while (steps.length < STEPS) {
           steps.push(model.next());
           world.apply(steps.at(-1) as Step);
+          checkRemedies(world.cluster);
           for (const requests of model.listRequests()) {
             const [first, ...others] = world.cluster.nodes.map((node) =>
               requests.map((each) => world.send(node, each)),

@@ -1,6 +1,6 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import { listRefusedClaims, OWNERSHIP } from "../../bindings/api/claims.ts";
+import { CLAIMS, listRefusedClaims } from "../../bindings/api/claims.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { type Claim, keyOfClaim } from "../../inventory/claims/claim.ts";
 import { isReachable } from "../../inventory/reachable.ts";
@@ -47,10 +47,10 @@ function readClaim({ name, target }: Claim): Pick<ListedVip, "label" | "name" | 
 }
 
 function listRefusals(state: ApiState, vip: string, protocol: string): string[] {
-  const ownership = OWNERSHIP.read(state);
-  return (ownership === undefined ? [] : listRefusedClaims(ownership, true))
+  const claims = CLAIMS.read(state);
+  return (claims === undefined ? [] : listRefusedClaims(claims, true))
     .filter((claim) => claim.kind === "vip" && readClaim(claim).name === vip && readClaim(claim).protocol === protocol)
-    .map(({ service, cause, remedy }) => `${service} is refused: ${cause}; ${remedy}`);
+    .map(({ service, cause, detail, remedy }) => `${service} is refused: ${cause}${detail}; ${remedy}`);
 }
 
 export function groupAddresses({ rows }: ListedVip): string[] {

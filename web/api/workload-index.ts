@@ -2,7 +2,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { listNames } from "../../inventory/find.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
-import type { Inventory, Workload } from "../../inventory/workload.ts";
+import { type Exclusion, findExclusion, type Inventory, type Workload } from "../../inventory/workload.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { workloadKey } from "./link.ts";
 import type { Condition } from "./shape.ts";
@@ -16,6 +16,7 @@ export interface IndexedWorkload
   readonly subject: string;
   readonly condition: Condition;
   readonly isReachable: boolean;
+  readonly excluded: Exclusion | undefined;
   /** If false, clients reach the workload at its node's address. */
   readonly usesTunnel: boolean;
   readonly address: string | undefined;
@@ -152,6 +153,7 @@ export function summarizeWorkload(
     health,
     condition: isReachable(workload) ? assessState(workload) : "unknown",
     isReachable: isReachable(workload),
+    excluded: findExclusion(workload),
     usesTunnel: tasks[0]?.body.mode === "container" || addresses.some(({ scope }) => scope === "overlay"),
     address: addresses[0]?.address,
     networks,

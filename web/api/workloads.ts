@@ -28,7 +28,9 @@ export function listWorkloads(state: ApiState, verdicts: Verdicts): readonly Ind
 
 export function assessIndexedWorkload(entry: IndexedWorkload, verdicts: Verdicts): Assessment {
   if (!entry.isReachable) return verdicts.assessUnreachable(entry.node, "unknown");
-  return combine(assessReportedState(entry), verdicts.assessWorkload(entry));
+  const reported = assessReportedState(entry);
+  const own = entry.excluded === undefined ? reported : assessAs(reported.condition, entry.excluded);
+  return combine(own, verdicts.assessWorkload(entry));
 }
 
 /** Assesses the state that the runtime and the health check report. */

@@ -1,7 +1,12 @@
 import * as v from "valibot";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { type ChangeSource, callEveryNode, isSynced, requireSynced } from "../../../cluster/change-support.ts";
-import { composeKind, listProjectHolders, PROJECT_CLAIM, type ProjectClaim } from "../../../cluster/definition/kinds/compose.ts";
+import {
+  composeKind,
+  listProjectHolders,
+  PROJECT_CLAIM,
+  type ProjectClaim,
+} from "../../../cluster/definition/kinds/compose.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { pollUntil, sleep } from "../../../lib/scheduling/poll.ts";
@@ -14,7 +19,11 @@ import type { ProjectRecords } from "./records.ts";
 const LIST_CLAIMS = defineMethod({
   name: "compose.claims",
   request: v.object({ project: v.string() }),
-  response: v.object({ recorded: v.array(PROJECT_CLAIM), pending: v.array(PROJECT_CLAIM), running: v.array(PROJECT_CLAIM) }),
+  response: v.object({
+    recorded: v.array(PROJECT_CLAIM),
+    pending: v.array(PROJECT_CLAIM),
+    running: v.array(PROJECT_CLAIM),
+  }),
 });
 
 const SYNC_WAIT_MS = 10_000;

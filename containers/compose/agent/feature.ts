@@ -1,4 +1,5 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { SELECTED_SERVICES } from "../../../agent/contracts/selected-services.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
 import { readQuery } from "../../../agent/http/query.ts";
@@ -36,7 +37,9 @@ export const composeFeature: Feature = {
       PROJECTS_PATH,
       coalesceRequests(async (query) => {
         const { node } = readQuery(query, ["node"]);
-        return ok(await PROJECTS.get(state).gather(node === "self" ? state.self.id : node));
+        const report = await PROJECTS.get(state).gather(node === "self" ? state.self.id : node);
+        const selected = SELECTED_SERVICES.read(state) ?? [];
+        return ok({ ...report, ...(selected.length > 0 && { selected }) });
       }),
     ),
     post(PROJECTS_PATH, async (body) => {

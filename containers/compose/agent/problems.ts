@@ -20,7 +20,9 @@ export function findCopies(
     const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name = "" } = labels;
     const service = isReachable(workload) ? byKey.get(`${project} ${name}`) : undefined;
     if (service === undefined || container === undefined) return [];
-    const named = container.networks.filter(({ aliases, isUnnamed }) => !isUnnamed && (container.name === name || aliases.includes(name)));
+    const named = container.networks.filter(
+      ({ aliases, isUnnamed }) => !isUnnamed && (container.name === name || aliases.includes(name)),
+    );
     return named.filter(isOnOverlay).map(({ overlay }) => ({ service, overlay, node }));
   });
   const copies = [...Map.groupBy(members, ({ service }) => service)].map(([service, group]) => {

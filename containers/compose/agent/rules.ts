@@ -59,7 +59,7 @@ export interface ComposeObservations {
 export const COMPOSE_PROBLEMS = new StateSlot<ComposeObservations["compose"]>("compose");
 
 const RENAME =
-  "otherwise, stop this project with Compose's down command, give it its own name with `name:` in its Compose file, and start it again, which also gives it new volumes";
+  "otherwise, stop this project with Compose's down command, set a unique name in its Compose file, and start it again, which also gives it new volumes";
 
 export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
   {
@@ -86,14 +86,19 @@ export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
     area: "application",
     *find({ compose }) {
       for (const { project, selection, services, holders, isExcluded } of compose?.unprepared ?? []) {
-        const [names, fact] = [formatList(services), `the name was prepared for ${formatList(holders)}, but not on this host`];
+        const [names, fact] = [
+          formatList(services),
+          `the name was prepared for ${formatList(holders)}, but not on this host`,
+        ];
         yield {
           object: `project ${project}`,
           cause: isExcluded
             ? `${fact}, so this host's containers of ${names} get none of the project's names, virtual IPs and routes`
             : `${fact}; this host's containers of ${names} are older and still share its traffic, but their replacements will not`,
           remedy: `if both are the same project, run \`${formatPrepare(selection)}\` and the commands that it prints; ${RENAME}`,
-          ...(isExcluded ? { impact: `clients do not reach ${names} of project ${project} on this host` } : { severity: "degraded" }),
+          ...(isExcluded
+            ? { impact: `clients do not reach ${names} of project ${project} on this host` }
+            : { severity: "degraded" }),
         };
       }
     },
@@ -111,7 +116,7 @@ export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
           object: `network ${network} of project ${project}`,
           ...(isPlanned && { subjects: subjectsOf("network", network) }),
           cause: `the network is local to this host, because ${reason}; ${formatList(services)} cannot reach the services on other hosts`,
-          remedy: `stop the project with Compose's down command, run \`${formatPrepare(selection)}\`, and start the project with the command that it prints${isRecorded ? "" : "; if another host's project only has the same name, give this one its own with `name:` in its Compose file"}`,
+          remedy: `stop the project with Compose's down command, run \`${formatPrepare(selection)}\`, and start the project with the command that it prints${isRecorded ? "" : "; if another host's project only has the same name, set a unique name in this Compose file"}`,
           ...(isRecorded && { severity: "failing", impact: `project ${project} does not span hosts` }),
         };
       }

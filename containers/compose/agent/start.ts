@@ -27,7 +27,15 @@ import { answerGates, listWaits } from "./gates.ts";
 import { describeProject, findCopies, findLocalBridges, findUnplaced, findUnprepared } from "./problems.ts";
 import { ProjectRecords } from "./records.ts";
 import type { ComposeObservations, DividedService } from "./rules.ts";
-import { isShared, type LocalService, listComposeFiles, listLocalServices, listReplicas, type Member, toContainerState } from "./services.ts";
+import {
+  isShared,
+  type LocalService,
+  listComposeFiles,
+  listLocalServices,
+  listReplicas,
+  type Member,
+  toContainerState,
+} from "./services.ts";
 
 const DESCRIBE_PROJECTS = defineMethod({
   name: "compose.describe",

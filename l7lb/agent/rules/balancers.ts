@@ -1,6 +1,7 @@
 import { describeRefusal, type Refusal } from "../../../agent/contracts/refusals.ts";
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+import { NODE_PEER_HINT } from "../../../lib/text/policies.ts";
 
 export interface BalancerObservations {
   readonly balancers?: readonly ObservedBalancer[];
@@ -15,6 +16,8 @@ export interface ObservedBalancer {
     readonly backend: string;
     readonly cause: string;
     readonly hostnames?: readonly string[];
+    /** Set if an operator has drained one of the tasks. */
+    readonly isDrained?: boolean;
     /** Set if network policies refuse HAProxy at every task. */
     readonly refusal?: Refusal;
   }[];
@@ -65,14 +68,16 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
     area: "application",
     *find({ balancers = [] }) {
       for (const { pool, outages = [] } of balancers) {
-        for (const { backend, cause, hostnames = [], refusal } of outages) {
+        for (const { backend, cause, hostnames = [], isDrained, refusal } of outages) {
           yield {
             object: `service ${backend} in pool ${pool}`,
             subjects: subjectsOf("hostname", ...hostnames),
             cause,
-            remedy: "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
+            remedy: isDrained
+              ? "list the drains with `dcos-net drain ls`, and cancel one with `dcos-net drain task SERVICE --off` or `dcos-net drain node NODE --off`"
+              : "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
             impact: "requests for the service fail",
-            ...(refusal && describeRefusal(refusal, "requests fail: HAProxy is refused")),
+            ...(refusal && describeBlockedBalancer(refusal)),
           };
         }
       }
@@ -92,7 +97,7 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
             cause: `HAProxy cannot connect to task ${task}: ${isRefused ? "the connection is refused" : error}`,
             remedy: `find the cause with \`dcos-net trace ${endpoint.startsWith("[") ? `'${endpoint}'` : endpoint}\`; add a health check, so that HAProxy avoids unreachable tasks`,
             impact: "requests for the service are slow or fail",
-            ...(refusal ? describeRefusal(refusal, "requests fail: HAProxy is refused") : { isSymptom: true }),
+            ...(refusal ? describeBlockedBalancer(refusal) : { isSymptom: true }),
           };
         }
       }
@@ -115,3 +120,8 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
     },
   },
 ];
+
+function describeBlockedBalancer(refusal: Refusal): ReturnType<typeof describeRefusal> {
+  const described = describeRefusal(refusal, "requests fail: HAProxy is refused");
+  return { ...described, remedy: `${NODE_PEER_HINT}; ${described.remedy}` };
+}

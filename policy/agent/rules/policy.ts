@@ -1,5 +1,6 @@
+import type { SelectedService } from "../../../agent/contracts/selected-services.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList, truncateList } from "../../../lib/log.ts";
 
 const MAX_SHOWN = 5;
 
@@ -11,6 +12,8 @@ export interface PolicyObservation {
   /** The number of policies in each mode. */
   readonly policies: { readonly enforce: number; readonly audit: number };
   readonly nodes: readonly ObservedEnforcement[];
+  /** The selected services that do not run, although their group does. */
+  readonly absentServices?: readonly SelectedService[];
 }
 
 export interface ObservedEnforcement {
@@ -25,6 +28,22 @@ export const POLICY_RULES: readonly DiagnosisRule<PolicyObservations>[] = [
   reportNodes("policy-failed", ["failed"]),
   reportNodes("policy-behind", ["behind"]),
   reportNodes("policy-unsupported", ["older-release", "dcos-mode"]),
+  {
+    kind: "policy-unmatched",
+    // The service may only be stopped.
+    severity: "notice",
+    area: "application",
+    *find({ policy }) {
+      for (const [name, absent] of Map.groupBy(policy?.absentServices ?? [], (each) => each.policy)) {
+        yield {
+          object: `policy ${name}`,
+          cause: `no running task has the service ${formatList(absent.map(({ service }) => service))}, although its group runs`,
+          remedy:
+            "if the service was renamed, the policy no longer protects it; find the new name with `dcos-net ps`, and update the policy",
+        };
+      }
+    },
+  },
 ];
 
 /** Returns a rule that yields one finding for all nodes that have the same problem. */

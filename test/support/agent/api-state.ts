@@ -8,7 +8,7 @@ import type { ApiState } from "../../../agent/http/state.ts";
 import { LISTENER_STATE } from "../../../agent/listeners/feature.ts";
 import { FEATURES } from "../../../bin/features.ts";
 import { BINDINGS_STATE } from "../../../bindings/api/bindings.ts";
-import { OWNERSHIP } from "../../../bindings/api/claims.ts";
+import { CLAIMS, readClaims } from "../../../bindings/api/claims.ts";
 import type { KnownMember } from "../../../cluster/membership/member.ts";
 import type { MasterReport } from "../../../cluster/source.ts";
 import type { SourceReport } from "../../../cluster/tasks/sources.ts";
@@ -26,7 +26,6 @@ import { type Fact, factName } from "../../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import { FactView } from "../../../facts/view.ts";
-import { Ownership } from "../../../inventory/claims/ownership.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { VipState } from "../../../l4lb/report.ts";
 import { L7_STATE, TLS_STATE } from "../../../l7lb/agent/state.ts";
@@ -81,6 +80,7 @@ export interface SampleState {
   readonly tunnels: Map<string, string>;
   /** Additional behavior for `forget`. */
   forget: (ids: readonly string[]) => Promise<void>;
+  readonly view: FactView;
   /** Adds facts to the node's view. */
   readonly learn: (...facts: readonly Fact[]) => void;
   readonly withdraw: (fact: Fact) => void;
@@ -116,6 +116,7 @@ export function sampleState(): SampleState {
     forgotten: [],
     tunnels: new Map(),
     forget: async () => {},
+    view,
     learn,
     withdraw: (fact) => view.apply([{ type: "remove", owner: fact.owner, name: factName(fact) }]),
     state: {
@@ -138,7 +139,7 @@ export function sampleState(): SampleState {
         claims: { change: async () => [] },
       })),
       ...DRAIN_STATE.provide(() => async () => ({ isComplete: true, connections: 0, nodes: [], unknown: [] })),
-      ...OWNERSHIP.provide(() => new Ownership(undefined)),
+      ...CLAIMS.provide(() => readClaims(view, 0)),
       ...BINDINGS_STATE.provide(() => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({
@@ -146,6 +147,8 @@ export function sampleState(): SampleState {
           target: "shop.example.com",
           frameworks: ["sales"],
           before: [],
+          losses: [],
+          paths: [],
           pendingOn: [],
           unsupportedOn: [],
         }),

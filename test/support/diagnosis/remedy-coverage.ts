@@ -39,7 +39,7 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["addresses-exhausted", "dcos-net ipam gc", "leaked leases fill the CNI addresses"],
   ["upstreams-dead", "dcos-net config set", "the only upstream answers SERVFAIL to every query"],
   ["upstream", "dcos-net config set", "one of two upstreams is down"],
-  ["claim-refused", "dcos-net binding add", "two frameworks claim one virtual IP"],
+  ["claim-refused", "dcos-net binding set", "two frameworks claim one virtual IP"],
   ["node-missing", "dcos-net node forget", "a host was decommissioned"],
   ["no-master", "dcos-net node promote", "the only master is lost"],
 ];
@@ -73,9 +73,10 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["compose-divided", "dcos-net compose prepare"],
     ["compose-local-bridge", "dcos-net compose prepare"],
   ],
+  "test/docker/compose-projects.test.ts": [["compose-unprepared", "dcos-net compose prepare"]],
   "test/docker/services.test.ts": [
     ["label-shared", "dcos-net binding add"],
-    ["name-taken", "dcos-net binding add"],
+    ["name-taken", "dcos-net binding set"],
   ],
   "test/systemd/remedies.test.ts": [
     ["agent-absent", "dcos-net init"],
@@ -138,6 +139,8 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
 /** Commands that a test takes from the finding in its own way. */
 export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["client-fails", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
+  ["claim-refused", "dcos-net binding add", "test/unit/bindings/losses.test.ts"],
+  ["name-taken", "dcos-net binding add", "test/unit/bindings/losses.test.ts"],
   ["docker-network-local", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["docker-network-shared", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["dropped", "iptables -A", "test/kernel/diagnosis.test.ts"],

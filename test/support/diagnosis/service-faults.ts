@@ -144,8 +144,8 @@ export const SERVICE_FAULTS: readonly Fault[] = [
     breaks: async (lab) => {
       for (const framework of ["blue", "red"]) claim(lab, framework);
     },
-    cause: /virtual IP 1\.2\.3\.4.* belongs to \S+\.(?:blue|red), whose group/,
-    fix: (_lab, _remedy, runPrinted) => runPrinted("dcos-net binding add"),
+    cause: /virtual IP 1\.2\.3\.4.* belongs to \S+\.(?:blue|red)/,
+    fix: (_lab, _remedy, runPrinted) => runPrinted("dcos-net binding set"),
     cleanUp: async (lab) => {
       for (const framework of ["blue", "red"]) rmSync(lab.path(2, `tasks/${framework}.json`));
     },

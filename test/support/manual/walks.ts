@@ -202,7 +202,7 @@ const GUIDES: readonly Walk[] = [
     steps: {
       "dcos-net ps": { prints: /hello_web_1.*hello_web_2/s },
       "dcos-net l7 ls": { prints: /web\.hello.* 2\/2/ },
-      "dcos-net status": { status: 1, prints: /belongs to web\.hello.*binding add hello\.example\.com staging/s },
+      "dcos-net status": { status: 1, prints: /belongs to web\.hello.*binding set hello\.example\.com staging/s },
       curl: { prints: GREETING, verify: "dcos-net status" },
       "docker compose up --detach --scale web=1": { verify: REQUEST_HELLO },
     },

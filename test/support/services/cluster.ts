@@ -1,5 +1,8 @@
+import { type ClaimState, readClaims } from "../../../bindings/api/claims.ts";
 import { createBidReader } from "../../../bindings/bids.ts";
+import { formatLosses, listLosses, requireTransfer } from "../../../bindings/losses.ts";
 import { ClaimRecorder } from "../../../bindings/recorder.ts";
+import { parseTarget } from "../../../bindings/target.ts";
 import { Names } from "../../../dns/names.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
@@ -116,11 +119,36 @@ export class TableCluster {
 
   /** Without groups, removes the binding. */
   bind(target: string, ...frameworks: string[]): void {
-    this.#bound = this.#bound.filter((each) => each.target !== target);
-    if (frameworks.length > 0) this.#bound.push({ target, frameworks });
+    this.#bound = this.#replace({ target, frameworks });
     this.bindings = new Bindings(this.#bound);
     for (const { view } of this.nodes) view.setBindings(this.bindings);
     this.#settle();
+  }
+
+  /** Returns the services that would lose traffic. Throws if `binding set` would need `--force`. */
+  preview(target: string, ...frameworks: string[]): string[] {
+    const losses = listLosses(this.first.view.ownership, new Bindings(this.#replace({ target, frameworks })), 80);
+    requireTransfer(losses, { target, frameworks }, "bind");
+    return formatLosses(losses);
+  }
+
+  /** Returns the target and all of its groups after each `binding` command in a remedy. */
+  readCommands(remedy: string): [target: string, ...groups: string[]][] {
+    return Array.from(remedy.matchAll(/`dcos-net binding (add|set) ([^`]*)`/g), ([, action, words = ""]) => {
+      const [word = "", ...groups] = words.replaceAll("'", "").split(" ");
+      const target = parseTarget(word);
+      const kept = action === "add" ? this.#bound.find((each) => each.target === target)?.frameworks : [];
+      return [target, ...(kept ?? []), ...groups];
+    });
+  }
+
+  get claims(): ClaimState {
+    return readClaims(this.first.view, this.clock.now());
+  }
+
+  #replace(binding: Binding): Binding[] {
+    const others = this.#bound.filter(({ target }) => target !== binding.target);
+    return binding.frameworks.length === 0 ? others : [...others, binding];
   }
 
   wait(ms: number): void {

@@ -61,7 +61,7 @@ export class DockerWorld {
     } else if (step.do === "run once")
       await this.#runCompose(step.deployment, `run --detach -e ID=one-off ${step.deployment.service}`);
     else if (step.do === "restart") await this.hosts[step.node]?.must("systemctl restart dcos-net-agent");
-    else if (step.do === "bind") await this.hosts[0].must(`dcos-net binding add ${step.host} ${step.group}`);
+    else if (step.do === "bind") await this.hosts[0].must(`dcos-net binding set ${step.target} ${step.group} --force`);
     else if (step.do === "wait") throw new Error("real agents have a real clock");
     else await this.#docker(step.deployment, step.do === "pause" ? "pause" : "unpause");
   }

@@ -40,7 +40,8 @@ export type Step =
   | { readonly do: "deploy"; readonly old: Deployment | undefined; readonly next: Deployment | undefined }
   | { readonly do: "pause" | "resume" | "run once"; readonly deployment: Deployment }
   | { readonly do: "restart"; readonly node: number }
-  | { readonly do: "bind"; readonly host: string; readonly group: string }
+  /** Transfers a hostname, or one of its routes as `HOSTNAME/PATH`. */
+  | { readonly do: "bind"; readonly target: string; readonly group: string }
   /** Lets every reservation expire. */
   | { readonly do: "wait" };
 
@@ -92,7 +93,7 @@ export class Model {
       if (step.next) this.#start(step.next);
     } else if (step.do === "pause") this.#paused.add(step.deployment);
     else if (step.do === "resume") this.#paused.delete(step.deployment);
-    else if (step.do === "bind") this.#bound.set(step.host, step.group);
+    else if (step.do === "bind") this.#bound.set(step.target, step.group);
     else if (step.do === "wait") for (const hold of this.#listHolds()) hold.isExpired = true;
     this.#updateOwners();
     return step;
@@ -141,8 +142,8 @@ export class Model {
     if (kind !== "other") return this.#chooseDeployment();
     if (canWait && random() < 0.7 && !this.#hasSeveralRivals()) return { do: "wait" };
     const { route, project } = deployment;
-    if (route === undefined || project === "" || this.#bound.has(route.host)) return this.#chooseDeployment();
-    return { do: "bind", host: route.host, group: project };
+    if (route === undefined || project === "") return this.#chooseDeployment();
+    return { do: "bind", target: pick(random, [route.host, route.host + route.path]), group: project };
   }
 
   #chooseDeployment(): Step {
@@ -200,7 +201,8 @@ export class Model {
   }
 
   #ownerOf(claim: string): string | undefined {
-    return this.#bound.get(claim.split(" ")[1] ?? "") ?? this.#owners.get(claim)?.group;
+    const [, host = "", path = ""] = claim.split(" ");
+    return this.#bound.get(host + path) ?? this.#bound.get(host) ?? this.#owners.get(claim)?.group;
   }
 
   #listHolds(): Hold[] {

@@ -1,7 +1,7 @@
 import { VIP_NAME_SERVER } from "../../../agent/contracts/vip-names.ts";
 import { FindingTracker } from "../../../agent/health/journal.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
-import { OWNERSHIP } from "../../../bindings/api/claims.ts";
+import { CLAIMS, readClaims } from "../../../bindings/api/claims.ts";
 import { PATH_STATE } from "../../../diagnosis/agent/state.ts";
 import { DNS_STATE } from "../../../dns/agent/state.ts";
 import { resolveLocalRecords } from "../../../dns/answer.ts";
@@ -118,7 +118,7 @@ export class PageCluster {
       facts,
       findings,
       now: () => Date.now(),
-      ...OWNERSHIP.provide(() => view.ownership),
+      ...CLAIMS.provide(() => readClaims(view, 0)),
       ...DNS_STATE.provide(() => dns),
       ...VIP_NAME_SERVER.provide(() => ({ expect: () => {}, publish: () => {}, flush: async () => {} })),
       ...VIP_STATE.provide(() => vips),

@@ -42,6 +42,20 @@ const REPORT = {
   ],
 };
 
+describe("the trace of a hostname without a route", () => {
+  it("points to dcos.labels if a service has an ignored hostname label", () => {
+    const input = {
+      pools: [REPORT],
+      certificates: new Map(),
+      suggest: () => undefined,
+      listIgnoring: () => ["tool.docker"],
+    };
+    const hop = traceUrl({ isTls: false, host: "img.example", port: 80, path: "/" }, input).hops.at(-1);
+    expect(hop?.text).to.include("tool.docker is ignored");
+    expect(hop?.remedy).to.include("dcos.labels=HAPROXY_0_VHOST");
+  });
+});
+
 function brokenAt(host: string, path = "/", port = 80): string | undefined {
   const input = { pools: [REPORT], certificates: new Map(), suggest: findClosestMatch };
   const { hops } = traceUrl({ isTls: false, host, port, path }, input);

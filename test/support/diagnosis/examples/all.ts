@@ -498,6 +498,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "policy-labels": [{ truncatedLabels: ["web.shop"] }],
+  "policy-unmatched": [
+    {
+      policy: { policies: { enforce: 1, audit: 0 }, nodes: [], absentServices: [{ policy: "db", service: "db.shop" }] },
+    },
+  ],
   "policy-failed": [
     policyExample("failed", "the kernel module br_netfilter is not loaded", "run `modprobe br_netfilter`"),
   ],

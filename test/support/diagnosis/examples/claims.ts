@@ -1,4 +1,4 @@
-import { listRefusedClaims } from "../../../../bindings/api/claims.ts";
+import { listRefusedClaims, readClaims } from "../../../../bindings/api/claims.ts";
 import { createBidReader } from "../../../../bindings/bids.ts";
 import { FactView } from "../../../../facts/view.ts";
 import { taskFact } from "../../cluster/facts.ts";
@@ -10,7 +10,7 @@ function observe(labels: Labels) {
   view.followClaims({ readBids: createBidReader(false) });
   for (const project of ["shop", "staging"])
     view.apply([{ type: "put", fact: taskFact("n1", composeTask(project, "web", labels)) }]);
-  return [{ refusedClaims: listRefusedClaims(view.ownership) }];
+  return [{ refusedClaims: listRefusedClaims(readClaims(view, 0)) }];
 }
 
 export const CLAIM_EXAMPLES = {

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { WorkloadPage } from "../../../../agent/http/workloads.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
 import { useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
+import { endpointFact } from "../../../support/cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net ps", () => {
@@ -41,6 +42,16 @@ describe("dcos-net ps", () => {
     expect([status, output]).to.deep.equal([0, "0 workloads"]);
     expect(notes).to.include("`dcos-net ps --all` without filters");
     expect(await fetchPage("nothing")).to.deep.equal({ total: 0, workloads: [] });
+  });
+
+  it("marks a one-off container, and names the hosts whose workloads it omits", async () => {
+    const fact = endpointFact("m1", "backup", { overlay: "dcos", addresses: ["9.0.0.9"] });
+    sample().learn({ ...fact, body: { ...fact.body, identity: { isOneOff: true } } });
+    expect((await run("ps", "backup")).output).to.match(/backup +m1.example +one-off/);
+    expect((await run("ps")).notes).not.to.include("omitted");
+    sample().view.apply([{ type: "host", owner: "n2", state: "silent" }]);
+    expect((await run("ps")).notes).to.include("the unreachable workloads on n2.example are omitted");
+    for (const args of ["--all", "backup"]) expect((await run("ps", args)).notes).not.to.include("omitted");
   });
 
   it("fits a terminal unless --wide is given, and removes control characters", async () => {

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { listRefusedClaims } from "../../../../bindings/api/claims.ts";
+import { listRefusedClaims, readClaims } from "../../../../bindings/api/claims.ts";
 import { createBidReader } from "../../../../bindings/bids.ts";
 import { type ClaimQuery, selectClaims } from "../../../../diagnosis/trace/claims.ts";
 import { FactView } from "../../../../facts/view.ts";
@@ -20,7 +20,7 @@ describe("the refused claims in a trace", () => {
   for (const [index, service] of ["web.shop", "web.staging"].entries())
     view.apply([{ type: "put", fact: composeReplica("n1", "app", service, `9.0.1.${index + 2}`, LABELS) }]);
   const select = (query: Partial<ClaimQuery>, services: readonly string[] = []): string[] =>
-    selectClaims(listRefusedClaims(view.ownership), { host: "", port: undefined, ...query }, services).map(
+    selectClaims(listRefusedClaims(readClaims(view, 0)), { host: "", port: undefined, ...query }, services).map(
       ({ name }) => name,
     );
 

@@ -32,7 +32,7 @@ describe("hostnames and service ports of several groups", () => {
       const { cluster, node, listRefusals } = start(labels);
       expect(node.route("shop.example")).to.deep.equal([SALES]);
       expect(listRefusals()).to.deep.equal([
-        "web.marketing is refused: the hostname shop.example belongs to web.sales, whose group claimed it first",
+        "web.marketing is refused: the hostname shop.example belongs to web.sales",
       ]);
       cluster.bind("shop.example", "marketing");
       expect(node.route("shop.example")).to.deep.equal([MARKETING]);

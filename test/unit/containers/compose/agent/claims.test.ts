@@ -32,6 +32,7 @@ function createCluster(random = () => 0) {
     status: "alive",
     records: new ProjectRecords(new FakeDisk().files(), "/"),
     disk: new Map<string, string>(),
+    started: [] as string[][],
     handler: undefined as ((body: unknown) => unknown) | undefined,
   }));
   type Member = (typeof members)[number];
@@ -69,7 +70,7 @@ function createCluster(random = () => 0) {
       return { nodes, unknown: dead.map(({ id }) => ({ id, name: id, cause: "no agent is reachable" })) };
     };
     const digest = async (path: string) => member.disk.get(path);
-    const context = { log: SILENT_LOG, clock, own: () => {}, isStatic: false };
+    const context = { log: SILENT_LOG, clock, own: () => {}, isStatic: false, listStartedFiles: () => member.started };
     const claims = new ProjectClaims({ ...context, source: source as never, records: member.records, gather, digest });
     /** Returns `ok`, the warnings or the error. */
     const send = (change: ProjectChange) =>
@@ -98,6 +99,14 @@ describe("the name of a Compose project", () => {
     const { a, b, c, start } = cluster;
     return { ...cluster, onA: start(a), onB: start(b), onC: start(c) };
   }
+
+  it("is refused to a first project if another host runs different files without a record", async () => {
+    const { onA, b } = createStarted();
+    b.started.push([BLOG, "/override"]);
+    b.disk.set(BLOG, "blog").set("/override", "generated");
+    expect(await onA.prepare(SHOP, "shop")).to.include(`b:${BLOG}`);
+    expect(await onA.prepare(BLOG, "blog")).to.equal("ok");
+  });
 
   it("is refused to another project on any host, until the first is removed", async () => {
     const { onA, onB, b, settle } = createStarted();
