@@ -90,7 +90,7 @@ function randomMac(): string {
 }
 
 /**
- * Assigns the gateway addresses to `dev` and enables forwarding. Any other IPv4 address or overlapping IPv6 prefix on
+ * Assigns the gateway addresses to `dev`. Any other IPv4 address or overlapping IPv6 prefix on
  * `dev` is a conflict. If `force` is set, the function removes conflicting addresses instead of failing. `note` is
  * called with a description of each change to an existing host setting.
  */
@@ -112,24 +112,6 @@ export function ensureGateways(
   }
   const outcome = host.attempt(operations);
   for (const error of outcome) if (error !== undefined && !hasErrno(error, "EEXIST")) throw error;
-  for (const family of new Set(gateways.map(({ ip }) => ip.family))) {
-    if (family === 4) changeSysctl(host, "net/ipv4/ip_forward", "1", note);
-    else enableIpv6Forwarding(host, note);
-  }
-}
-
-/**
- * Enabling forwarding makes the kernel ignore router advertisements and drop the learned default route, unless
- * accept_ra is 2. Set that value first on every link that currently accepts advertisements.
- */
-function enableIpv6Forwarding(host: Kernel, note: Call["note"]): void {
-  const forwarding = "net/ipv6/conf/all/forwarding";
-  if (host.sysctl(forwarding) === "1") return;
-  for (const { name, loopback } of host.links()) {
-    const path = `net/ipv6/conf/${name}/accept_ra`;
-    if (!loopback && host.sysctl(path) === "1") changeSysctl(host, path, "2", note);
-  }
-  changeSysctl(host, forwarding, "1", note);
 }
 
 function changeSysctl(host: Kernel, path: string, value: string, note: Call["note"]): void {

@@ -20,6 +20,7 @@ import {
   mayPredateMigration,
   notifyNeighbors,
 } from "./container-link.ts";
+import { ensureForwarding } from "./forwarding.ts";
 import { clearLeasedAddresses } from "./host-local.ts";
 import { findDataDir, ipamAdd, ipamDel, ipamStatus, isExternalIpam } from "./ipam.ts";
 import type { NamedContainer } from "./named-container.ts";
@@ -114,7 +115,7 @@ function attach(
   const earlyAllocation = allocatesAfterLink ? undefined : allocate();
   const bridge = ensureBridge(kernel, config);
   if (config.guard !== undefined) loadRare().ensureBridgeOptions(kernel, config.guard, config.bridge);
-  if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
+  if (earlyAllocation !== undefined) configureGateway(call, host, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
   // From here on, the rollback is a release, which keeps the leases for as long as the link exists.
@@ -122,7 +123,7 @@ function attach(
   undo.push(() => loadRare().releaseAttachment(host, record, [() => deleteVethPair(host, container, call)]));
   joinBridge(kernel, pair.name, call, bridge, config);
   const allocation = earlyAllocation ?? allocate();
-  if (allocatesAfterLink) configureGateway(call, kernel, config, allocation);
+  if (allocatesAfterLink) configureGateway(call, host, config, allocation);
   if (!config.disableContainerInterface) {
     configureInterface(container, call.ifname, allocation, config);
     awaitForwarding(kernel, pair.name);
@@ -180,11 +181,13 @@ function allocateAddresses(
   return loadRare().avoidStaleIdentity(call, host, guard.identities, leased, { allocate, release });
 }
 
-function configureGateway(call: Call, kernel: Kernel, config: BridgeConfig, { ips }: Result): void {
+function configureGateway(call: Call, host: Host, config: BridgeConfig, { ips }: Result): void {
   const gateways = gatewayPrefixes(ips);
   if (!config.isGateway || gateways.length === 0) return;
+  const kernel = host.kernel();
   const dev = config.vlan === 0 ? config.bridge : loadRare().ensureVlanGateway(kernel, config);
   ensureGateways(kernel, dev, gateways, config.forceAddress, call.note);
+  for (const family of new Set(gateways.map(({ ip }) => ip.family))) ensureForwarding(call, host, family, dev);
 }
 
 function readConfig(call: Call): BridgeConfig {

@@ -13,6 +13,7 @@ import {
 import type { Files } from "../lib/storage/files.ts";
 import { noDnsLinkMarker } from "./dns-link-marker.ts";
 import { CNI_ERROR, CniError, OWN_ERROR } from "./error.ts";
+import { ensureForwarding } from "./forwarding.ts";
 import { type MapperDelegate, readDelegate } from "./port-mapper-delegate.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import type { Result } from "./result.ts";
@@ -54,7 +55,7 @@ export function createL4lbPlugin(inProcess: (type: string) => Plugin | undefined
       const delegate = readOptionalDelegate(call);
       const result = delegate === undefined ? requirePrevResult(call) : delegate.add(host);
       try {
-        if (delegate !== undefined) host.kernel().setSysctl("net/ipv4/ip_forward", "1");
+        if (delegate !== undefined) ensureForwarding(call, host, 4, undefined);
         if (dnsLink !== undefined && !isDnsLinkSuppressed(call, host, settings)) addDnsLink(call, host, dnsLink);
         if (settings.enabled) register(call, host, settings);
       } catch (error) {

@@ -2,6 +2,7 @@ import { completeRangeSets } from "../ipam/range.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { hostPrefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { asFlag, asObject, type ConfigObject, field, optional } from "../lib/formats/go-json.ts";
+import { prepareGatewayLink } from "./bridge-device.ts";
 import { attachmentAlias, createVethPair, deleteVethPair, type NetworkAttachment } from "./container-link.ts";
 import { CniError, OWN_ERROR } from "./error.ts";
 import { leaseAddresses, releaseAddresses } from "./host-local.ts";
@@ -47,6 +48,7 @@ export function addDnsLink(call: Call, host: Host, { dataDir }: DnsLinkSettings)
     const pool = { dataDir, sets: completeRangeSets([[RANGE]]), routes: [], resolvConf: undefined, requested: [] };
     const { ips } = leaseAddresses({ ...call, network: NETWORK }, host, pool);
     const { name: dev } = createVethPair(kernel, container, netns, attachment, MTU, undefined, host.clock.now());
+    prepareGatewayLink(kernel, dev);
     kernel.apply([{ do: "link.set", dev, set: { alias: attachmentAlias(attachment), up: true } }]);
     for (const { address } of ips) {
       const own = hostPrefix(address.ip);

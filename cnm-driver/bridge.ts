@@ -89,7 +89,11 @@ function buildBridgeOperation({ name, gateways: [first] }: BridgeSpec): Operatio
  * would delay each proxy ARP reply by up to 0.8 s.
  */
 function setSysctls(kernel: Kernel, { name, gateways, proxyArp }: BridgeSpec): boolean {
-  const ipv6Keys = gateways.some(({ ip }) => ip.family === 6) ? ["accept_ra", "accept_dad", "disable_ipv6"] : [];
+  const hasIpv6 = kernel.sysctl(`net/ipv6/conf/${name}/accept_ra`) !== undefined;
+  const ipv6Keys = [
+    ...(hasIpv6 ? ["accept_ra"] : []),
+    ...(gateways.some(({ ip }) => ip.family === 6) ? ["accept_dad", "disable_ipv6"] : []),
+  ];
   const settings = {
     ...Object.fromEntries(ipv6Keys.map((key) => [`net/ipv6/conf/${name}/${key}`, "0"])),
     ...(proxyArp && { [`net/ipv4/neigh/${name}/proxy_delay`]: "0", [`net/ipv4/conf/${name}/proxy_arp`]: "1" }),

@@ -2,12 +2,13 @@ import type { EncryptedRouting } from "../cluster/networks/applied.ts";
 import type { Cluster } from "../cluster/networks/cluster.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "../cni/managed-files.ts";
+import { enableForwarding, FORWARDING } from "../firewall/forwarding/sysctls.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/packet-path/drift/managed-table.ts";
 import { MAIN_TABLE } from "../kernel/packet-path/identifiers.ts";
 import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { readRouteVersion } from "../kernel/routing/route-version.ts";
-import type { Prefix } from "../lib/address.ts";
+import { FAMILIES, type Family, type Prefix } from "../lib/address.ts";
 import { type Clock, systemClock } from "../lib/clock.ts";
 import { memoLast, type Revised, sameItems } from "../lib/collections/memo.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
@@ -30,7 +31,7 @@ import { type KernelState, type Plan, planOverlay, planPeers } from "./plan.ts";
 import { SERVICE_SETS, type ServiceSets } from "./service-sets.ts";
 import { SyncedPeers } from "./synced-peers.ts";
 import { SysctlDrift } from "./sysctl-drift.ts";
-import { computeDesiredStateInSteps, type DesiredState } from "./table.ts";
+import { computeDesiredStateInSteps, type DesiredState, type Sysctl } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
 import { guardTunnelSwap } from "./tunnel-swap.ts";
 
@@ -67,6 +68,8 @@ export interface OverlayOptions {
   readonly lan?: () => LanSettings | undefined;
   /** Returns true while the forwarding sysctls are left to another program. */
   readonly defersForwarding?: () => boolean;
+  /** Enables forwarding behind the transit filter. By default, the host becomes a router, as under DC/OS. */
+  readonly enableForwarding?: ((family: Family) => void) | undefined;
   /** Returns the guards that other features need. */
   readonly guards?: () => readonly GuardRequest[];
   /** Returns true if other programs must not be able to change the isolation table. False by default. */
@@ -362,9 +365,7 @@ export class OverlayReconciler {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
     }
     failures.push(...applyOperations(kernel, plan.links));
-    for (const { path, value } of plan.sysctls) {
-      attempt(failures, `set ${path}`, () => kernel.setSysctl(path, value));
-    }
+    for (const sysctl of plan.sysctls) attempt(failures, `set ${sysctl.path}`, () => this.#setSysctl(sysctl));
     failures.push(...applyOperations(kernel, plan.local));
     const isLocalReady = failures.length === 0;
     const moving =
@@ -376,6 +377,13 @@ export class OverlayReconciler {
       if (changeFiles("write CNI configuration", () => writeCniFiles(disk, cni.dir, files)))
         this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;
     }
+  }
+
+  #setSysctl({ path, value }: Sysctl): void {
+    const { kernel, enableForwarding: enable = (family) => enableForwarding(kernel, family, () => {}) } = this.#options;
+    const family = FAMILIES.find((each) => FORWARDING[each] === path);
+    if (family !== undefined) enable(family);
+    kernel.setSysctl(path, value);
   }
 
   #isolate(plan: Plan, desired: DesiredState): void {

@@ -1,4 +1,5 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
+import { isPhysical } from "../kernel/links/physical.ts";
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
 import { DESTINATION, DESTINATION_PORT, INPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
 import { accept, drop, goto, hasState, inSet, is, notInSet } from "../kernel/packet-path/rules/statements.ts";
@@ -15,7 +16,7 @@ import {
 import { mergePrefixes } from "../lib/net/address-runs.ts";
 import { listTunnelRanges } from "./encryption/routing.ts";
 import { addLinkSet, addRangeSet, defineChain, type FamilyKey, onlyIf, REQUEST, selectKey } from "./filter-commands.ts";
-import { type HostLinks, isPhysical, listUplinks } from "./underlay.ts";
+import { type HostLinks, listUplinks } from "./underlay.ts";
 
 // Subnets are text in these types, because the reconciler compares its inputs as JSON.
 

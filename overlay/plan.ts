@@ -23,7 +23,6 @@ import { planPorts } from "./ports.ts";
 import {
   DCOS_ROUTE_PROTOCOL,
   type DesiredState,
-  IPV6_FORWARDING,
   KERNEL_PROTOCOL,
   OVER_IPV6,
   OWNER_ALIAS,
@@ -222,24 +221,10 @@ function withoutUnknownPeers({ routes, neighbors, fdb }: DesiredState, observed:
 }
 
 function planSysctls(desired: DesiredState, observed: KernelState, replaced: ReadonlySet<string>): Sysctl[] {
-  const changes = desired.sysctls.filter(({ path, value, dev }) => {
+  return desired.sysctls.filter(({ path, value, dev }) => {
     if (dev !== undefined && replaced.has(dev)) return true;
     return observed.sysctl(path) !== value;
   });
-  if (!changes.some(({ path }) => path === IPV6_FORWARDING)) return changes;
-  return [...keepRouterAdvertisements(observed), ...changes];
-}
-
-/**
- * When IPv6 forwarding is enabled, the kernel drops learned default routes and ignores router advertisements unless
- * accept_ra is 2. This function therefore sets accept_ra to 2 on each link that accepts advertisements, before
- * forwarding is enabled.
- */
-function keepRouterAdvertisements(observed: KernelState): Sysctl[] {
-  return observed.links
-    .filter((link) => !link.loopback && !isOwnLink(link))
-    .map((link): Sysctl => ({ path: `net/ipv6/conf/${link.name}/accept_ra`, value: "2", dev: link.name }))
-    .filter(({ path }) => observed.sysctl(path) === "1");
 }
 
 function planAddresses(desired: DesiredState, observed: KernelState, replaced: ReadonlySet<string>): Operation[] {

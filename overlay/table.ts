@@ -11,6 +11,7 @@ import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu 
 import { createExclusionLister, listRanges, listRuleSources } from "../cluster/networks/ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
 import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
+import { FORWARDING } from "../firewall/forwarding/sysctls.ts";
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
 import { addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
 import { AGENT_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
@@ -50,8 +51,6 @@ export const DCOS_ROUTE_PROTOCOL = 3;
 export const KERNEL_PROTOCOL = 2;
 /** Alias prefix of every created or adopted link. */
 export const OWNER_ALIAS = "dcos-net overlay";
-export const IPV4_FORWARDING = "net/ipv4/ip_forward";
-export const IPV6_FORWARDING = "net/ipv6/conf/all/forwarding";
 
 /** A kernel setting that the overlay needs. */
 export interface Sysctl {
@@ -176,7 +175,7 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
   const bridged = isTunnelOnly ? [] : own.filter((overlay) => !isDockerOnly(overlay));
   const bridges = bridged.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   const { ip6 } = self.vtep;
-  const deferred = input.defersForwarding ? [IPV4_FORWARDING, IPV6_FORWARDING] : [];
+  const deferred = input.defersForwarding ? Object.values(FORWARDING) : [];
   const listExclusions = createExclusionLister(overlays);
   return {
     ...draft,
@@ -186,7 +185,9 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
     sysctls:
-      overlays.length > 0 ? buildSysctls(devices, bridged, v6).filter(({ path }) => !deferred.includes(path)) : [],
+      overlays.length > 0
+        ? buildSysctls(devices, bridged, v6, ipv6).filter(({ path }) => !deferred.includes(path))
+        : [],
     allocated: claims.flatMap((overlay) => overlay.allocated),
     claimed,
     isolation: buildIsolationCommands(
@@ -512,15 +513,18 @@ function buildLocalNetwork(
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
-function buildSysctls(tunnels: readonly string[], own: readonly Overlay[], v6: boolean): Sysctl[] {
+function buildSysctls(tunnels: readonly string[], own: readonly Overlay[], v6: boolean, hasIpv6: boolean): Sysctl[] {
   const list: Sysctl[] = [
-    { path: IPV4_FORWARDING, value: "1" },
+    { path: FORWARDING[4], value: "1" },
     // Use loose reverse path filtering. Peers send through the tunnel from their underlay addresses. Strict mode (RFC
     // 3704) would drop those packets, because the main table's reverse path is the underlay link.
     ...tunnels.map((dev) => ({ path: `net/ipv4/conf/${dev}/rp_filter`, value: "2", dev })),
   ];
+  // Even on a network without IPv6, a container could advertise itself as the host's IPv6 router.
+  for (const dev of hasIpv6 ? own.map(({ name }) => bridgeName("m", name)) : [])
+    list.push({ path: `net/ipv6/conf/${dev}/accept_ra`, value: "0", dev });
   if (!v6) return list;
-  list.push({ path: IPV6_FORWARDING, value: "1" });
+  list.push({ path: FORWARDING[6], value: "1" });
   const bridges = withFamily(own, 6).map((overlay) => bridgeName("m", overlay.name));
   for (const dev of [...tunnels, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
   // A bridge gets its link-local address when its first port is attached, and needs that address for neighbor

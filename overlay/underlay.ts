@@ -1,10 +1,8 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import type { Link, LinkAddress, Route } from "../kernel/kernel.ts";
+import { isPhysical } from "../kernel/links/physical.ts";
 import { contains, equalIp, type Ip } from "../lib/address.ts";
 import { memoWeak } from "../lib/collections/memo.ts";
-
-/** The kinds of links that lead to a physical network. A hardware link has no kind. */
-const PHYSICAL_KINDS: readonly (string | undefined)[] = [undefined, "bond", "team", "vlan", "macvlan", "ipvlan"];
 
 /** The underlay's MTU constraints. */
 export interface Underlay {
@@ -38,10 +36,6 @@ export function findUnderlay(
 export interface HostLinks {
   readonly links: readonly Link[];
   readonly addresses: readonly LinkAddress[];
-}
-
-export function isPhysical({ kind }: Link): boolean {
-  return PHYSICAL_KINDS.includes(kind);
 }
 
 /** Returns the links that have one of the node's addresses, and the physical links that have any address. */

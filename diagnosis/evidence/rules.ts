@@ -21,6 +21,8 @@ const OWN_TABLES: readonly (readonly [prefix: string, name: string, remedy: stri
   ["dcos_l4lb", "the layer 4 load balancer", "check the virtual IP and its backends with `dcos-net vip ls`"],
   [`dcos_overlay ${LAN_CHAIN}`, "the LAN filter", "publish the port, or add the client to the setting lan_clients"],
   ["dcos_overlay", "network isolation", "check the networks of both containers with `dcos-net network ls`"],
+  ["dcos_transit", "the transit filter", "publish the port, or make the host a router as `dcos-net status` suggests"],
+  ["dcos_mesos_dns", "the client filter of Mesos-DNS", "add the client to the setting lan_clients"],
   ["dcos_tunnel", "the tunnel's source filter", "check the sender's address with `dcos-net status`"],
   ["dcos_encryption", "overlay encryption", "check the peer with `dcos-net encryption status`"],
 ];

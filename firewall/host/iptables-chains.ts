@@ -8,10 +8,12 @@ import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax
 
 /** Maps built-in chains to the chains that dcos-net adds, which follow iptables naming conventions. */
 export const OWN_CHAINS = { FORWARD: "DCOS-NET", INPUT: "DCOS-NET-INPUT" } as const;
+/** The chain of the host's ports that containers may reach. */
+export const SERVICE_CHAIN = "DCOS-NET-SERVICES";
 /** The chains of the `firewall` plugin, which FORWARD calls first and last. */
 export const CNI_CHAINS = { admin: "DCOS-NET-CNI-ADMIN", accept: "DCOS-NET-CNI" } as const;
 /** Docker's bridge names. */
-const DOCKER_BRIDGES = ["docker0", "br-*"];
+export const DOCKER_BRIDGES = ["docker0", "br-*"];
 /** The final ufw chains, which log and reject unmatched packets. */
 const UFW_END = /^ufw6?-(?:after-logging|reject|track)-/;
 

@@ -80,10 +80,14 @@ export const HOOKS = {
   strictTunnel: at("dcos_tunnel", "filter", -10, "input", "forward"),
   /** Checks multicast copies where `strictTunnel` checks the tunnel's packets. */
   multicastReceiver: at("dcos_multicast", "filter", -10, "input"),
+  /** Needs the destination after NAT, because a published port can have the same number. */
+  mesosDns: at("dcos_mesos_dns", "filter", -6, "input"),
   /** Runs between destination and source NAT, where a packet has the real client and server. */
   isolation: at("dcos_overlay", "filter", -5, "input", "forward", "output"),
   /** Follows isolation, so that only the packets that a network admits count as denials. */
   policy: at("dcos_policy", "filter", -4, "input", "forward", "output"),
+  /** Follows isolation and policies, which explain their refusals to the client. */
+  transit: at("dcos_transit", "filter", -3, "forward"),
   /** Follows br_netfilter's forward hook, so that the limit counts only the frames that policies admit. */
   multicastSender: at("bridge dcos_multicast", "filter", 0, "postrouting"),
   /** Sees the output link, and precedes Docker's masquerading. */

@@ -1,24 +1,23 @@
 import { realpathSync } from "node:fs";
 import { basename } from "node:path";
 import type { Config } from "../../agent/config/config.ts";
+import { parseDaemonOptions } from "../../agent/host/docker-daemon.ts";
 import { findSystemProgram, runSystemProgram, type SystemProgramRunner } from "../../agent/host/system-program.ts";
 import { isSystemdHost } from "../../agent/host/systemd.ts";
+import { FORWARDING } from "../../firewall/forwarding/sysctls.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
-import { readField } from "../../lib/formats/shape.ts";
+import { messageOf, tryOr } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { sleep } from "../../lib/scheduling/poll.ts";
 import { readText } from "../../lib/storage/text-file.ts";
-import { IPV4_FORWARDING } from "../table.ts";
+import { splitWords } from "../../lib/text/words.ts";
 
-// Docker sets the FORWARD policy to DROP only if Docker itself enables forwarding. The agent starts first at boot, so
-// enabling forwarding at once would turn the host into a router for its LAN. Waiting leaves the decision to Docker and
-// its options, and adds no rule to the packet path. Docker's nftables backend is the exception: it never enables
-// forwarding, and fails to start without it.
+// Docker sets the FORWARD policy to DROP only if Docker itself enables forwarding. The agent starts first at boot, and
+// waiting leaves the decision to Docker and its options. It also keeps the transit filter out of the packet path.
+// Docker's nftables backend is the exception: it never enables forwarding, and fails to start without it.
 
 export const MAX_DOCKER_WAIT_MS = 60_000;
-const DEFAULT_DOCKER_CONFIG = "/etc/docker/daemon.json";
 const POLL_MS = 500;
 /** After IPv4 forwarding, Docker still has to set the policy, and to repeat both steps if it has IPv6 networks. */
 const SETTLE_MS = 1000;
@@ -50,7 +49,7 @@ export async function shouldAwaitDocker(options: DockerBootOptions, host = THIS_
   // Docker's policy would block the overlays unless the agent can add exceptions, which iptables-legacy rules out.
   if (config.host_firewall !== "on") return false;
   try {
-    if (kernel.sysctl(IPV4_FORWARDING) !== "0" || !host.hasSystemd()) return false;
+    if (kernel.sysctl(FORWARDING[4]) !== "0" || !host.hasSystemd()) return false;
     return (await isDockerStarting(options, host)) && host.hasIptablesNft() && !(await usesNftablesBackend(host));
   } catch (error) {
     log.debug("cannot check whether Docker is starting", { problem: messageOf(error) });
@@ -64,7 +63,7 @@ export async function awaitDocker(options: DockerBootOptions, signal: AbortSigna
   const deadline = clock.monotonic() + MAX_DOCKER_WAIT_MS;
   log.info("waiting for Docker to enable IP forwarding");
   try {
-    while (!signal.aborted && kernel.sysctl(IPV4_FORWARDING) === "0" && (await isDockerStarting(options, host))) {
+    while (!signal.aborted && kernel.sysctl(FORWARDING[4]) === "0" && (await isDockerStarting(options, host))) {
       if (clock.monotonic() >= deadline) throw new Error(`timed out after ${MAX_DOCKER_WAIT_MS / 1000} s`);
       await sleep(clock, POLL_MS, signal);
     }
@@ -88,12 +87,6 @@ async function isDockerStarting({ config }: DockerBootOptions, { run }: BootHost
 /** Docker is not running yet, so this reads its command line and its configuration file. */
 async function usesNftablesBackend({ run, readText }: BootHost): Promise<boolean> {
   const { stdout } = await run("systemctl", ["show", "--property=ExecStart", "docker.service"]);
-  if (/ --firewall-backend[= ]nftables\b/.test(stdout)) return true;
-  try {
-    const text = readText(/ --config-file[= ](\S+)/.exec(stdout)?.[1] ?? DEFAULT_DOCKER_CONFIG);
-    return readField(JSON.parse(text ?? "{}"), "firewall-backend") === "nftables";
-  } catch {
-    // Docker accepts an empty file. If it rejects the file, it fails, which ends the wait.
-    return false;
-  }
+  // If Docker rejects the file, it fails, which ends the wait.
+  return tryOr(() => parseDaemonOptions(splitWords(stdout), readText).firewallBackend === "nftables", false);
 }

@@ -14,6 +14,7 @@ import { overlayRoutes } from "./routes.ts";
 import { OVERLAY_SETTINGS } from "./settings.ts";
 import type { RunningOverlay } from "./start.ts";
 import { RECONCILIATION_STATUS } from "./status.ts";
+import { transitFeature } from "./transit/feature.ts";
 
 declare module "../../agent/feature.ts" {
   interface Announcements {
@@ -38,11 +39,13 @@ export const overlayFeature: Feature<RunningOverlay> = {
     }
     const serviceSets = SERVICE_SETS_STATE.get(context.state);
     const guard = context.get(guardFeature);
+    const transit = context.find(transitFeature);
     const awaitsDocker = await (await import("./docker-boot.ts")).shouldAwaitDocker(context);
     return new (await import("./start.ts")).RunningOverlay({
       ...context,
       serviceSets,
       awaitsDocker,
+      enableForwarding: transit && ((family) => transit.enableForwarding(family)),
       wireguard: () => context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),

@@ -9,7 +9,7 @@ import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
-import type { Prefix } from "../../lib/address.ts";
+import type { Family, Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
@@ -74,6 +74,7 @@ export interface OverlayOptions
   readonly guards?: () => readonly GuardRequest[];
   /** Installs the protections that must exist before the pass creates links. */
   readonly beforePass?: () => void;
+  readonly enableForwarding?: ((family: Family) => void) | undefined;
   /** Set if Docker is about to start and should be the one to enable forwarding. */
   readonly awaitsDocker?: boolean;
 }
@@ -147,6 +148,7 @@ export class RunningOverlay implements RunningFeature {
       }),
       lan: () => readLanSettings(config),
       defersForwarding: () => this.#dockerWait !== undefined,
+      enableForwarding: dependencies.enableForwarding,
       protectsTable: () => config.protect_tables === "on" && !isDcosMode(config),
     });
     this.#reconciler.reclaimTable(dependencies.log);

@@ -1,9 +1,9 @@
 import { expect } from "chai";
+import { FORWARDING } from "../../../../firewall/forwarding/sysctls.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { awaitDocker, MAX_DOCKER_WAIT_MS, shouldAwaitDocker } from "../../../../overlay/agent/docker-boot.ts";
 import { OverlayReconciler } from "../../../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../../../overlay/metric.ts";
-import { IPV4_FORWARDING, IPV6_FORWARDING } from "../../../../overlay/table.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
 import { SILENT_LOG } from "../../../support/cluster/definition.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
@@ -93,7 +93,7 @@ describe("leaving IP forwarding to Docker", () => {
     let isWaiting = true;
     const options = { kernel, files: linuxFiles, metrics: newOverlayMetrics(), cni: undefined };
     const reconciler = new OverlayReconciler({ ...options, defersForwarding: () => isWaiting });
-    const read = () => [IPV4_FORWARDING, IPV6_FORWARDING].map((path) => kernel.sysctl(path));
+    const read = () => [FORWARDING[4], FORWARDING[6]].map((path) => kernel.sysctl(path));
     const cluster = testCluster(2);
     reconciler.reconcile(cluster, "n1");
     expect(kernel.link("vtep1024")?.up).to.equal(true);

@@ -1,0 +1,83 @@
+import { DirectoryChanges } from "../../../agent/directory-changes.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
+import { TransitFilter, UNRECORDED } from "../../../firewall/forwarding/transit-filter.ts";
+import { FAMILIES, type Family } from "../../../lib/address.ts";
+import { sameItems } from "../../../lib/collections/memo.ts";
+import { startTimer } from "../../../lib/scheduling/controller.ts";
+import { WATCHFUL_REST_MS } from "../../../lib/scheduling/rest.ts";
+import { mayHaveEnabledForwarding } from "./previous-agent.ts";
+import { DROPPED_TRANSIT, type DroppedTransit } from "./rules.ts";
+
+const DRIFT_CHECK_INTERVAL_MS = 2000;
+/** Waiting for the lock blocks the event loop. A plugin holds it for some milliseconds, and only for a new network. */
+const LOCK_WAIT_MS = 1000;
+const OPERATION = "keep this host from routing for other machines";
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "retries">;
+
+/** Keeps the transit filters of both address families in sync with the host's links and sysctl files. */
+export class TransitReconciler implements RunningFeature {
+  readonly state: SlotValues = DROPPED_TRANSIT.provide(() => this.#dropped);
+  readonly #dependencies: Dependencies;
+  readonly #filters: Readonly<Record<Family, TransitFilter>>;
+  readonly #sysctlFiles: DirectoryChanges;
+  /** The inputs of the last successful pass. */
+  #synced: readonly unknown[] = [];
+  #filtered: readonly Family[] = [];
+  #dropped: readonly DroppedTransit[] = [];
+
+  constructor(dependencies: Dependencies) {
+    const { config, kernel, files, log, clock } = dependencies;
+    this.#dependencies = dependencies;
+    const note = (change: string): void => log.info("forwarding changed", { change });
+    // DC/OS made its hosts routers, and Calico depends on that.
+    const isRouter = config.migration_mode !== "none";
+    const open = (family: Family) =>
+      new TransitFilter({ kernel, files, family, lockWaitMs: LOCK_WAIT_MS, note, isRouter });
+    this.#filters = { 4: open(4), 6: open(6) };
+    this.#sysctlFiles = new DirectoryChanges(dependencies, "/etc/sysctl.d");
+    // This pass precedes the overlay's first, whose routing rules would look like those of an earlier agent.
+    this.#reconcile();
+    startTimer(clock, "table", [DRIFT_CHECK_INTERVAL_MS, WATCHFUL_REST_MS], () => this.#reconcile());
+  }
+
+  /** Throws, and leaves forwarding disabled, if the filter cannot be installed. */
+  enableForwarding(family: Family): void {
+    this.#filters[family].enable();
+  }
+
+  overlayApplied(): void {
+    this.#reconcile();
+  }
+
+  stop(): void {
+    this.#sysctlFiles.close();
+  }
+
+  #reconcile(): void {
+    const { kernel, retries } = this.#dependencies;
+    retries.track(OPERATION, () => {
+      const inputs = [kernel.revision(), this.#readGeneration(), this.#sysctlFiles.revision()];
+      if (!sameItems(inputs, this.#synced)) {
+        this.#filtered = FAMILIES.filter((family) =>
+          this.#filters[family].reconcile(() => (mayHaveEnabledForwarding(kernel, family) ? UNRECORDED : "foreign")),
+        );
+        this.#synced = inputs;
+      }
+      this.#dropped = this.#filtered.flatMap((family) => {
+        const paths = this.#filters[family].listDropped().map(([from, to]) => `from ${from} to ${to}`);
+        return paths.length === 0 ? [] : { family, paths: paths.sort() };
+      });
+    });
+  }
+
+  /** A router needs no nftables. */
+  #readGeneration(): number | undefined {
+    try {
+      return this.#dependencies.kernel.nftables.generation();
+    } catch {
+      return undefined;
+    }
+  }
+}
