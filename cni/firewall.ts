@@ -13,7 +13,7 @@ const CHAIN_NAME = /^[A-Za-z][\w.-]{0,27}$/;
 const BRIDGE_NAME = /^[\w.@-]+$/;
 const LEGACY_TABLES = { ip: "ip_tables_names", ip6: "ip6_tables_names" } as const;
 
-/** A chained plugin that lets the traffic of the container's bridge through iptables. */
+/** A chained plugin that lets the containers' connections, and those to their published ports, through iptables. */
 export const firewall: Plugin = {
   name: "firewall",
   about: "dcos-net firewall plugin: allows the traffic of the container's bridge in iptables",

@@ -1,13 +1,21 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { OTHER_HOOKS } from "../../kernel/packet-path/hooks.ts";
-import { addChain, addRule, addTable, applyCommands, insertRule } from "../../kernel/packet-path/rules/commands.ts";
+import {
+  addChain,
+  addRule,
+  addTable,
+  applyCommands,
+  deleteRule,
+  insertRule,
+} from "../../kernel/packet-path/rules/commands.ts";
 import { INPUT_LINK, OUTPUT_LINK } from "../../kernel/packet-path/rules/fields.ts";
+import { hasIptablesState } from "../../kernel/packet-path/rules/iptables-matches.ts";
 import { accept, counter, is, jump } from "../../kernel/packet-path/rules/statements.ts";
 import type { Command } from "../../kernel/packet-path/rules/syntax.ts";
-import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS } from "./iptables-chains.ts";
+import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS, SERVICE_CHAIN } from "./iptables-chains.ts";
 
-// The rules of the `firewall` plugin. iptables rejects a whole table that has an nft conntrack match, so the rules
-// match only interface names. They have their own chains, because the agent rewrites its chains and need not run.
+// The rules of the `firewall` plugin. They have their own chains, because the agent rewrites its chains and need not
+// run.
 
 export interface BridgeAdmission {
   readonly family: "ip" | "ip6";
@@ -17,15 +25,16 @@ export interface BridgeAdmission {
 }
 
 export function isReservedChain(name: string): boolean {
-  return ["OUTPUT", ...Object.entries(OWN_CHAINS).flat(), ...Object.values(CNI_CHAINS)].includes(name);
+  return ["OUTPUT", ...Object.entries(OWN_CHAINS).flat(), SERVICE_CHAIN, ...Object.values(CNI_CHAINS)].includes(name);
 }
 
-/** Adds the missing rules in one transaction. The caller holds the firewall lock. */
+/** Adds the missing rules. The caller holds the firewall lock. */
 export function admitBridge(kernel: Kernel, admissions: readonly BridgeAdmission[]): void {
-  applyCommands(
-    kernel.nftables,
-    admissions.flatMap((admission) => buildCommands(kernel, admission)),
-  );
+  const commands = admissions.flatMap((admission) => buildCommands(kernel, admission));
+  // The conntrack match exists only as a direct command, and the commands with a rule handle only as text.
+  const { direct = [], text = [] } = Object.groupBy(commands, ({ isDirect }) => (isDirect ? "direct" : "text"));
+  applyCommands(kernel.nftables, direct);
+  applyCommands(kernel.nftables, text);
 }
 
 export function isAdmitted(kernel: Kernel, admission: BridgeAdmission): boolean {
@@ -46,13 +55,16 @@ function buildCommands({ nftables }: Kernel, { family, bridge, adminChain }: Bri
     commands.push(addRule(table, admin, [counter, jump(adminChain)]));
   // As in the agent's chain, traffic to Docker's bridges remains subject to the policy.
   if (accepted.length === 0) commands.push(...buildDockerExemptions().map((rule) => addRule(table, accepting, rule)));
-  for (const [place, link, comment] of [
-    [insertRule, OUTPUT_LINK, `to ${bridge}`],
-    [addRule, INPUT_LINK, `from ${bridge}`],
-  ] as const) {
-    if (!accepted.some((rule) => rule.comment === comment))
-      commands.push(place(table, accepting, [is(link, bridge), counter, accept], comment));
-  }
+  const findRule = (text: string) => accepted.find(({ comment }) => comment === text);
+  const [inbound, outbound] = [`replies and published ports to ${bridge}`, `from ${bridge}`];
+  const isExpected = [is(OUTPUT_LINK, bridge), hasIptablesState("RELATED", "ESTABLISHED", "DNAT")];
+  if (findRule(inbound) === undefined)
+    commands.push(insertRule(table, accepting, [...isExpected, counter, accept], inbound));
+  if (findRule(outbound) === undefined)
+    commands.push(addRule(table, accepting, [is(INPUT_LINK, bridge), counter, accept], outbound));
+  // Until the next boot, an upgraded host has a rule that admits all connections.
+  const unrestricted = findRule(`to ${bridge}`);
+  if (unrestricted !== undefined) commands.push(deleteRule(table, accepting, unrestricted.handle));
   if (!forward.some(({ target }) => target === accepting))
     commands.push(...buildJumpCommands(table, "FORWARD", accepting, forward));
   if (!forward.some(({ target }) => target === admin))

@@ -25,6 +25,7 @@ import {
   isBetween,
   isWithinRate,
   notrack,
+  reject,
   resetTcp,
   restoreDestination,
   setField,
@@ -231,11 +232,11 @@ describe("nft commands encoded directly as netlink", () => {
 
   it("fall back to libnftables for the whole transaction if a statement has only text", () => {
     const table = { family: "ip", name: "t" } as const;
-    const counted = addRule(table, "c", [is(INPUT_LINK, "lo"), counter]);
+    const rejecting = addRule(table, "c", [is(INPUT_LINK, "lo"), reject]);
     // @ts-expect-error Only a direct command has a request.
-    expect(() => counted.toRequest()).to.throw();
-    net.host.nftables.run([addTable(table), addChain(table, "c"), counted]);
-    expect(ruleset(net.host)).to.include('iifname "lo" counter');
+    expect(() => rejecting.toRequest()).to.throw();
+    net.host.nftables.run([addTable(table), addChain(table, "c"), rejecting]);
+    expect(ruleset(net.host)).to.include('iifname "lo" reject');
   });
 
   it("leave none of the library's transaction buffers on the C heap", async () => {

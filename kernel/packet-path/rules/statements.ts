@@ -119,7 +119,7 @@ export const jump = (chain: string): DirectStatement => decide("jump", chain);
 export const goto = (chain: string): DirectStatement => decide("goto", chain);
 
 export const masquerade = directStatement("masquerade", () => [expression("masq", attributes())]);
-export const counter = textStatement("counter");
+export const counter = directStatement("counter", () => [expression("counter", attributes())]);
 
 /** Translates the destination to the address and port of the key's element, if the map has one. */
 export function dnatByMap<Result extends Statement>(family: Family, key: Key<Result>, map: string): Result {
