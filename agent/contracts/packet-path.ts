@@ -1,5 +1,7 @@
+import type { HostService } from "../../firewall/host/opening.ts";
 import type { RawRules } from "../../kernel/packet-path/raw-rules.ts";
 import type { Host } from "../cleanup/host.ts";
+import type { Config } from "../config/config.ts";
 import { ExtensionPoint } from "../extension-point.ts";
 import { StateSlot } from "../http/state-slot.ts";
 
@@ -18,6 +20,14 @@ export const NAT_USERS = new ExtensionPoint<(state: object) => boolean>();
 
 /** Returns true if the feature can have IPVS services. */
 export const IPVS_USERS = new ExtensionPoint<(host: Host) => boolean>();
+
+/**
+ * Lists the feature's destinations on this host, which containers must reach through the host's firewall. Returns
+ * undefined while they are unknown.
+ */
+export const HOST_SERVICES = new ExtensionPoint<
+  (state: object, config: Config) => readonly HostService[] | undefined
+>();
 
 /** True if no packet for another node may leave the host in plaintext. */
 export const REQUIRES_ENCRYPTION = new StateSlot<boolean>("encryption required");

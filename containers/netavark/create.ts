@@ -1,6 +1,7 @@
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import { checkInterfaceName } from "../../cni/environment.ts";
 import { hasFirewalld, openFirewalld, podmanMarkerDir } from "../../firewall/host/firewalld.ts";
+import { openLinksOnly } from "../../firewall/host/opening.ts";
 import { formatPrefix, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { openDBus } from "../../lib/clients/dbus.ts";
 import { NetError } from "../../lib/error.ts";
@@ -41,7 +42,7 @@ export async function createNetwork(
     reject(request, [{ field: `--ipam-driver ${driver}`, reason: "the driver allocates the addresses itself" }]);
   reject(request, listUnsupported(network));
   if (overlay !== undefined) return network;
-  if (network.network_interface !== undefined) await trustBridge(app, config, network.network_interface);
+  if (network.network_interface !== undefined) await registerBridge(app, config, network.network_interface);
   if (isIsolated(network)) app.out.note(`dcos-net: network ${network.name}: ${ISOLATE_MEANING}`);
   if (hasOverlays(app, config))
     app.out.note(
@@ -169,13 +170,12 @@ function generateUlaSubnet(others: readonly Prefix[]): Prefix {
  * Registers the bridge with firewalld. The plugin cannot leave this to the agent, because local networks must work
  * without an agent.
  */
-async function trustBridge({ files, kernel }: PluginHost, config: PluginConfig, bridge: string): Promise<void> {
+async function registerBridge({ files, kernel }: PluginHost, config: PluginConfig, bridge: string): Promise<void> {
   if (config.host_firewall === "off" || !hasFirewalld(kernel)) return;
   const bus = await openDBus();
   if (bus === undefined) return;
   try {
-    const opening = { links: [bridge], ports: [], uplinks: [] };
-    await openFirewalld(bus, files, podmanMarkerDir(config.state_dir), opening, false);
+    await openFirewalld(bus, files, podmanMarkerDir(config.state_dir), openLinksOnly([bridge]), false);
   } finally {
     bus.close();
   }

@@ -6,16 +6,16 @@ import { CLUSTER_LINK } from "./model.ts";
 import type { Located } from "./route.ts";
 import { type Suggestion, suggest } from "./wording.ts";
 
-// Suggests an exception in the host's firewall if the dropped packet belongs to the traffic that dcos-net needs.
+// Suggests an exception in the host's firewall for the traffic that dcos-net needs, and for a port of the host.
 
 export function suggestException(input: Case, at: Located<RuleEvent>): Suggestion | undefined {
   const { event } = at;
   const traffic = classifyPacket(input, at);
   if (traffic === undefined || event.verdict !== "drop") return undefined;
-  const program = identifyFirewall(event);
+  const program = identifyFirewall(event, event.hasUfw);
   const commands = buildException({ ...event, program, isOutgoing: event.hook === "output" }, traffic) ?? [];
   if (commands.length === 0) return undefined;
-  return suggest(at, "allow only the traffic that dcos-net needs", commands, formatSaveHint(program));
+  return suggest(at, describePurpose(traffic), commands, formatSaveHint(program));
 }
 
 /** The kernel does not name a legacy rule. An appended rule overrides nothing but the chain's policy. */
@@ -28,7 +28,15 @@ export function suggestLegacyException(input: Case, at: Located<SeenEvent>): Sug
   return suggest(at, "if the chain's policy drops the traffic, allow it", buildAllowCommands(obstacle, traffic));
 }
 
-function classifyPacket({ dnsServers }: Case, at: Located<RuleEvent | SeenEvent>): RequiredTraffic | undefined {
+function describePurpose(traffic: RequiredTraffic): string {
+  if (traffic.type !== "service") return "allow only the traffic that dcos-net needs";
+  return `if containers should reach port ${traffic.port} of the host, allow it`;
+}
+
+function classifyPacket(
+  { dnsServers, protocol }: Case,
+  at: Located<RuleEvent | SeenEvent>,
+): RequiredTraffic | undefined {
   const { family, hook, incoming = "", outgoing = "", packet } = at.event;
   if (at.namespace.container !== undefined || family === "bridge") return undefined;
   if (packet.isTunnel) return { type: "port", protocols: ["udp"], port: packet.destinationPort };
@@ -41,6 +49,9 @@ function classifyPacket({ dnsServers }: Case, at: Located<RuleEvent | SeenEvent>
     ? [outgoing, packet.source, packet.sourcePort]
     : [incoming, packet.destination, packet.destinationPort];
   const isDns = dnsServers.some((each) => each.address === server && each.port === port);
-  if (!isDns || hook !== (isResponse ? "output" : "input") || !CLUSTER_LINK.test(link)) return undefined;
-  return { type: "dns", links: [link], port, isResponse };
+  if (hook !== (isResponse ? "output" : "input") || !CLUSTER_LINK.test(link)) return undefined;
+  if (isDns) return { type: "dns", links: [link], port, isResponse };
+  return isResponse || (protocol !== "tcp" && protocol !== "udp")
+    ? undefined
+    : { type: "service", link, protocol, port };
 }

@@ -1,4 +1,5 @@
 import { quoteWord } from "../../lib/text/shell.ts";
+import { OWN_ZONE } from "./firewalld.ts";
 
 // Builds the commands that findings, `trace` and `preflight` suggest for another program's firewall. The operator may
 // have blocked any other traffic on purpose, so commands exist only for the traffic in `RequiredTraffic`.
@@ -9,6 +10,8 @@ export type RequiredTraffic =
   | { readonly type: "port"; readonly protocols: readonly ("tcp" | "udp")[]; readonly port: number }
   /** Queries to this node's DNS server, or its responses. */
   | { readonly type: "dns"; readonly links: readonly string[]; readonly port: number; readonly isResponse: boolean }
+  /** A connection from containers to a service of the host. Only the operator knows whether it is wanted. */
+  | { readonly type: "service"; readonly link: string; readonly protocol: "tcp" | "udp"; readonly port: number }
   /** Forwarding from one of the overlay bridges and tunnels to another. */
   | { readonly type: "containers"; readonly links: readonly string[] };
 
@@ -71,13 +74,14 @@ export function buildAllowCommands(obstacle: Obstacle, traffic: RequiredTraffic)
   const { program, isOutgoing, position } = obstacle;
   if (!hasPlainNames(obstacle)) return [];
   const matches = listMatches(traffic, isOutgoing);
+  const zone = ZONE_CHAIN.exec(obstacle.chain)?.[1];
   switch (program) {
     case "firewalld":
       // A zone would admit its interfaces to all services or destinations.
-      if (traffic.type !== "port" || isOutgoing) return [];
+      if (isOutgoing || !(traffic.type === "port" || (traffic.type === "service" && zone === OWN_ZONE.name))) return [];
       return formatFirewalld(
         matches.map(({ port, protocol }) => `${port}/${protocol}`),
-        ZONE_CHAIN.exec(obstacle.chain)?.[1],
+        zone,
       );
     case "ufw":
       return matches.map((match) => formatUfw(match, isOutgoing));
@@ -101,6 +105,8 @@ export function formatFirewalld(ports: readonly string[], zone?: string): string
 function listMatches(traffic: RequiredTraffic, isOutgoing: boolean): Match[] {
   if (traffic.type === "port")
     return traffic.protocols.map((protocol) => ({ protocol, side: "dport", port: traffic.port }));
+  if (traffic.type === "service")
+    return [{ incoming: traffic.link, protocol: traffic.protocol, side: "dport", port: traffic.port }];
   if (traffic.type === "containers") {
     const pairs = traffic.links.flatMap((incoming) => traffic.links.map((outgoing) => ({ incoming, outgoing })));
     return pairs.filter(({ incoming, outgoing }) => !(TUNNEL.test(incoming) && TUNNEL.test(outgoing)));

@@ -3,6 +3,7 @@ import type { NftRule } from "../../kernel/nft/nftables.ts";
 import { PORTS } from "../../kernel/packet-path/rules/agent-fields.ts";
 import {
   addChain,
+  addRule,
   applyCommands,
   deleteChain,
   deleteRule,
@@ -10,12 +11,13 @@ import {
   formatRule,
   refillChain,
 } from "../../kernel/packet-path/rules/commands.ts";
-import { INPUT_LINK, OUTPUT_LINK } from "../../kernel/packet-path/rules/fields.ts";
-import { accept, counter, is } from "../../kernel/packet-path/rules/statements.ts";
-import type { Command, Rule } from "../../kernel/packet-path/rules/syntax.ts";
+import { DESTINATION, INPUT_LINK, OUTPUT_LINK, PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
+import { accept, counter, hasAddress, is, jump } from "../../kernel/packet-path/rules/statements.ts";
+import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
+import { type Family, parseIp, parsePrefix } from "../../lib/address.ts";
 import { extractChainLines } from "../chain-listing.ts";
-import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS } from "./iptables-chains.ts";
-import type { AllowedTraffic } from "./opening.ts";
+import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS, SERVICE_CHAIN } from "./iptables-chains.ts";
+import type { AllowedTraffic, HostService } from "./opening.ts";
 
 const TABLE = "filter";
 
@@ -32,8 +34,7 @@ export interface CallingChain {
  * Allows the traffic described by `opening` through built-in chains whose policy is DROP. Returns true if anything
  * changed. Docker sets that policy on FORWARD when it enables forwarding, and ufw sets it on FORWARD and INPUT. The
  * policy blocks overlay and container-to-host traffic. The dcos-net chain runs after all other rules, so it overrides
- * only the policy. Traffic to Docker's bridges remains subject to the policy, which preserves Docker's network
- * isolation.
+ * only the policy. Traffic to Docker's bridges and to the host's own services remains subject to the policy.
  */
 export function openIptables(kernel: Kernel, opening: AllowedTraffic): boolean {
   const commands = (["ip", "ip6"] as const).flatMap((family) => {
@@ -53,7 +54,9 @@ export function buildIptablesRemovals({ nftables }: Kernel, family: "ip" | "ip6"
   const chains = nftables.chains(family, TABLE) ?? [];
   const table = { family, name: TABLE };
   const pluginChains = Object.values(CNI_CHAINS).map((name) => ["FORWARD", name] as const);
-  return [...Object.entries(OWN_CHAINS), ...pluginChains].flatMap(([caller, name]) => {
+  const owned = [...Object.entries(OWN_CHAINS), ...pluginChains];
+  // No built-in chain calls the chain of services, so it goes after its caller.
+  return [...owned, ["INPUT", SERVICE_CHAIN] as const].flatMap(([caller, name]) => {
     if (!chains.includes(name)) return [];
     const calls = nftables.rules(family, TABLE, caller).filter(({ target }) => target === name);
     return [
@@ -78,11 +81,52 @@ export function buildIptablesCommands(
   if (calling === undefined || (own === undefined && (!drops || opening.links.length === 0))) return [];
   const table = { family, name: TABLE };
   const wanted = opening.links.length === 0 ? [] : RULES[caller](opening);
-  const currentRules = own?.map((line) => line.replace(/counter packets \d+ bytes \d+/, "counter")) ?? [];
   return [
-    ...(own === undefined ? [addChain(table, name)] : []),
-    ...(currentRules.join() === wanted.map(formatRule).join() ? [] : refillChain(table, name, wanted)),
+    ...(caller === "INPUT" ? buildServiceCommands(table, listing, opening) : []),
+    ...syncChain(table, name, readRules(listing, name), wanted),
     ...buildJumpCommands(table, caller, name, rules),
+  ];
+}
+
+/** Returns the rules as `formatRule` writes them, or undefined if the chain is missing. */
+function readRules(listing: string, chain: string): string[] | undefined {
+  return extractChainLines(listing, chain)?.map((line) =>
+    line.replace(/counter packets \d+ bytes \d+/, "counter").replace("ipv6-icmp", "icmpv6"),
+  );
+}
+
+function syncChain(table: Table, name: string, current: string[] | undefined, wanted: readonly Rule[]): Command[] {
+  return [
+    ...(current === undefined ? [addChain(table, name)] : []),
+    ...((current ?? []).join() === wanted.map(formatRule).join() ? [] : refillChain(table, name, wanted)),
+  ];
+}
+
+function buildServiceCommands(table: Table, listing: string, { services, isComplete }: AllowedTraffic): Command[] {
+  const family = table.family === "ip" ? 4 : 6;
+  const matches = [
+    // The nodes probe each other with pings, and IPv6 needs neighbor discovery.
+    [is(PROTOCOL, family === 4 ? "icmp" : "icmpv6")],
+    ...services.flatMap((service) => matchService(service, family)),
+  ];
+  const wanted = matches.map((match) => [...match, counter, accept]);
+  const current = readRules(listing, SERVICE_CHAIN);
+  if (isComplete || current === undefined) return syncChain(table, SERVICE_CHAIN, current, wanted);
+  return wanted
+    .filter((rule) => !current.includes(formatRule(rule)))
+    .map((rule) => addRule(table, SERVICE_CHAIN, rule));
+}
+
+/** Returns nothing if the service has an address of the other family. */
+function matchService(service: HostService, family: Family): Rule[] {
+  const { address } = service;
+  if (address?.includes(":") === (family === 4)) return [];
+  const parse = (text: string) => (text.includes("/") ? parsePrefix(text) : parseIp(text));
+  return [
+    [
+      ...(address === undefined ? [] : [hasAddress(DESTINATION, parse(address))]),
+      ...(service.port === undefined ? [] : [is(PORTS[service.protocol].destination, service.port)]),
+    ],
   ];
 }
 
@@ -93,7 +137,7 @@ const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => Rule[]>>
     ...links.map((link) => [is(INPUT_LINK, link), counter, accept]),
   ],
   INPUT: ({ links, ports }) => [
-    ...links.map((link) => [is(INPUT_LINK, link), counter, accept]),
+    ...links.map((link) => [is(INPUT_LINK, link), counter, jump(SERVICE_CHAIN)]),
     ...ports.map(({ protocol, port }) => [is(PORTS[protocol].destination, port), counter, accept]),
   ],
 };

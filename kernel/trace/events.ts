@@ -77,6 +77,8 @@ export const RULE_VERDICTS = ["drop", "queue", "steal", "dnat", "snat", "mark", 
 export interface RuleEvent extends HookEvent, RuleReference {
   readonly type: "rule";
   readonly verdict: (typeof RULE_VERDICTS)[number];
+  /** Set for a chain's policy if ufw manages the chain. */
+  readonly hasUfw?: true | undefined;
   /** The destination after DNAT, or the source after SNAT. */
   readonly target?: { readonly address: string; readonly port: number } | undefined;
 }

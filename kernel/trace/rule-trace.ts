@@ -129,8 +129,14 @@ export class RuleTrace {
       const rules = events.filter((event) => event.type === "rule");
       const decisive = rules.filter(({ verdict }) => verdict !== "alter");
       const findText = this.#kernel.enter(() => readRuleTexts([...decisive, ...drops, ...rules]));
+      const describe = (event: RuleEvent): RuleEvent => {
+        const { family, table, chain, handle } = event;
+        const callees = handle === undefined ? this.#kernel.nftables.rules(family, table, chain) : [];
+        const hasUfw = callees.some(({ target }) => /^ufw6?-/.test(target ?? ""));
+        return { ...event, text: findText(event), ...(hasUfw && { hasUfw }) };
+      };
       return {
-        events: events.map((event) => (event.type === "rule" ? { ...event, text: findText(event) } : event)),
+        events: events.map((event) => (event.type === "rule" ? describe(event) : event)),
         neighborDrops: drops.map((drop) => ({ ...drop, text: findText(drop) })),
         isTruncated: !this.#isComplete || selected.length > MAX_TRACE_EVENTS,
         watchesNat: this.#tables[0]?.checkpoints.some(({ position }) => position === "nat") ?? false,

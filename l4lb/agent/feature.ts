@@ -1,11 +1,12 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { IPVS_USERS, NAT_USERS, REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
+import { HOST_SERVICES, IPVS_USERS, NAT_USERS, REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
 import { VIP_NAME_SERVER } from "../../agent/contracts/vip-names.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import { IPVS_TABLE, L4LB_TABLE } from "../dataplanes/table-names.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import { VIP_FINDINGS } from "./findings.ts";
+import { listLocalVips } from "./host-services.ts";
 import { DATAPLANE_FOLLOWER, PUBLISH_PROBED } from "./inputs.ts";
 import { VIP_METRICS } from "./metrics.ts";
 import { vipRoutes } from "./routes.ts";
@@ -75,6 +76,11 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
   findings: VIP_FINDINGS,
   extensions: [
     NAT_USERS.add((state) => VIP_STATE.read(state)?.current()?.dataplane.kind === "nftables"),
+    HOST_SERVICES.add((state, config) => {
+      if (config.l4lb === "off") return [];
+      const report = VIP_STATE.read(state)?.current();
+      return report?.isSettled ? listLocalVips(report, config) : undefined;
+    }),
     // The record also covers `auto`, and services that remain after a change to another data plane.
     IPVS_USERS.add(
       ({ config, files }) =>

@@ -1,7 +1,9 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
+import { HOST_SERVICES } from "../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import { L7_FINDINGS } from "./findings.ts";
+import { listBalancerPorts } from "./host-services.ts";
 import { L7_METRICS } from "./metrics.ts";
 import { balancerResources, removeObsoleteBalancers } from "./resources.ts";
 import { l7Routes } from "./routes.ts";
@@ -50,6 +52,13 @@ export const l7lbFeature: Feature = {
   routes: l7Routes,
   metrics: [...TLS_METRICS, ...L7_METRICS],
   findings: L7_FINDINGS,
+  extensions: [
+    HOST_SERVICES.add((state) => {
+      // The host firewall's first pass follows the start of this feature.
+      const l7 = L7_STATE.read(state);
+      return l7 === undefined ? [] : listBalancerPorts(l7);
+    }),
+  ],
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };
 

@@ -108,6 +108,7 @@ const event = v.variant("type", [
     ...hookFields,
     ...ruleFields,
     verdict: v.picklist(RULE_VERDICTS),
+    hasUfw: v.optional(v.literal(true)),
     target: v.optional(v.object({ address, port: integer(0, 65_535) })),
   }),
   v.object({ type: v.literal("drop"), packet, reason: text, location: text, device: v.optional(text) }),

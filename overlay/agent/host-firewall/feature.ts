@@ -16,17 +16,24 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
     const { config, files } = context;
     const { source } = context.get(clusterFeature);
     const docker = CONTAINER_ENGINE.read(context.state);
-    const { startHostFirewall } = await import("./start.ts");
+    const [{ startHostFirewall }, { followHostServices }] = await Promise.all([
+      import("./start.ts"),
+      import("./services.ts"),
+    ]);
     const changes = new DirectoryChanges(context, config.cni_dir);
     const listMappedBridges = memoUntilChange(changes, () => listPortMapperBridges(files, config.cni_dir));
     const firewall = startHostFirewall({
       ...context,
+      services: followHostServices(context, source),
       otherBridges: () => [...(docker?.bridges() ?? []), ...listMappedBridges()],
     });
     docker?.delayJoins(firewall.whenOpen);
+    context.own(source.facts.view.subscribe(firewall.followServices));
     return {
       overlayApplied: ({ cluster, networks, encryption }) =>
         firewall.update(cluster, networks, source.self.addresses, encryption?.port),
+      stateChanged: firewall.followServices,
+      reload: firewall.followServices,
       whenOpen: firewall.whenOpen,
       hasTried: firewall.hasTried,
       stop: () => firewall.stop().finally(() => changes.close()),

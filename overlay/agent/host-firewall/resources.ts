@@ -31,12 +31,12 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
       ? []
       : [
           {
-            what: `in firewalld: ${entries.join(", ")}`,
+            what: `in firewalld: ${entries.map(({ description }) => description).join(", ")}`,
             isProtection: true,
             async remove() {
               const bus = await openDBus();
               try {
-                for (const directory of markerDirs) await closeFirewalld(bus, files, directory);
+                await closeFirewalld(bus, files, markerDirs);
               } finally {
                 bus?.close();
               }

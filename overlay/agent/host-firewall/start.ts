@@ -3,9 +3,15 @@ import type { FeatureContext } from "../../../agent/feature.ts";
 import type { LocalNetwork } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
-import { firewalldMarkerDir, hasFirewalld, openFirewalld } from "../../../firewall/host/firewalld.ts";
+import {
+  firewalldMarkerDir,
+  hasFirewalld,
+  listFirewalldEntries,
+  openFirewalld,
+  podmanMarkerDir,
+} from "../../../firewall/host/firewalld.ts";
 import { openIptables } from "../../../firewall/host/iptables.ts";
-import type { AllowedTraffic } from "../../../firewall/host/opening.ts";
+import { type AllowedTraffic, openLinksOnly } from "../../../firewall/host/opening.ts";
 import { replaceWithWildcards } from "../../../firewall/host/wildcards.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { formatIp } from "../../../lib/address.ts";
@@ -15,15 +21,19 @@ import { memoUntilChange, sameItems } from "../../../lib/collections/memo.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import { startController } from "../../../lib/scheduling/controller.ts";
+import { Deferred } from "../../../lib/scheduling/deferred.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { waitAtMost } from "../../../lib/scheduling/time-limit.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 import { splitWords } from "../../../lib/text/words.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
+import type { HostServices } from "./services.ts";
 
 const OPERATION = "allow overlay traffic through the host firewall";
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
+/** Limits how often the services are listed, because with IPVS that reads all virtual IPs. */
+const SERVICE_CHECK_MS = 250;
 const BACKOFF_MS = { first: 1000, max: 30_000 };
 /** The longest time for which a slow firewalld delays a container's start. */
 const MAX_WAIT_MS = 5000;
@@ -32,6 +42,7 @@ export interface HostFirewallOptions extends Pick<FeatureContext, "config" | "ke
   readonly clock?: Clock;
   /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
+  readonly services: () => HostServices;
 }
 
 /** Keeps the host firewalls open for overlay traffic. */
@@ -46,6 +57,8 @@ export interface HostFirewall {
     addresses: readonly string[],
     wireguardPort?: number,
   ) => void;
+  /** Requests a pass if the services of the host have changed. */
+  readonly followServices: () => void;
   /** Resolves when a pass has tried to allow the bridges of all applied overlays, or after a few seconds. */
   readonly whenOpen: () => Promise<void>;
   /** Returns true once a pass has tried to allow the traffic of this cluster and WireGuard port. */
@@ -55,7 +68,7 @@ export interface HostFirewall {
 }
 
 export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
-  const { config, kernel, files, log, clock = systemClock, otherBridges, retries } = options;
+  const { config, kernel, files, log, clock = systemClock, otherBridges, services, retries } = options;
   let lastUpdate: Parameters<HostFirewall["update"]> | undefined;
   let triedUpdate: typeof lastUpdate;
   const bridges = new BridgesInUse(kernel);
@@ -63,17 +76,21 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   let appliedState = "";
   /** Set from a change of the overlays until the end of the first pass that starts after the change. */
   let pending: PromiseWithResolvers<void> | undefined;
+  let seenServices = "";
   const plan = memoUntilChange(kernel, (update: Parameters<HostFirewall["update"]>, others: string) => {
     const opening = buildOpening(config, kernel, update, [...splitWords(others), ...bridges.scan()]);
     return { opening, text: JSON.stringify(opening) };
   });
   const runPass = async (): Promise<void> => {
     if (lastUpdate === undefined) return;
-    const { opening, text } = plan(lastUpdate, otherBridges().join(" "));
+    const planned = plan(lastUpdate, otherBridges().join(" "));
+    const current = services();
+    seenServices = JSON.stringify(current);
+    const [opening, text] = [{ ...planned.opening, ...current }, `${planned.text} ${seenServices}`];
     const state = () => `${kernel.nftables.generation()} ${text}`;
     if (state() === appliedState) return;
     if (openIptables(kernel, opening)) log.info("iptables opened for the overlays", { links: opening.links });
-    if (hasFirewalld(kernel)) await reconcileFirewalld(files, log, firewalldMarkerDir(config.state_dir), opening);
+    if (hasFirewalld(kernel)) await reconcileFirewalld(files, log, config.state_dir, opening);
     appliedState = state();
   };
   const controller = startController(clock, {
@@ -99,6 +116,9 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
       });
     },
   });
+  const serviceCheck = new Deferred(() => {
+    if (lastUpdate !== undefined && JSON.stringify(services()) !== seenServices) controller.request();
+  });
   return {
     update(...next) {
       // Each pass of the overlay repeats its update, and a new object would make the plan read the links again.
@@ -111,13 +131,17 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
       previous?.resolve(pending.promise);
       controller.requestUrgently();
     },
+    followServices: () => serviceCheck.request(clock, SERVICE_CHECK_MS),
     whenOpen() {
       // A failing firewall is reported, and must not delay every container until the next retry.
       if (pending === undefined || controller.status().failuresInARow > 0) return Promise.resolve();
       return waitAtMost(MAX_WAIT_MS, pending.promise, clock);
     },
     hasTried: (cluster, wireguardPort) => triedUpdate?.[0] === cluster && triedUpdate[3] === wireguardPort,
-    stop: () => controller.stop(),
+    stop() {
+      serviceCheck.cancel();
+      return controller.stop();
+    },
   };
 }
 
@@ -125,11 +149,19 @@ function listNames(networks: readonly LocalNetwork[]): string {
   return networks.map(({ name }) => name).join();
 }
 
-async function reconcileFirewalld(files: Files, log: Log, markerDir: string, opening: AllowedTraffic): Promise<void> {
+async function reconcileFirewalld(files: Files, log: Log, stateDir: string, opening: AllowedTraffic): Promise<void> {
   const bus = await openDBus();
   if (bus === undefined) return;
   try {
-    const changes = await openFirewalld(bus, files, markerDir, opening);
+    const podmanDir = podmanMarkerDir(stateDir);
+    const podmanBridges = listFirewalldEntries(files, podmanDir).map(({ values: [name] }) => name);
+    const changes = [
+      ...(await openFirewalld(bus, files, firewalldMarkerDir(stateDir), opening)),
+      // The plugin registers a bridge only once, so the agent keeps it in the right zone.
+      ...(podmanBridges.length === 0
+        ? []
+        : await openFirewalld(bus, files, podmanDir, openLinksOnly(podmanBridges), false)),
+    ];
     if (changes.length > 0) log.info("firewalld opened for the overlays", { changes });
   } finally {
     bus.close();
@@ -141,7 +173,7 @@ function buildOpening(
   kernel: Kernel,
   [cluster, networks, addresses, wireguardPort]: Parameters<HostFirewall["update"]>,
   otherBridges: readonly string[],
-): AllowedTraffic {
+): Omit<AllowedTraffic, keyof HostServices> {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
   const cni = networks.flatMap(({ bridge, isDockerOnly }) => (isDockerOnly ? [] : bridge));
   const existing = kernel.links().map(({ name }) => name);

@@ -1,3 +1,4 @@
+import type { AllowedTraffic } from "../../../../firewall/host/opening.ts";
 import { expect } from "chai";
 import { buildIptablesCommands } from "../../../../firewall/host/iptables.ts";
 
@@ -29,7 +30,18 @@ const jumps = (...targets: string[]) =>
   targets.map((target, index) => ({ handle: 10 + index, comment: undefined, target }));
 
 describe("exceptions to an iptables DROP policy", () => {
-  const opening = (links: string[]) => ({ links, ports: [{ protocol: "udp", port: 64000 } as const], uplinks: [] });
+  const opening = (links: string[], isComplete = true): AllowedTraffic => ({
+    links,
+    services: [
+      { address: "198.51.100.1", protocol: "udp", port: 53 },
+      { address: "fd01:d::c633:6401", protocol: "udp", port: 53 },
+      { protocol: "tcp", port: 80 },
+      { address: "11.0.0.0/8" },
+    ],
+    isComplete,
+    ports: [{ protocol: "udp", port: 64000 }],
+    uplinks: [],
+  });
   const forward = (text: string, rules = jumps("DOCKER-USER"), links = ["d-dcos"]) =>
     buildIptablesCommands("ip", "FORWARD", { listing: text, rules }, opening(links)).map(String);
 
@@ -41,19 +53,36 @@ describe("exceptions to an iptables DROP policy", () => {
     ]);
   });
 
-  it("allow managed links and cluster ports in INPUT", () => {
+  it("allow the cluster ports in INPUT, and from managed links only the listed services", () => {
     const rules = jumps("ufw-before-input");
     expect(
       buildIptablesCommands("ip", "INPUT", { listing: listing("INPUT", "drop"), rules }, opening(["m-dcos"])).map(
         String,
       ),
     ).to.deep.equal([
+      "add chain ip filter DCOS-NET-SERVICES",
+      "flush chain ip filter DCOS-NET-SERVICES",
+      "add rule ip filter DCOS-NET-SERVICES meta l4proto icmp counter accept",
+      "add rule ip filter DCOS-NET-SERVICES ip daddr 198.51.100.1 udp dport 53 counter accept",
+      "add rule ip filter DCOS-NET-SERVICES tcp dport 80 counter accept",
+      "add rule ip filter DCOS-NET-SERVICES ip daddr 11.0.0.0/8 counter accept",
       "add chain ip filter DCOS-NET-INPUT",
       "flush chain ip filter DCOS-NET-INPUT",
-      'add rule ip filter DCOS-NET-INPUT iifname "m-dcos" counter accept',
+      'add rule ip filter DCOS-NET-INPUT iifname "m-dcos" counter jump DCOS-NET-SERVICES',
       "add rule ip filter DCOS-NET-INPUT udp dport 64000 counter accept",
       "add rule ip filter INPUT counter jump DCOS-NET-INPUT",
     ]);
+  });
+
+  it("lose a service only once all services are known", () => {
+    const services = "\tchain DCOS-NET-SERVICES {\n\t\ttcp dport 31000 counter packets 1 bytes 60 accept\n\t}\n";
+    const current = { listing: listing("INPUT", "drop", services), rules: [] };
+    const plan = (isComplete: boolean) =>
+      buildIptablesCommands("ip", "INPUT", current, opening(["m-dcos"], isComplete)).map(String);
+    expect(plan(true)).to.include("flush chain ip filter DCOS-NET-SERVICES");
+    expect(plan(false))
+      .to.include("add rule ip filter DCOS-NET-SERVICES tcp dport 80 counter accept")
+      .and.not.include("flush chain ip filter DCOS-NET-SERVICES");
   });
 
   it("need no changes without a DROP policy, without bridges, or if already in sync", () => {

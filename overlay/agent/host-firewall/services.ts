@@ -1,0 +1,69 @@
+import type { Config } from "../../../agent/config/config.ts";
+import { HOST_SERVICES } from "../../../agent/contracts/packet-path.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
+import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import type { AllowedTraffic, HostService } from "../../../firewall/host/opening.ts";
+import type { RegisteredTask, Task } from "../../../inventory/task.ts";
+import { formatIp } from "../../../lib/address.ts";
+import { TrieMap } from "../../../lib/collections/trie.ts";
+import { findMesosAgentPort } from "../../../lib/dcos/mesos-agent-port.ts";
+import { compareText } from "../../../lib/text/compare.ts";
+
+export type HostServices = Pick<AllowedTraffic, "services" | "isComplete">;
+
+/** Returns a function that lists the destinations on this host that dcos-net offers to containers. */
+export function followHostServices(
+  { config, state, features }: Pick<FeatureContext, "config" | "state" | "features">,
+  source: ClusterSource,
+): () => HostServices {
+  const listBackends = TrieMap.createFilter(({ body }: RegisteredTask) => isHostBackend(body, source.self.addresses));
+  const contributors = HOST_SERVICES.list(features);
+  return () => {
+    const contributed = contributors.map((list) => list(state, config));
+    const tasks = listBackends(source.facts.view.snapshot().inventory.registrations);
+    const all = [
+      ...listNodeServices(config),
+      ...tasks.flatMap(({ body }) => listBackendPorts(body)),
+      ...contributed.flatMap((services) => services ?? []),
+    ];
+    const unique = new Map(all.map((service) => [JSON.stringify(service, ["address", "protocol", "port"]), service]));
+    return {
+      services: [...unique].sort(([a], [b]) => compareText(a, b)).map(([, service]) => service),
+      isComplete: !contributed.includes(undefined),
+    };
+  };
+}
+
+/** Lists the DNS server, and the Mesos agent, at which executors register from inside their containers. */
+export function listNodeServices(config: Config): HostService[] {
+  const agent = findMesosAgentPort(config);
+  return [
+    ...(config.dns === "on" ? listDnsAddresses(config) : []).flatMap((ip) =>
+      (["udp", "tcp"] as const).map((protocol) => ({ address: formatIp(ip), protocol, port: config.dns_port })),
+    ),
+    ...(agent === undefined
+      ? []
+      : [
+          {
+            ...(agent.address !== undefined && { address: agent.address }),
+            protocol: "tcp",
+            port: agent.port,
+          } as const,
+        ]),
+  ];
+}
+
+/** Returns true if a load balancer sends connections to a task in this host's own network namespace. */
+export function isHostBackend(task: Task, hostAddresses: readonly string[]): boolean {
+  if (task.mode !== "host" || task.state === "terminal") return false;
+  return task.agent.addresses.some((address) => hostAddresses.includes(address)) && listBackendPorts(task).length > 0;
+}
+
+export function listBackendPorts({ ports, l7 }: Task): HostService[] {
+  return ports.flatMap(({ protocol, container, host, vips }) => {
+    const port = container ?? host;
+    const isBalanced = vips.length > 0 || (l7 !== undefined && protocol === "tcp");
+    return isBalanced && port !== undefined && protocol !== "sctp" ? { protocol, port } : [];
+  });
+}
