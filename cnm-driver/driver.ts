@@ -3,6 +3,7 @@ import type { Services } from "../lib/services.ts";
 import { AddressHistory } from "./address-history.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
 import type { ClusterNetworkRequest } from "./binding.ts";
+import { NO_DEFAULTS } from "./bridge-defaults.ts";
 import { ContainerKeys } from "./container-keys.ts";
 import { GatewayTakeover, type TakeoverDependencies } from "./gateway/takeover.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
@@ -36,6 +37,7 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly createClusterNetwork?: ((request: ClusterNetworkRequest) => Promise<unknown>) | undefined;
   /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
   readonly checkStaticAddress?: ((overlay: string, ip: Ip) => Promise<void>) | undefined;
+  readonly bridgeDefaults?: NetworkDependencies["bridgeDefaults"];
   /** Without this function, Docker reports no ports. */
   readonly awaitGatewayNetwork?: NetworkDependencies["awaitGatewayNetwork"];
   readonly inquiry?: TakeoverDependencies["inquiry"];
@@ -96,6 +98,7 @@ export class DockerDriver {
       gateways: this.gateways,
       hostnames: this.hostnames,
       reportedPorts: dependencies.reportedPorts ?? (() => "projects"),
+      bridgeDefaults: dependencies.bridgeDefaults ?? (() => NO_DEFAULTS),
       awaitGatewayNetwork,
       checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),
       async createOverlay(request) {

@@ -38,10 +38,7 @@ export function chooseHostPorts(
   binding: string | undefined,
 ): readonly RecordedPort[] {
   const { kernel, listeners } = context;
-  const defaultHostIp = binding === undefined ? undefined : parseIp(binding);
-  const requests = portRequests.map((request) =>
-    request.hostIp || !defaultHostIp ? request : { ...request, hostIp: defaultHostIp },
-  );
+  const requests = bindRequests(portRequests, binding);
   const sockets = listeners?.() ?? [];
   for (const request of requests.filter(isFixed)) rejectListenerConflict(context, request, sockets);
   if (requests.every(isFixed)) return requests.map((request) => toRecordedPort(request, request.hostPort));
@@ -57,15 +54,42 @@ export function chooseHostPorts(
  * Describes the requests of a container whose host ports Docker binds, and chooses where the request is open. Throws
  * `conflict` if another program listens on one of the ports, because Docker binds none beside a macvlan network.
  */
-export function describeDockerPorts(context: HostPortContext, requests: readonly PortRequest[]): GatewayRecord {
-  const fixed = requests.filter(isFixed);
+export function describeDockerPorts(
+  context: HostPortContext,
+  requests: readonly PortRequest[],
+  binding: string | undefined,
+): GatewayRecord {
+  const fixed = bindRequests(requests, binding).filter(isFixed);
   const foreign = (fixed.length === 0 ? [] : (context.listeners?.() ?? [])).filter(({ ip, port }) => {
     const holder = fixed.some(({ hostPort }) => hostPort === port) && context.portHolder?.(formatIp(ip), port);
     return typeof holder === "string" && !DOCKER_PROGRAM.test(holder);
   });
   for (const request of fixed) rejectListenerConflict(context, request, foreign);
   const ports = fixed.map((request) => toRecordedPort(request, request.hostPort));
-  return { ports, ...(ports.length < requests.length && { hasUnknownPorts: true }) };
+  const needsBinding = binding !== undefined && requests.some((request) => !isFixed(request) && !request.hostIp);
+  return { ports, ...(ports.length < requests.length && { hasUnknownPorts: true }), ...(needsBinding && { binding }) };
+}
+
+/**
+ * Completes a record with the ports that Docker has reported. Docker binds them according to its gateway network,
+ * which can be older than the engine's default address, so the requested addresses take precedence.
+ */
+export function mergeReportedPorts(
+  { ports, binding }: GatewayRecord,
+  reported: readonly RecordedPort[],
+): RecordedPort[] {
+  const isSamePort = (a: RecordedPort) => (b: RecordedPort) => a.protocol === b.protocol && a.hostPort === b.hostPort;
+  const bound = ports.filter(({ hostIp }) => hostIp !== undefined);
+  const others = reported.flatMap((port) => {
+    if (bound.some(isSamePort(port))) return [];
+    if (binding === undefined || !isWildcard(parseIp(port.hostIp ?? "::"))) return port;
+    return reported.find(isSamePort(port)) === port ? { ...port, hostIp: binding } : [];
+  });
+  return [...bound, ...others];
+}
+
+function bindRequests(requests: readonly PortRequest[], binding: string | undefined): readonly PortRequest[] {
+  return requests.map((request) => (request.hostIp || !binding ? request : { ...request, hostIp: parseIp(binding) }));
 }
 
 function isFixed({ hostPort, hostPortEnd }: PortRequest): boolean {

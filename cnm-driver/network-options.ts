@@ -16,7 +16,7 @@ export interface NetworkOptions {
   readonly masquerade: boolean;
   /** Name prefix for container interfaces. */
   readonly ifacePrefix: string | undefined;
-  /** Default host address for published ports. */
+  /** Default host address for published ports. `0.0.0.0` overrides the engine's default with all addresses. */
   readonly hostBinding: string | undefined;
 }
 
@@ -139,7 +139,7 @@ function readPrefix(value: string | undefined): string | undefined {
 
 function readBinding(value: string | undefined): string | undefined {
   const ip = value === undefined ? undefined : tryParseIp(value);
-  if (value === undefined || value === "0.0.0.0") return undefined;
+  if (value === undefined) return undefined;
   if (ip?.family === 4) return formatIp(ip);
   throw optionError(
     HOST_BINDING,

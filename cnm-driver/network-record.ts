@@ -47,7 +47,7 @@ function describeNetwork(
     createdAt: now,
     ...(mtu === undefined ? {} : { mtu }),
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
-    ...(hostBinding === undefined ? {} : { hostBinding }),
+    ...(hostBinding === "0.0.0.0" ? { bindsAll: true as const } : hostBinding !== undefined && { hostBinding }),
   };
   const boundTo = readBinding(parsed, pools, overlays);
   if (boundTo !== undefined) {

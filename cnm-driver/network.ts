@@ -13,6 +13,7 @@ import {
   toFlatField,
 } from "./binding.ts";
 import { ensureBridge, removeBridge, removeGateways } from "./bridge.ts";
+import { type BridgeDefaults, bindPorts, findHostBinding } from "./bridge-defaults.ts";
 import type { ContainerKeys } from "./container-keys.ts";
 import {
   addEndpointFirewall,
@@ -24,7 +25,7 @@ import {
 } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
-import type { ReportedPorts } from "./gateway/network.ts";
+import type { PortBinding, ReportedPorts } from "./gateway/network.ts";
 import type { GatewayTakeover } from "./gateway/takeover.ts";
 import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
@@ -45,6 +46,7 @@ import {
   type CreateEndpointRequest,
   type EndpointRequest,
   hasExposedPorts,
+  type PortRequest,
   readContainerIdentity,
   readCreateEndpoint,
   readCreateNetwork,
@@ -67,8 +69,13 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly gateways: GatewayTakeover;
   readonly hostnames: OwnHostnames;
   readonly reportedPorts: () => ReportedPorts;
-  /** Resolves to true once Docker's gateway network exists, or to false if the host cannot have one now. */
-  readonly awaitGatewayNetwork: (network: NetworkRecord) => Promise<boolean>;
+  /** Must not call Docker's API. */
+  readonly bridgeDefaults: () => BridgeDefaults;
+  /**
+   * Resolves to true once Docker's gateway network exists, or to false if the host cannot have one now. `binding` is
+   * set if the container has ports without an address.
+   */
+  readonly awaitGatewayNetwork: (network: NetworkRecord, binding?: PortBinding) => Promise<boolean>;
   /** Creates a cluster network and returns the node's overlays once they include it. */
   readonly createOverlay: (request: ClusterNetworkRequest) => Promise<readonly DockerOverlay[]>;
   /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
@@ -255,12 +262,13 @@ export class NetworkDriver {
       resolveOverlay(this.#dependencies.overlays(), this.#requireNetwork(request));
     if (readOverlay().guard !== undefined) await awaitGuard(kernel, clock, readOverlay);
     const sandbox = readSandbox(body);
+    const binding = this.#findBinding(this.#requireNetwork(request), readPortRequests(body));
     const gateway =
       sandbox !== undefined &&
       hasExposedPorts(body) &&
       gateways.admits(this.#requireNetwork(request), { ...this.#requireEndpoint(request), sandbox }) &&
-      (await awaitGatewayNetwork(this.#requireNetwork(request))) &&
-      describeDockerPorts(this.#dependencies, readPortRequests(body));
+      (await awaitGatewayNetwork(this.#requireNetwork(request), binding)) &&
+      describeDockerPorts(this.#dependencies, readPortRequests(body), binding?.address);
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
     const overlay = readOverlay();
@@ -315,7 +323,7 @@ export class NetworkDriver {
     if (network.internal || portRequests.length + endpoint.ports.length === 0) return {};
     if (hasIpv6(endpoint)) for (const sibling of sandboxes.listSiblings(endpoint)) this.#closeFallbackPorts(sibling);
     closePorts(kernel, files, network.overlay, endpoint.id);
-    const ports = chooseHostPorts(this.#dependencies, portRequests, network.hostBinding);
+    const ports = chooseHostPorts(this.#dependencies, portRequests, this.#findBinding(network, portRequests)?.address);
     const programmed = { ...endpoint, ports };
     addEndpointFirewall(kernel, files, {
       network,
@@ -360,7 +368,32 @@ export class NetworkDriver {
     const requests = readPortRequests(body);
     if (requests.length === 0 || sandboxes.exists(sandbox)) return ports;
     const isPublished = sandboxes.listSiblings(endpoint).some((other) => other.ports.length > 0 && hasIpv6(other));
-    return isPublished ? ports : chooseHostPorts(this.#dependencies, requests, network.hostBinding);
+    return isPublished
+      ? ports
+      : chooseHostPorts(this.#dependencies, requests, this.#findBinding(network, requests)?.address);
+  }
+
+  /** Returns undefined if all ports name their address. */
+  #findBinding(network: NetworkRecord, requests: readonly Pick<PortRequest, "hostIp">[]): PortBinding | undefined {
+    if (requests.every(({ hostIp }) => hostIp !== undefined)) return undefined;
+    return { address: findHostBinding(network, this.#dependencies.bridgeDefaults) };
+  }
+
+  /** Moves a running container's ports to a default address that the engine has got since they were published. */
+  rebindPorts(network: NetworkRecord, endpoint: EndpointRecord): EndpointRecord {
+    const { store, kernel, files, bridgeDefaults } = this.#dependencies;
+    const { ports, gateway } = endpoint;
+    const isUnbound = [...ports, ...(gateway?.ports ?? [])].some(({ hostIp }) => hostIp === undefined);
+    const binding = isUnbound ? findHostBinding(network, bridgeDefaults) : undefined;
+    if (binding === undefined) return endpoint;
+    const rebound = {
+      ...endpoint,
+      ports: bindPorts(ports, binding),
+      ...(gateway && { gateway: { ...gateway, ports: bindPorts(gateway.ports, binding) } }),
+    };
+    closePorts(kernel, files, network.overlay, endpoint.id);
+    store.putEndpoint(rebound);
+    return rebound;
   }
 
   /** Releases an IPv6-only endpoint's host ports, because Docker has chosen another IPv6 gateway for the container. */

@@ -34,6 +34,8 @@ export interface NetworkRecord {
   readonly ifacePrefix?: string;
   /** Default host address for published ports. */
   readonly hostBinding?: string;
+  /** The network's options select all host addresses, whatever the engine's default is. */
+  readonly bindsAll?: true;
   /** The network does not use the dcos IPAM driver, so the network driver writes and releases the leases. */
   readonly foreignIpam: boolean;
   readonly pools: readonly RecordedPool[];
@@ -56,6 +58,8 @@ export interface GatewayRecord {
   readonly ports: readonly RecordedPort[];
   /** Set until Docker has reported the host ports that it chooses itself. */
   readonly hasUnknownPorts?: true;
+  /** The host address for those ports, if Docker reports them on all addresses. */
+  readonly binding?: string;
   /**
    * The address to which Docker sends the host ports, or null if another network keeps them. Only the endpoint that
    * carries the container's ports has this field, once Docker has configured the container.

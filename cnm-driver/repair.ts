@@ -142,7 +142,7 @@ export class Repairer {
     overlays: readonly DockerOverlay[],
     { links, tables }: PassState,
   ): void {
-    const { kernel, log } = this.#dependencies;
+    const { kernel, driver, log } = this.#dependencies;
     const overlay = resolveOverlay(overlays, network);
     const { bridge, isolated } = network;
     const isInSync = isAttached(endpoint.id, links.get(hostVethName(endpoint.id)), links.get(bridge));
@@ -150,7 +150,9 @@ export class Repairer {
     if (!isInSync && !hasPair(kernel, endpoint.id)) return;
     const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? overlay.mtu, isolated };
     const linkRepaired = !isInSync && ensurePair(kernel, spec);
-    const firewallRepaired = this.#repairFirewall(buildFirewallSpec(network, endpoint, overlay), tables);
+    const current = driver.network.rebindPorts(network, endpoint);
+    if (current !== endpoint) tables.clear();
+    const firewallRepaired = this.#repairFirewall(buildFirewallSpec(network, current, overlay), tables);
     if (linkRepaired || firewallRepaired)
       log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }

@@ -81,11 +81,15 @@ export function buildDockerPortsEntry(
   mappings: readonly PortMapping[],
   hostPorts: FirewallEntry | undefined,
 ): FirewallEntry {
+  // Docker's proxy can listen on more addresses than such a port, whose own clients do not need the proxy.
+  const isBound = ({ hostIp }: PortMapping): boolean => hostIp?.family === 4 && hostIp.value !== 0n;
   const targets = new Map(
-    mappings.map(({ protocol, containerPort }) => [
-      `${protocol} ${containerPort}`,
-      { protocol, port: String(containerPort) },
-    ]),
+    mappings
+      .filter((mapping) => !isBound(mapping))
+      .map(({ protocol, containerPort }) => [
+        `${protocol} ${containerPort}`,
+        { protocol, port: String(containerPort) },
+      ]),
   );
   return {
     table: DOCKER_PORTS,

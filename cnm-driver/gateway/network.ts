@@ -1,8 +1,9 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import type { Services } from "../../lib/services.ts";
+import { type BridgeDefaults, NO_DEFAULTS, readDefaultBinding } from "../bridge-defaults.ts";
 import { type Engine, type EngineNetwork, MANAGED } from "../engine.ts";
-import { BRIDGE as BRIDGE_NAME, ICC, IFACE_PREFIX } from "../network-options.ts";
+import { BRIDGE as BRIDGE_NAME, HOST_BINDING, ICC, IFACE_PREFIX } from "../network-options.ts";
 import type { DockerOverlay } from "../overlay.ts";
 import type { NetworkRecord } from "../record.ts";
 import type { DockerStore } from "../store.ts";
@@ -22,13 +23,18 @@ const WAIT_MS = 10_000;
 /** The networks on which Docker reports ports: those of projects, also other closed ones, or also open ones. */
 export type ReportedPorts = "projects" | "closed" | "all";
 
+/** The host address of the ports that name none. Undefined stands for all addresses. */
+export interface PortBinding {
+  readonly address: string | undefined;
+}
+
 /**
  * Decides whether a new network's containers get a gateway link if they have ports. The link has side effects on a
  * container's other networks, so an existing network never changes, and open overlays need the operator's consent.
  */
 export function canReportPorts(network: NetworkRecord, overlay: DockerOverlay, scope: ReportedPorts): boolean {
   const { internal, hostBinding, isolated, masquerade, pools } = network;
-  // Docker applies the options of its gateway network, which publishes on all addresses, masquerades and has only IPv4.
+  // Docker applies the options of its gateway network, which has the default address, masquerades and lacks IPv6.
   if (internal || hostBinding !== undefined) return false;
   if (overlay.project !== undefined) return true;
   const isSelected = scope === "all" || (scope === "closed" && overlay.closed === true);
@@ -49,6 +55,7 @@ export function isGatewayNetworkInUse(kernel: Kernel): boolean {
 export interface GatewayNetworkDependencies extends Pick<Services, "clock" | "log"> {
   readonly engine: Engine;
   readonly kernel: Kernel;
+  readonly bridgeDefaults?: () => BridgeDefaults;
 }
 
 /**
@@ -63,13 +70,23 @@ export class GatewayNetwork {
   #isChanging = false;
   /** The overlays on which a container has needed the link. Only a project gets the network in advance. */
   readonly #requested = new Set<string>();
+  /** The address at which Docker binds and reports the ports. Undefined until Docker has listed the network. */
+  #binding: PortBinding | undefined;
 
   constructor(dependencies: GatewayNetworkDependencies) {
     this.#dependencies = dependencies;
   }
 
-  /** Returns true once the bridge exists for a container on `network`. `requestPass` must lead to {@link reconcile}. */
-  async wait(network: NetworkRecord, requestPass: () => void): Promise<boolean> {
+  /**
+   * Returns true once the bridge exists for a container on `network`, unless Docker would report its ports at another
+   * address than `binding`. `requestPass` must lead to {@link reconcile}.
+   */
+  async wait(network: NetworkRecord, requestPass: () => void, binding?: PortBinding): Promise<boolean> {
+    if (!(await this.#awaitBridge(network, requestPass))) return false;
+    return binding === undefined || binding.address === (this.#binding ?? binding).address;
+  }
+
+  async #awaitBridge(network: NetworkRecord, requestPass: () => void): Promise<boolean> {
     const { kernel, clock } = this.#dependencies;
     const exists = (): boolean => !this.#isChanging && kernel.link(GATEWAY_NETWORK) !== undefined;
     this.#requested.add(network.overlay);
@@ -88,6 +105,7 @@ export class GatewayNetwork {
     const existing = listed.find(({ name }) => name === GATEWAY_NETWORK);
     const own = findOwnGatewayNetwork(listed);
     this.#isUnavailable = existing !== undefined && existing.options[BRIDGE_NAME] !== GATEWAY_NETWORK;
+    this.#binding = existing && { address: readDefaultBinding({ ip: undefined, options: existing.options }) };
     const isUsed = (network: NetworkRecord): boolean =>
       this.#requested.has(network.overlay) ||
       overlays.some(({ name, project }) => name === network.overlay && project !== undefined) ||
@@ -97,7 +115,7 @@ export class GatewayNetwork {
     const isUnwanted = !isNeeded && overlays.every(({ project }) => project === undefined);
     const mustRemove =
       own !== undefined &&
-      (isUnwanted || own.options[IFACE_PREFIX] !== LINK_PREFIX) &&
+      (isUnwanted || own.options[IFACE_PREFIX] !== LINK_PREFIX || this.#binding?.address !== this.#readDefault()) &&
       // Docker may be about to attach the link for a joined endpoint.
       store.endpoints().every(({ gateway }) => gateway === undefined) &&
       !isGatewayNetworkInUse(this.#dependencies.kernel);
@@ -110,6 +128,10 @@ export class GatewayNetwork {
     }
   }
 
+  #readDefault(): string | undefined {
+    return readDefaultBinding(this.#dependencies.bridgeDefaults?.() ?? NO_DEFAULTS);
+  }
+
   async #remove({ id }: EngineNetwork): Promise<void> {
     await this.#dependencies.engine.remove(id);
     this.#dependencies.log.info("Docker network removed", { network: id.slice(0, 12) });
@@ -120,11 +142,14 @@ export class GatewayNetwork {
     // A later Swarm uses the same network, and expects it to keep its containers apart.
     const canSeparate = kernel.sysctl("net/bridge/bridge-nf-call-iptables") === "1";
     try {
+      const address = this.#readDefault();
       await engine.createBridge(GATEWAY_NETWORK, SUBNET, {
         [BRIDGE_NAME]: GATEWAY_NETWORK,
         [ICC]: String(!canSeparate),
         [IFACE_PREFIX]: LINK_PREFIX,
+        ...(address !== undefined && { [HOST_BINDING]: address }),
       });
+      this.#binding = { address };
     } catch (error) {
       this.#isUnavailable = true;
       throw error;

@@ -10,6 +10,7 @@ import { compareText } from "../../lib/text/compare.ts";
 import { addEndpointFirewall, buildFirewallSpec, closePorts, PORT_TABLES } from "../endpoint-firewall.ts";
 import { hasPair } from "../endpoint-link.ts";
 import { listGateways } from "../endpoint-routes.ts";
+import { mergeReportedPorts } from "../host-port-choice.ts";
 import { type DockerOverlay, resolveOverlay } from "../overlay.ts";
 import type { EndpointRecord, GatewayRecord, NetworkRecord } from "../record.ts";
 import type { DockerStore } from "../store.ts";
@@ -229,9 +230,12 @@ export class GatewayTakeover {
     const ports = await inquiry?.findPorts(first.endpoint);
     if (ports === undefined || this.#isStopped) return false;
     for (const { endpoint, gateway } of listIncomplete()) {
-      const { hasUnknownPorts: _unknown, ...rest } = gateway;
+      const { hasUnknownPorts: _unknown, binding: _binding, ...rest } = gateway;
       // Docker binds no ports on a macvlan network.
-      store.putEndpoint({ ...endpoint, gateway: ports.length > 0 ? { ...rest, ports } : rest });
+      store.putEndpoint({
+        ...endpoint,
+        gateway: ports.length > 0 ? { ...rest, ports: mergeReportedPorts(gateway, ports) } : rest,
+      });
     }
     this.#assign(sandbox, this.#listMembers(sandbox)[0]?.gateway.link);
     return true;

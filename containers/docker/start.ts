@@ -2,6 +2,7 @@ import { LOCAL_NETWORKS } from "../../agent/cluster/local-networks.ts";
 import type { Config } from "../../agent/config/config.ts";
 import { ENGINE_CONTAINERS } from "../../agent/contracts/containers.ts";
 import type { RunningFeature } from "../../agent/feature.ts";
+import { followDaemonOptions } from "../../agent/host/docker-daemon.ts";
 import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
@@ -74,7 +75,10 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
   const { config, kernel, files, log, bootId, clock = systemClock } = dependencies;
   const stateDir = config.docker_dir;
   const engine = createDockerEngine(config.docker_socket);
-  const parts: DockerParts = { engine, gatewayNetwork: new GatewayNetwork({ engine, kernel, clock, log }) };
+  const readDaemonOptions = followDaemonOptions(config.docker_socket);
+  const bridgeDefaults = () => readDaemonOptions().bridgeDefaults;
+  const gatewayNetwork = new GatewayNetwork({ engine, kernel, clock, log, bridgeDefaults });
+  const parts: DockerParts = { engine, gatewayNetwork };
   const driver = new DockerDriver({
     kernel,
     files,
@@ -93,7 +97,8 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
-    awaitGatewayNetwork: (network) => parts.gatewayNetwork.wait(network, () => parts.requestPass?.()),
+    bridgeDefaults,
+    awaitGatewayNetwork: (network, binding) => gatewayNetwork.wait(network, () => parts.requestPass?.(), binding),
     notifyStateChanged: dependencies.notifyStateChanged,
     inquiry: new DockerInquiry(engine, clock),
   });
