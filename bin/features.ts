@@ -35,6 +35,7 @@ import { trafficFeature } from "../diagnosis/traffic/agent/feature.ts";
 import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
 import { inspectFeature } from "../diagnosis/workloads/feature.ts";
 import { dnsFeature } from "../dns/agent/feature.ts";
+import { mesosDnsFilterFeature } from "../dns/agent/mesos-filter/feature.ts";
 import { drainFeature } from "../drain/agent/feature.ts";
 import { historyFeature } from "../history/feature.ts";
 import { isolationFeature } from "../isolation/agent/feature.ts";
@@ -47,6 +48,7 @@ import { overlayFeature } from "../overlay/agent/feature.ts";
 import { hostFirewallFeature } from "../overlay/agent/host-firewall/feature.ts";
 import { networkFeature } from "../overlay/agent/networks/feature.ts";
 import { trackingFeature } from "../overlay/agent/tracking/feature.ts";
+import { transitFeature } from "../overlay/agent/transit/feature.ts";
 import { directFeature, staleDirectRoutesFeature } from "../overlay/direct/agent/feature.ts";
 import { encryptionFeature } from "../overlay/encryption/agent/feature.ts";
 import { natFeature } from "../overlay/encryption/agent/nat/feature.ts";
@@ -82,6 +84,7 @@ export const FEATURES: readonly Feature[] = [
   containerFirewallFeature,
   hostFirewallFeature,
   claimsFeature,
+  mesosDnsFilterFeature,
   dnsFeature,
   shortNamesFeature,
   mesosTaskDnsFeature,
@@ -101,6 +104,7 @@ export const FEATURES: readonly Feature[] = [
   egressFeature,
   multicastFeature,
   trackingFeature,
+  transitFeature,
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,

@@ -43,6 +43,10 @@ const NO_UPSTREAM_REPLY: Reply = emptyReply(RCODE.REFUSED, {
   code: EXTENDED_ERROR.NOT_AUTHORITATIVE,
   text: "no upstream is configured for this name",
 });
+const PROHIBITED_REPLY: Reply = emptyReply(RCODE.REFUSED, {
+  code: EXTENDED_ERROR.PROHIBITED,
+  text: "this server forwards only for its cluster and lan_clients",
+});
 
 /** Timeout and poll interval for draining forwarded queries at shutdown. */
 const DRAIN_TIMEOUT_MS = 2000;
@@ -68,6 +72,8 @@ export interface DnsServerOptions extends Pick<Services, "log" | "clock"> {
   readonly authority: Omit<Authority, "zones" | "recursion">;
   /** If undefined, queries for external names are refused. */
   readonly forward: Forwarding | undefined;
+  /** Restricts forwarding to some client addresses. The workers cannot check that, so they get no cached responses. */
+  readonly mayForward?: (client: string) => boolean;
   /** Number of UDP worker threads. */
   readonly workers: number;
   /** Memory reserved for the workers' shared table. */
@@ -126,7 +132,7 @@ export class DnsServer {
       onDeferred: (deferred) => this.#answerDeferred(deferred),
       onFailure: (error) => log.error("worker failed, another takes its place", { error }),
     });
-    forward?.publishTo(this.#table);
+    if (options.mayForward === undefined) forward?.publishTo(this.#table);
     if (recursion) this.#startWorkerClock();
     this.publish();
     this.listen(options.listen);
@@ -426,7 +432,10 @@ export class DnsServer {
 
   async #forward(query: Query, transport: Transport, client: QuerySource | ClientKey): Promise<Uint8Array> {
     const identify = (): ClientKey => (client instanceof Uint8Array ? formatSource(client) : client);
-    const reply = (await this.#options.forward?.forward(query, transport, identify)) ?? NO_UPSTREAM_REPLY;
+    const { forward, mayForward } = this.#options;
+    if (mayForward?.(formatSource(String(identify()))) === false)
+      return encode(query, PROHIBITED_REPLY, transport, this.#authority);
+    const reply = (await forward?.forward(query, transport, identify)) ?? NO_UPSTREAM_REPLY;
     return reply instanceof Uint8Array ? reply : encode(query, reply, transport, this.#authority);
   }
 

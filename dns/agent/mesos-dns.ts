@@ -51,6 +51,7 @@ export class MesosDns {
   #controller: Controller | undefined;
   readonly #pendingRefresh = new Deferred(() => this.#controller?.request());
   #generated: MesosRecords | undefined;
+  #members: ReadonlySet<string> = new Set();
   #http: HttpServer | undefined;
 
   /** Throws a NetError `invalid` if the configuration is invalid. */
@@ -81,6 +82,11 @@ export class MesosDns {
     this.#masters.watch(this.#controller.request);
   }
 
+  /** Returns true if a master, an agent or a task had this address at the last refresh. Needs `ExternalOn`. */
+  isMember(address: string): boolean {
+    return this.#members.has(address);
+  }
+
   /** Requests an immediate refresh. */
   refresh(): void {
     this.#controller?.request();
@@ -104,7 +110,9 @@ export class MesosDns {
     const onSkipped = (what: string): void => log.warn("left out of the state", { what });
     const masters = await this.#masters.list();
     const state = await fetchState({ config, masters, caller, onSkipped });
-    this.#generated = await generateMesosRecords(state, await this.#buildRecordOptions(masters, state));
+    const options = await this.#buildRecordOptions(masters, state);
+    this.#generated = await generateMesosRecords(state, options);
+    if (config.ExternalOn) this.#members = listMemberAddresses(state, masters, options.resolve);
     log.debug("state read", { records: this.#generated.records.length });
     await this.#served.take(this.#generated.records, onName);
     onRead();
@@ -143,4 +151,17 @@ export class MesosDns {
     await server.listening;
     return server;
   }
+}
+
+function listMemberAddresses(
+  state: MesosState,
+  masters: readonly HostPort[],
+  resolve: RecordOptions["resolve"],
+): Set<string> {
+  const hosts = [state.leader, ...masters, ...state.agents.flatMap(({ endpoint }) => endpoint ?? [])];
+  const tasks = state.frameworks.flatMap((framework) => framework.tasks);
+  return new Set([
+    ...hosts.flatMap(({ host }) => resolve(host)),
+    ...tasks.flatMap(({ addresses }) => Object.values(addresses).flat()),
+  ]);
 }

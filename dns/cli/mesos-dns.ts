@@ -1,7 +1,9 @@
 import { type Command, Option } from "commander";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.ts";
+import { parseNetworkPool } from "../../agent/config/kinds.ts";
 import type { App } from "../../agent/feature.ts";
+import { contains, formatIp, type Prefix, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { findDuplicateKeys } from "../../lib/formats/document.ts";
@@ -14,10 +16,11 @@ import { TABLE_BYTES } from "../fast/layout.ts";
 import type { Forwarder } from "../forward/forwarder.ts";
 import { readHostResolvers, startForwarder } from "../forwarding.ts";
 import { getListenEndpoints, type MesosDnsConfig, readMesosDnsConfig } from "../mesos/config.ts";
+import { listLocalClients } from "../mesos/local-clients.ts";
 import type { SourceRule } from "../mesos/records.ts";
 import { withoutWildcards } from "../mesos/zone.ts";
 import { parseName } from "../name.ts";
-import { DnsServer } from "../server.ts";
+import { DnsServer, type DnsServerOptions } from "../server.ts";
 import { defaultWorkers } from "../settings.ts";
 import { Zones } from "../zones.ts";
 
@@ -43,6 +46,7 @@ export function addMesosDns(program: Command, app: App): void {
 This command requires --config, which must point to a Mesos-DNS configuration file.
 The rule "first" uses the first entry of IPSources that has an address. The rule "together" uses
 the first IPv4 address and the first IPv6 address across all entries, as DC/OS does.
+Other names are forwarded only for this host, Mesos hosts, tasks and the setting lan_clients.
 The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
     )
     .action((options: Options) => run(app, options));
@@ -60,11 +64,17 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   }
   // The --config file is in Mesos-DNS format, so load the dcos-net settings from their default location.
   app.configFile = undefined;
-  const log = createDaemonLog(app.settings().config, "mesos-dns");
+  const settings = app.settings().config;
+  const log = createDaemonLog(settings, "mesos-dns");
   const config = readConfigFile(file, log);
   const forwarder = createForwarder(config, app.files, log);
   if (!config.SetTruncateBit) log.warn("SetTruncateBit is not heeded: an answer that was cut always says so");
   let server: DnsServer | undefined;
+  let subnets: readonly Prefix[] = [];
+  const mayForward = (client: string): boolean => {
+    const ip = tryParseIp(client);
+    return ip !== undefined && (mesosDns.isMember(formatIp(ip)) || subnets.some((subnet) => contains(subnet, ip)));
+  };
   const mesosDns = new MesosDns({
     clock: systemClock,
     config,
@@ -73,9 +83,10 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
     log,
     onName: (name, records) => void zones.put(`mesos/${name}`, records),
     onRead: () => {
+      if (forwarder) subnets = [...listLocalClients(app.kernel), ...(parseNetworkPool(settings.lan_clients) ?? [])];
       server?.publish();
       // Like Mesos-DNS, do not listen until the records are loaded.
-      if (config.DnsOn) server ??= startServer(config, zones, forwarder, log);
+      if (config.DnsOn) server ??= startServer(config, { zones, forward: forwarder, mayForward, log });
     },
   });
   const zones = new Zones([mesosDns.zone]);
@@ -115,15 +126,16 @@ function createForwarder(config: MesosDnsConfig, files: Files, log: Log): Forwar
   });
 }
 
-function startServer(config: MesosDnsConfig, zones: Zones, forward: Forwarder | undefined, log: Log): DnsServer {
+function startServer(
+  config: MesosDnsConfig,
+  options: Pick<DnsServerOptions, "zones" | "forward" | "mayForward" | "log">,
+): DnsServer {
   return new DnsServer({
+    ...options,
     listen: getListenEndpoints(config),
-    zones,
     authority: { aliases: [], rewrite: withoutWildcards },
-    forward,
     workers: defaultWorkers(),
     tableBytes: TABLE_BYTES,
     clock: systemClock,
-    log,
   });
 }
