@@ -1,5 +1,5 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
-import { isPhysical } from "../kernel/links/physical.ts";
+import type { Route } from "../kernel/kernel.ts";
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
 import { DESTINATION, DESTINATION_PORT, INPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
 import { accept, drop, goto, hasState, inSet, is, notInSet } from "../kernel/packet-path/rules/statements.ts";
@@ -14,6 +14,7 @@ import {
   parsePrefix,
 } from "../lib/address.ts";
 import { mergePrefixes } from "../lib/net/address-runs.ts";
+import { isPhysical } from "../lib/net/physical-link.ts";
 import { listTunnelRanges } from "./encryption/routing.ts";
 import { addLinkSet, addRangeSet, defineChain, type FamilyKey, onlyIf, REQUEST, selectKey } from "./filter-commands.ts";
 import { type HostLinks, listUplinks } from "./underlay.ts";
@@ -38,13 +39,31 @@ export interface LanFilter extends LanSettings {
 
 export const LAN_CHAIN = "from_lan";
 
-export function planLanFilter(settings: LanSettings, self: ClusterNode, host: HostLinks): LanFilter {
+type RoutedHost = HostLinks & { readonly routes: readonly Route[] };
+
+/**
+ * Lists the other links that lead to foreign machines: those of the default routes, such as PPPoE or an IPv6 tunnel,
+ * and the interfaces of a host that is itself a container. The veth of a routed container has a single address.
+ */
+function listVirtualUplinks({ links, addresses, routes }: RoutedHost): HostLinks["links"] {
+  const defaults = new Set(routes.flatMap(({ dst, dev }) => (dst.length === 0 ? dev : [])));
+  const subnets = addresses.filter(
+    ({ scope, address }) => scope === "global" && address.length < hostPrefix(address.ip).length,
+  );
+  const inSubnet = new Set(subnets.map(({ dev }) => dev));
+  return links.filter(
+    ({ name, kind, alias, loopback }) =>
+      !loopback && !alias?.startsWith("dcos-net") && (defaults.has(name) || (kind === "veth" && inSubnet.has(name))),
+  );
+}
+
+export function planLanFilter(settings: LanSettings, self: ClusterNode, host: RoutedHost): LanFilter {
   const listBridges = (ports: HostLinks["links"]) => {
     const masters = new Set(ports.map(({ master }) => master));
     return host.links.filter(({ index }) => masters.has(index));
   };
   const uplinks = listUplinks([self.address, self.address6 ?? self.address], host);
-  const lanLinks = [...uplinks, ...listBridges(host.links.filter(isPhysical))];
+  const lanLinks = [...uplinks, ...listBridges(host.links.filter(isPhysical)), ...listVirtualUplinks(host)];
   const links = new Set(lanLinks.map(({ name }) => name));
   const managed = host.links.filter(({ alias }) => alias?.startsWith("dcos-net"));
   const bridges = new Set(

@@ -1,8 +1,8 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import type { Link, LinkAddress, Route } from "../kernel/kernel.ts";
-import { isPhysical } from "../kernel/links/physical.ts";
 import { contains, equalIp, type Ip } from "../lib/address.ts";
 import { memoWeak } from "../lib/collections/memo.ts";
+import { isPhysical } from "../lib/net/physical-link.ts";
 
 /** The underlay's MTU constraints. */
 export interface Underlay {
