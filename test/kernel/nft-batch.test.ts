@@ -125,7 +125,7 @@ function listAgentRules(): DirectRule[] {
       [updateSet([DESTINATION[family]], `seen${family}`)],
     ]),
     [hasState("invalid", "untracked"), hasStatus("snat"), hasDirection("reply"), drop],
-    [hasTcpFlags(["syn", "ack"], "!=", ["syn"]), hasTcpFlags(["rst"], "==", []), leaveChain],
+    [hasTcpFlags(["syn", "ack"], "!=", ["syn"]), hasTcpFlags(["rst"], "==", []), counter, leaveChain],
     [is(PROTOCOL, "tcp"), isBetween(CLIENT_PORT, 80, 90), is(SERVER_PORT, 443), accept],
     [is(PORTS.udp.source, 53), isNot(MARK, MARKS.dnsRelay), setField(PORTS.udp.source, 5353), notrack],
     [is(SOURCE_PORT, 53), is(INPUT_LINK, "m-*"), isNot(OUTPUT_LINK, "lo"), accept],

@@ -1,5 +1,3 @@
-import { existsSync, readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
@@ -7,16 +5,27 @@ import type { Publication } from "../../bin/publish/format.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab/lab.ts";
-import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { firewallsMissing, installFirewalls } from "../support/machine/firewalls.ts";
 import { Machine } from "../support/machine/machine.ts";
 import { describePeer, PLUGINS } from "../support/machine/needs.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** The directory where scripts/install-beside installs firewalld and ufw, or records why it failed. */
-const FIREWALLS = fileURLToPath(new URL("../../.cache/firewalls", import.meta.url));
-const SETUP = fileURLToPath(new URL("../support/machine/firewalls.sh", import.meta.url));
+/** Two hosts with containers, so that a firewall on the first host can block the traffic between them. */
+const SETUP = `dcos-net lab up --nodes 2
+dcos-net lab run --node 1 --name one --publish 8080:80 -- dcos-net lab serve --port 80
+dcos-net lab run --node 2 --name two -- dcos-net lab serve --port 80
+# The external network is behind the second host.
+dcos-net lab exec --node 2 -- ip address add 203.0.113.1/32 dev lo
+dcos-net lab exec --node 1 -- ip route add 203.0.113.1 via 10.77.0.2
+for node in 1 2; do
+  dcos-net lab exec --node $node -- dcos-net lab serve --port 9090 >/dev/null 2>&1 &
+done
+`;
 const HOST = "/run/dcos-net/lab/lab/n1";
 const OPEN = "host, other host, its containers, from there, outside, host port, names";
+/** A firewall that denies by default keeps containers from the host's own services. */
+const GUARDED = OPEN.replace("host, ", "");
 const CONFIGURED = ["dcos-net", "--config", `${HOST}/config.json`];
 /** Identifies the host's agent by its command line. */
 const AGENT = `--config ${HOST}/config.json agent`;
@@ -46,16 +55,12 @@ ingress:
   - from: [{ addresses: 10.77.0.0/24 }]
 `;
 
-function whyMissing(): string | undefined {
-  if (existsSync(FIREWALLS)) return undefined;
-  const reason = `${FIREWALLS}-missing`;
-  return existsSync(reason) ? readFileSync(reason, "utf8").trim() : "run scripts/install-beside";
-}
-
 /** The agent has evaluated the firewall and written the result after this time. */
 const FIRST_DIAGNOSIS_MS = 3500;
 
-const NEEDS = { programs: ["dbus-daemon", "iptables", "dig", "python3", "haproxy"], unavailable: whyMissing() };
+const NEEDS = { programs: ["dbus-daemon", "iptables", "dig", "python3", "haproxy"], unavailable: firewallsMissing() };
+
+restAtFullLevel();
 
 describePeer("a host firewall", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS);
@@ -64,7 +69,8 @@ describePeer("a host firewall", NEEDS, function () {
 
   before(async () => {
     machine = await Machine.start(PLUGINS, [EXECUTABLE.replace(/\/[^/]*$/, "")], false);
-    await machine.must(["bash", SETUP, FIREWALLS], { timeoutMs: TEST_LIMIT_MS });
+    await installFirewalls(machine);
+    await machine.script(SETUP, { timeoutMs: TEST_LIMIT_MS });
     const { containers } = JSON.parse(await machine.must(["dcos-net", "lab", "status", "--json"])) as LabStatus;
     const addressOf = (name: string) => containers.find((container) => container.name === name)?.addresses[0] ?? "";
     addresses = { one: addressOf("one"), two: addressOf("two") };
@@ -150,7 +156,7 @@ describePeer("a host firewall", NEEDS, function () {
     await eventuallyEquals(HANG_MS, open, OPEN);
   });
 
-  itAtFullLevel("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
+  it("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
     const preflight = async () => {
       const { stdout } = await machine.run(onHost(1, "dcos-net", "preflight", "--json"));
       const checks = JSON.parse(stdout) as { name: string; works: boolean; problem?: string; remedy: string }[];
@@ -174,16 +180,49 @@ describePeer("a host firewall", NEEDS, function () {
     await ufw("--force", "enable");
     expect(await open(), "before").to.equal("");
     await startAgent();
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
     await ufw("default", "reject", "routed");
     await ufw("--force", "disable");
     await ufw("--force", "enable");
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
     await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === false);
     await ufw("--force", "disable");
   });
 
-  restAtFullLevel();
+  /** Runs the command that `trace` suggests for the host's web server, and returns it. */
+  async function admitWithTrace(): Promise<string> {
+    const command = await retry(async () => {
+      const { stdout } = await machine.run(
+        onHost(1, ...CONFIGURED, "trace", "--from", addresses.one, "10.77.0.1:9090"),
+      );
+      return /should reach port 9090 of the host[^`]*`([^`]+)`/.exec(stdout)?.[1] ?? expect.fail(stdout);
+    });
+    await machine.must(onHost(1, "sh", "-c", command));
+    await eventuallyEquals(HANG_MS, open, OPEN);
+    return command;
+  }
+
+  /** The host's web server is reachable from the containers of both nodes only while it has a virtual IP. */
+  async function expectHostBackendAdmitted(): Promise<void> {
+    const file = `${HOST}/tasks/on-host.json`;
+    const task = { name: "on-host", ports: [{ host: 9090, vips: ["11.9.0.1:80"] }] };
+    await machine.write(file, JSON.stringify({ tasks: [task] }));
+    for (const name of ["one", "two"]) {
+      const curl = ["curl", "--silent", "--fail", "--max-time", String(PROBE_SECONDS), "11.9.0.1"];
+      await retry(() => machine.must(["dcos-net", "lab", "exec", "--name", name, "--", ...curl]));
+    }
+    await machine.must(["rm", file]);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
+  }
+
+  it("keeps containers from a host service under ufw, until the operator or a virtual IP admits them", async () => {
+    await ufw("--force", "enable");
+    await eventuallyEquals(HANG_MS, open, GUARDED);
+    await expectHostBackendAdmitted();
+    const command = await admitWithTrace();
+    expect(command).to.equal("ufw allow in on m-dcos to any port 9090 proto tcp");
+    await ufw("delete", ...command.split(" ").slice(1));
+  });
 
   /** Expects `publish` to name the closed ports of the load balancer, and opens them with the printed commands. */
   async function openPublishedPorts(expected: readonly string[]): Promise<void> {
@@ -221,6 +260,7 @@ describePeer("a host firewall", NEEDS, function () {
     await configure("l7", "on", "l7_statistics", "127.0.0.1:9099");
     await eventually(HANG_MS, get, ({ code }) => code === 0);
     await ufw("delete", "allow", "80/tcp");
+    await retry(() => machine.must(inOne("curl", "--silent", "--max-time", String(PROBE_SECONDS), "10.77.0.1")));
     expect((await get()).code).not.to.equal(0);
     await remedies.apply("l7-port-closed", "ufw allow");
     await eventually(HANG_MS, get, ({ code }) => code === 0);
@@ -242,15 +282,22 @@ describePeer("a host firewall", NEEDS, function () {
     await stopAgent();
     await startFirewalld();
     expect(await open("host port"), "before").to.equal("host port");
+    // The previous release trusted its bridges, and the operator has changes that a reload would drop or apply.
+    await machine.script(`firewall-cmd --zone=trusted --add-interface=m-dcos
+      firewall-cmd --permanent --zone=trusted --add-interface=m-dcos
+      mkdir -p ${HOST}/state/firewalld; touch ${HOST}/state/firewalld/link:trusted:m-dcos
+      firewall-cmd --add-port=2222/tcp; firewall-cmd --permanent --add-port=9999/tcp`);
     await startAgent();
-    await eventuallyEquals(HANG_MS, open, OPEN);
-    await machine.must([
-      "firewall-cmd",
-      "--zone=trusted",
-      '--add-rich-rule=rule port port="9090" protocol="tcp" reject',
-    ]);
-    const exceptHost = OPEN.replace(/^host, /, "");
-    expect(await open(exceptHost), "with the operator's rule, which the reload discards").to.equal(exceptHost);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
+    expect(await machine.must(["firewall-cmd", "--list-ports"]), "after the zone was loaded")
+      .to.include("2222/tcp")
+      .and.not.include("9999/tcp");
+    expect(await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"])).not.to.include("m-dcos");
+    expect(await admitWithTrace()).to.include("firewall-cmd --permanent --zone=dcos-net --add-port=9090/tcp");
+    await machine.script(
+      "for option in '' --permanent; do firewall-cmd $option --zone=dcos-net --remove-port=9090/tcp; done",
+    );
+    await expectHostBackendAdmitted();
     await stopAgent();
     // A stopped agent keeps DNS up only briefly, and restarting firewalld can take longer.
     await machine.must(["mkdir", "/run/no-tasks"]);
@@ -258,10 +305,10 @@ describePeer("a host firewall", NEEDS, function () {
     const dns = await machine.start(["nsenter", `--net=${HOST}/netns`, ...serve, "--upstream", "127.0.0.1:9"]);
     try {
       await machine.must(["firewall-cmd", "--reload"]);
-      expect(await open(OPEN), "after a reload").to.equal(OPEN);
+      expect(await open(GUARDED), "after a reload").to.equal(GUARDED);
       await stopFirewalld();
       await startFirewalld();
-      expect(await open(OPEN), "after a restart").to.equal(OPEN);
+      expect(await open(GUARDED), "after a restart").to.equal(GUARDED);
     } finally {
       await dns.stop();
     }
@@ -292,7 +339,7 @@ describePeer("a host firewall", NEEDS, function () {
     await eventually(HANG_MS, status, (text) => /table inet firewalld\) drops incoming tunnel/.test(text));
     await stopAgent();
     await startAgent();
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
     await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === false);
     await stopAgent();
   });
@@ -312,7 +359,7 @@ describePeer("a host firewall", NEEDS, function () {
         .to.include("host_firewall")
         .and.not.include("`");
     });
-    expect(await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"])).not.to.include("m-dcos");
+    expect(await machine.must(["firewall-cmd", "--get-active-zones"])).not.to.include("m-dcos");
     await stopAgent();
     await machine.script(`rm -f ${zones}/*; firewall-cmd --reload`);
   });
@@ -321,7 +368,7 @@ describePeer("a host firewall", NEEDS, function () {
     const command = (line: string) => machine.must(onHost(1, ...CONFIGURED, ...line.split(" ")));
     const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
     const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
-    const allowed = OPEN.replace("from there, ", "");
+    const allowed = GUARDED.replace("from there, ", "");
     await startAgent();
     // After a refused request, the canary of either node would start a capture, which adds temporary tables to both.
     await retry(() => command("config set canary off"));
@@ -350,7 +397,7 @@ describePeer("a host firewall", NEEDS, function () {
     await command("policy rm one");
     await command("encryption set off");
     await command("config unset canary");
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
     await eventually(HANG_MS, zones, (listed) => !/dcos-wg|64001/.test(listed));
     await stopAgent();
   });
@@ -361,14 +408,14 @@ describePeer("a host firewall", NEEDS, function () {
     for (let number = 0; number < 16; number++)
       await retry(() => machine.must(onHost(1, ...CONFIGURED, "network", "create", `net${number}`)));
     const trusted = async () => {
-      const listed = await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"]);
+      const listed = await machine.must(["firewall-cmd", "--zone=dcos-net", "--list-interfaces"]);
       return listed.split(/\s+/).filter((name) => name.startsWith("m-"));
     };
     await eventually(HANG_MS, trusted, (names) => names.join() === "m-+");
     expect(await machine.must(onHost(1, "iptables-save")))
       .to.contain("-A DCOS-NET -o m-+ -j ACCEPT")
       .and.not.contain("m-net");
-    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventuallyEquals(HANG_MS, open, GUARDED);
     await stopAgent();
   });
 
@@ -383,7 +430,7 @@ describePeer("a host firewall", NEEDS, function () {
     await eventually(HANG_MS, chains, (saved) => saved.includes("-A FORWARD -j DCOS-NET"));
     await stopAgent();
     await machine.must(onHost(1, ...CONFIGURED, "cleanup", "--force"));
-    expect(await zones()).not.to.match(/vtep1024|m-dcos|m-\+|64000|62501/);
+    expect(await zones()).not.to.match(/dcos-net|vtep1024|m-dcos|m-\+|64000|62501/);
     expect(await machine.must(["firewall-cmd", "--list-all-zones"])).not.to.match(/vtep1024|m-dcos|m-\+|64000|62501/);
     expect(await chains()).not.to.contain("DCOS-NET");
   });

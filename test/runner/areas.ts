@@ -19,7 +19,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   dns: "resolver port-53 runtime-names short-name",
   encryption: "encrypted wireguard",
   facts: "lost-tasks",
-  firewall: "firewalls barrier lan-access managed-table managed-tables protected-table port-plugins",
+  firewall: "firewalls exposure transit barrier lan-access managed-table managed-tables protected-table port-plugins",
   gossip: "sim/",
   integration: "fresh/ scale/ clock combination connectivity manual",
   inventory: "conformance nomad podman-labels lost-tasks docker-source",

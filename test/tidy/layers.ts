@@ -27,6 +27,7 @@ const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "cluster/membership/node-features.ts",
     "cni/managed-files.ts",
     "firewall/agent-ports.ts",
+    "firewall/forwarding/sysctls.ts",
     "kernel/object-keys.ts",
   ],
   dns: [],

@@ -237,20 +237,6 @@ describe("the overlay plan", () => {
     expect(kinds).to.deep.equal(["address.delete", "address.add", "address.delete", "address.add"]);
   });
 
-  it("preserves router advertisements before enabling forwarding", () => {
-    const values: Record<string, string> = {
-      "net/ipv6/conf/all/forwarding": "0",
-      "net/ipv6/conf/eth0/accept_ra": "1",
-      "net/ipv6/conf/m-dcos/accept_ra": "1",
-    };
-    const { links, sysctl } = settled(DESIRED);
-    const plan = planFor({ links: [...links, ETH0], sysctl: (path) => values[path] ?? sysctl(path) });
-    expect(plan.sysctls.map(({ path, value }) => [path, value])).to.deep.equal([
-      ["net/ipv6/conf/eth0/accept_ra", "2"],
-      ["net/ipv6/conf/all/forwarding", "1"],
-    ]);
-  });
-
   it("installs the isolation table unless it is in sync, and removes it if unneeded", () => {
     const overlays = [{ name: "iso", subnet: "9.0.0.0/8", prefix: 24, isolated: true }];
     const isolated = tableFor(1, { overlays });

@@ -147,6 +147,7 @@ describe("the overlay's desired state", () => {
     expect(desired.sysctls.map(({ path }) => path)).to.deep.equal([
       "net/ipv4/ip_forward",
       "net/ipv4/conf/vtep1024/rp_filter",
+      "net/ipv6/conf/m-four/accept_ra",
     ]);
   });
 
