@@ -46,7 +46,7 @@ This command removes links, rules, routes, addresses, nftables tables, virtual I
 Docker networks, CNI configurations and plugins. It also restores resolv.conf.
 
 The command does not remove logs, leases, labs, the settings in /etc/dcos-net, or bridges that belong
-to other CNI networks. It does not reset sysctls such as ip_forward.
+to other CNI networks. Of the sysctls, it resets only forwarding.
 
 On a master, --state deletes the allocations.
 ${BACKUP_ADVICE}
