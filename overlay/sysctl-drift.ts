@@ -2,8 +2,11 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { memoLast } from "../lib/collections/memo.ts";
 import type { Sysctl } from "./table.ts";
 
-/** The kernel sends a notification when one of these sysctls changes. */
-const NOTIFIED = /\/(?:ip_forward|forwarding|rp_filter)$/;
+/**
+ * The kernel sends a notification when one of these sysctls changes, except for accept_ra. No traffic depends on that
+ * one, so the expiry of the kernel's revision is soon enough.
+ */
+const NOTIFIED = /\/(?:ip_forward|forwarding|rp_filter|accept_ra)$/;
 /** The other sysctls are read in turn, so that the cost of a check does not grow with the number of networks. */
 const READS_PER_CHECK = 8;
 

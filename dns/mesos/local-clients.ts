@@ -1,6 +1,6 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import { isPhysical } from "../../kernel/links/physical.ts";
 import { hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
+import { isPhysical } from "../../lib/net/physical-link.ts";
 
 /** Lists the host's own addresses, and the subnets of the bridges that do not lead to other machines. */
 export function listLocalClients(kernel: Pick<Kernel, "links" | "addresses" | "routes">): Prefix[] {

@@ -1,5 +1,4 @@
 import type { Kernel, Link } from "../../kernel/kernel.ts";
-import { isPhysical } from "../../kernel/links/physical.ts";
 import { HOOKS } from "../../kernel/packet-path/hooks.ts";
 import { INPUT_KIND } from "../../kernel/packet-path/rules/agent-fields.ts";
 import { updateSet } from "../../kernel/packet-path/rules/agent-statements.ts";
@@ -9,6 +8,7 @@ import { addSet, type SetSpec, toKeys } from "../../kernel/packet-path/rules/set
 import { accept, drop, goto, hasState, hasStatus, inSet, is } from "../../kernel/packet-path/rules/statements.ts";
 import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
 import type { Family } from "../../lib/address.ts";
+import { isPhysical } from "../../lib/net/physical-link.ts";
 import { PROBE_LINK_PREFIX } from "../agent-ports.ts";
 import { DOCKER_BRIDGES } from "../host/iptables-chains.ts";
 import { type OwnForwarding, TRANSIT_TABLE } from "./record.ts";

@@ -61,21 +61,24 @@ export async function openFirewalld(
   // A host that trusts all unknown interfaces blocked nothing before.
   const zone = zones.fallback === TRUSTED ? TRUSTED : OWN_ZONE.name;
   const needsZone = zone === OWN_ZONE.name && opening.links.length > 0;
-  const changes = needsZone && (await firewalld.ensureZone(OWN_ZONE)) ? [`zone ${zone}`] : [];
   const uplinkZones = new Set(opening.uplinks.map((link) => zones.of.get(link) ?? zones.fallback));
-  const wanted = [
+  const ports = [...uplinkZones].flatMap((each) => opening.ports.map((port) => buildServiceEntry(each, port)));
+  const members = [
     ...(needsZone ? opening.services.map((service) => buildServiceEntry(zone, service)) : []),
     ...opening.links.map((link) => buildLinkEntry(zone, link)),
-    ...[...uplinkZones].flatMap((each) => opening.ports.map((port) => buildServiceEntry(each, port))),
   ];
   const store = { firewalld, files, directory };
   const recorded = listFirewalldEntries(files, directory);
-  for (const entry of wanted) {
+  const changes: string[] = [];
+  // The node stays in its cluster even if the zone cannot be loaded.
+  for (const entry of ports) changes.push(...(await addEntry(store, zones, entry, undefined)));
+  if (needsZone && (await firewalld.ensureZone(OWN_ZONE))) changes.push(`zone ${zone}`);
+  for (const entry of members) {
     const isSameLink = ({ kind, values }: Entry) => kind === "Interface" && values[0] === entry.values[0];
     const previous = recorded.find((each) => isSameLink(each) && each.zone !== entry.zone);
     changes.push(...(await addEntry(store, zones, entry, previous)));
   }
-  const markers = new Set(wanted.map(({ marker }) => marker));
+  const markers = new Set([...ports, ...members].map(({ marker }) => marker));
   const mayBeService = (entry: Entry): boolean => entry.zone === OWN_ZONE.name && entry.kind !== "Interface";
   const isObsolete = (entry: Entry): boolean =>
     removing && !markers.has(entry.marker) && (opening.isComplete || !mayBeService(entry));

@@ -65,11 +65,18 @@ const listClosing = memoWeak(async (context: UpgradeContext): Promise<ClosingSer
     if (kept.some((service) => service.port === port && service.protocol === protocol)) return [];
     const program = findPortHolder(formatIp(ip), port)?.program;
     // The load balancers and the agent keep their access. Docker's proxy serves published ports.
-    if (program === undefined || /^(?:haproxy|dcos-net|wireguard-go|docker)/.test(program)) return [];
+    if (/^(?:haproxy|dcos-net|wireguard-go|docker)/.test(program ?? "")) return [];
+    // The tunnels' sockets belong to the kernel.
+    if (protocol === "udp" && program === undefined) return [];
     const used = flows.filter((flow) => isServedBy(flow, socket) && links[flow.family].own.includes(flow.from ?? ""));
     const blocked = used.filter(({ from = "", family, source }) => isBlocked(from, family, socket, source));
     if (blocked.length === 0 && !links[ip.family].own.some((link) => isBlocked(link, ip.family, socket))) return [];
-    return [{ name: `${port}/${protocol} (${program})`, usedFrom: [...new Set(blocked.map(({ from = "" }) => from))] }];
+    return [
+      {
+        name: `${port}/${protocol}${program === undefined ? "" : ` (${program})`}`,
+        usedFrom: [...new Set(blocked.map(({ from = "" }) => from))],
+      },
+    ];
   });
 });
 
