@@ -45,7 +45,7 @@ type RoutedHost = HostLinks & { readonly routes: readonly Route[] };
  * Lists the other links that lead to foreign machines: those of the default routes, such as PPPoE or an IPv6 tunnel,
  * and the interfaces of a host that is itself a container. The veth of a routed container has a single address.
  */
-function listVirtualUplinks({ links, addresses, routes }: RoutedHost): HostLinks["links"] {
+export function listVirtualUplinks({ links, addresses, routes }: RoutedHost): HostLinks["links"] {
   const defaults = new Set(routes.flatMap(({ dst, dev }) => (dst.length === 0 ? dev : [])));
   const subnets = addresses.filter(
     ({ scope, address }) => scope === "global" && address.length < hostPrefix(address.ip).length,

@@ -114,6 +114,22 @@ export async function closeFirewalld(
   for (const directory of directories) files.removeDirectory(directory);
 }
 
+/** Moves the recorded links to the trusted zone, and removes their own. Returns false if firewalld is not running. */
+export async function trustLinks(bus: DBus, files: Files, directories: readonly string[]): Promise<boolean> {
+  const firewalld = new Firewalld(bus);
+  const zones = await firewalld.zones();
+  if (zones === undefined) return false;
+  const isInOwnZone = ({ zone }: Entry): boolean => zone === OWN_ZONE.name;
+  for (const directory of directories) {
+    const store = { firewalld, files, directory };
+    for (const entry of listFirewalldEntries(files, directory).filter(isInOwnZone))
+      if (entry.kind === "Interface") await addEntry(store, zones, buildLinkEntry(TRUSTED, entry.values[0]), entry);
+    await removeEntries(store, isInOwnZone);
+  }
+  await firewalld.removeZone(OWN_ZONE.name);
+  return true;
+}
+
 interface Store {
   readonly firewalld: Firewalld;
   readonly files: Files;

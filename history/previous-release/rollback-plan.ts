@@ -9,6 +9,7 @@ import { tryOr } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { type FileEdit, planEdit, readContent, readJournal, tryParseObject } from "../journal.ts";
 import { migrationCopyPath } from "../migrations/migrate.ts";
+import { listHostProtections } from "./host-protection.ts";
 
 export interface RollbackHost extends Host {
   readonly configFile: string;
@@ -34,6 +35,8 @@ const SAFE_VALUES: RawSettings = {
 
 const LOSSES: readonly string[] = [
   "one owner for each hostname, service port, virtual IP and task name, and the balancing of Compose replicas",
+  "the host's protection: containers reach all its ports, it routes for other machines, and Mesos-DNS answers anyone",
+  "Docker's default address for published ports, and the firewall plugin's restriction to published ports",
 ];
 
 /** Changes nothing. */
@@ -56,8 +59,8 @@ export function planRollback(host: RollbackHost): RollbackPlan {
 }
 
 /** Lists the objects that the previous release would neither maintain nor remove, in removal order. */
-export function listNewResources(_host: Host): ManagedResource[] {
-  return [];
+export function listNewResources(host: Host): ManagedResource[] {
+  return listHostProtections(host);
 }
 
 /** An upgraded host gets back the values that its migration has changed. Any other host stays as safe as it is. */

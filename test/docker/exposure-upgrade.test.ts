@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { UpgradeResult } from "../../bin/upgrade/report.ts";
+import type { UpgradeResult } from "../../history/previous-release/preflight/report.ts";
 import { sampleMesosState } from "../support/dns/mesos-state.ts";
 import { HOST_PORTS, NETWORKS, PORT, Site } from "../support/exposure/site.ts";
 import { EXECUTABLE } from "../support/lab/lab.ts";

@@ -419,6 +419,18 @@ describePeer("a host firewall", NEEDS, function () {
     await stopAgent();
   });
 
+  it("trusts the bridges again for the previous release, and gets its own zone back", async () => {
+    const findZone = async () =>
+      (await machine.run(["firewall-cmd", "--get-zone-of-interface=vtep1024"])).stdout.trim();
+    await machine.must(onHost(1, ...CONFIGURED, "rollback", "0.5.0", "--force"));
+    expect(await findZone()).to.equal("trusted");
+    expect(await machine.must(["firewall-cmd", "--permanent", "--get-zones"])).not.to.include("dcos-net");
+    await startAgent();
+    await eventuallyEquals(HANG_MS, findZone, "dcos-net");
+    await eventuallyEquals(HANG_MS, open, GUARDED);
+    await stopAgent();
+  });
+
   it("contains no dcos-net rules after a cleanup", async () => {
     const zones = () => machine.must(["firewall-cmd", "--permanent", "--list-all-zones"]);
     const chains = () => machine.must(onHost(1, "iptables-save"));

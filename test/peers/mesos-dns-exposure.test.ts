@@ -24,7 +24,7 @@ describePeer("the clients of Mesos-DNS", { programs: ["dig", "dnsmasq"] }, funct
 
   it("are the host, the nodes, the containers and lan_clients in an agent", async () => {
     site.serveMesosMaster(sampleMesosState);
-    const second = await site.joinSecondNode(await site.init({ preset: "mesos --mesos-agent none" }));
+    const second = await site.joinSecondNode(await site.init({ options: "--preset mesos --mesos-agent none" }));
     await site.attach("local", "dcos");
     await site.attach("remote", "dcos", { host: second });
     const leader = dig("leader.mesos", 61_053);

@@ -14,11 +14,10 @@ export function filtersMesosDns(config: Config): boolean {
 /** Lets only nodes, containers and `lan_clients` reach Mesos-DNS. Starts before the DNS server. */
 export const mesosDnsFilterFeature: Feature = {
   name: "mesos_dns_filter",
-  since: "0.6.0",
   needs: ["nftables", clusterFeature],
   isEnabled: filtersMesosDns,
   start: async (context) =>
     new (await import("./reconciler.ts")).MesosDnsFilter(context, context.get(clusterFeature).source),
   tables: [MESOS_DNS_TABLE],
-  resources: async (host) => listTable(host, MESOS_DNS_TABLE, { since: "0.6.0" }),
+  resources: async (host) => listTable(host, MESOS_DNS_TABLE),
 };

@@ -1,3 +1,4 @@
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import { followDaemonOptions } from "../../../agent/host/docker-daemon.ts";
 import { readDefaultBinding } from "../../../cnm-driver/bridge-defaults.ts";
@@ -13,7 +14,9 @@ import { HOST_PORTS } from "../../../firewall/portmap-rules.ts";
 import { IP_KEYWORD } from "../../../kernel/packet-path/rules/fields.ts";
 import { contains, FAMILIES, type Family, formatIp } from "../../../lib/address.ts";
 import { formatList } from "../../../lib/log.ts";
+import { isPhysical } from "../../../lib/net/physical-link.ts";
 import { mayHaveEnabledForwarding } from "../../../overlay/agent/transit/previous-agent.ts";
+import { listVirtualUplinks } from "../../../overlay/lan-filter.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
 import { type HostFlow, LOCAL, readHostTraffic } from "./host-flows.ts";
 
@@ -45,6 +48,22 @@ export const HOST_EXPOSURE_CHECKS: readonly UpgradeCheck[] = [
         .links()
         .filter(({ kind, master }) => VPN_KINDS.includes(kind) && master === undefined);
       return links.map(({ name }) => name).filter((name) => !own.includes(name));
+    },
+  },
+  {
+    name: "clients behind a virtual uplink",
+    change: "the LAN filter also covers the links of default routes, such as PPPoE, and a container host's interfaces",
+    stopsService: true,
+    remedy: "add the clients' subnets to the setting lan_clients",
+    async find({ config, kernel }) {
+      if (isDcosMode(config)) return [];
+      const host = { links: kernel.links(), addresses: kernel.addresses(), routes: kernel.routes() };
+      const uplinks = listVirtualUplinks(host).flatMap((link) => (isPhysical(link) ? [] : link.name));
+      const admitted = parseNetworkPool(config.lan_clients) ?? [];
+      const { flows, links } = readHostTraffic(kernel);
+      const isRefused = ({ family, from = "", to = "", source }: HostFlow): boolean =>
+        uplinks.includes(from) && links[family].own.includes(to) && !admitted.some((each) => contains(each, source));
+      return summarize(flows.filter(isRefused), describeServer);
     },
   },
   {
@@ -133,10 +152,11 @@ function listPluginClients({ config, kernel }: UpgradeContext, family: Family): 
   const isRefused = ({ from = "", to = "" }: HostFlow): boolean =>
     bridges.includes(to) && from !== LOCAL && !bridges.includes(from) && ![from, to].some(isAdmitted);
   const refused = flows.filter((flow) => flow.family === family && isRefused(flow));
-  return summarize(
-    refused,
-    ({ destination, destinationPort }) => `port ${destinationPort} of ${formatIp(destination)}`,
-  );
+  return summarize(refused, describeServer);
+}
+
+function describeServer({ destination, destinationPort }: HostFlow): string {
+  return `port ${destinationPort} of ${formatIp(destination)}`;
 }
 
 /** Returns one line for each target, with some of its clients. */

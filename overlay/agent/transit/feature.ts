@@ -11,7 +11,6 @@ const FINDINGS: FeatureFindings<TransitObservations> = {
 /** Keeps a host whose forwarding dcos-net has enabled from routing for other machines. Starts before the overlay. */
 export const transitFeature: Feature<TransitReconciler> = {
   name: "transit",
-  since: "0.6.0",
   needs: ["nftables"],
   start: async (context) => new (await import("./reconciler.ts")).TransitReconciler(context),
   tables: [`ip ${TRANSIT_TABLE}`, `ip6 ${TRANSIT_TABLE}`],

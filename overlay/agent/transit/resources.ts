@@ -24,7 +24,7 @@ export function transitResources(host: Host): ManagedResource[] {
     const users = listOtherUsers(host, family, owner).join(", ");
     if (users !== "") {
       const followUp = `IPv${family} forwarding stays enabled for ${users}, so ${table} filters it until the next boot`;
-      return [{ ...common, since: "0.6.0", what: record.path, followUp, remove: () => void files.remove(record.path) }];
+      return [{ ...common, what: record.path, followUp, remove: () => void files.remove(record.path) }];
     }
     const disable = (): void => {
       kernel.setSysctl(FORWARDING[family], "0");
@@ -36,8 +36,8 @@ export function transitResources(host: Host): ManagedResource[] {
       files.remove(record.path);
     };
     return [
-      { ...common, since: "eb7dac5", what: `IPv${family} forwarding`, remove: disable },
-      { ...common, since: "0.6.0", what: table, remove: removeTable },
+      { ...common, what: `IPv${family} forwarding`, remove: disable },
+      { ...common, what: table, remove: removeTable },
     ];
   });
 }

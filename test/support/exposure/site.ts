@@ -67,7 +67,7 @@ export const FIREWALLS = {
 
 interface InitOptions {
   readonly isPlaintext?: boolean | undefined;
-  readonly preset?: string;
+  readonly options?: string;
 }
 
 /** A host between the Internet, a LAN and a private network, with sockets in all of them for the test's process. */
@@ -119,9 +119,10 @@ export class Site {
   }
 
   /** Returns the output, which has the join token. */
-  init({ isPlaintext = false, preset = "docker" }: InitOptions = {}): Promise<string> {
-    const options = `--preset ${preset}${isPlaintext ? "" : " --encrypt"}`;
-    return this.host.must(`dcos-net init ${options} --advertise-addr ${NETWORKS.lan.host[4]}`);
+  init({ isPlaintext = false, options = "" }: InitOptions = {}): Promise<string> {
+    return this.host.must(
+      `dcos-net init ${options}${isPlaintext ? " --no-encrypt" : ""} --advertise-addr ${NETWORKS.lan.host[4]}`,
+    );
   }
 
   /** Adds a node without a firewall to the LAN. `printed` is the output of `init`. */

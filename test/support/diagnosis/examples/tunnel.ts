@@ -1,7 +1,8 @@
+import type { TransitObservations } from "../../../../overlay/agent/transit/rules.ts";
 import type { TunnelFilterObservations } from "../../../../overlay/guard/agent/rules.ts";
 import type { MulticastObservations } from "../../../../overlay/multicast/agent/rules.ts";
 
-export type TunnelExample = TunnelFilterObservations & MulticastObservations;
+export type TunnelExample = TunnelFilterObservations & TransitObservations & MulticastObservations;
 
 const IDLE = { divided: [], limited: [], limit: 10_000 };
 const JOINED = { name: "shop_default", containers: ["shop-cache-1"], groups: ["224.2.2.3"] };

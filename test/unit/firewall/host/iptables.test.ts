@@ -1,6 +1,6 @@
-import type { AllowedTraffic } from "../../../../firewall/host/opening.ts";
 import { expect } from "chai";
 import { buildIptablesCommands } from "../../../../firewall/host/iptables.ts";
+import type { AllowedTraffic } from "../../../../firewall/host/opening.ts";
 
 const listing = (caller: string, policy: string, chains = "") => `table ip filter {
 \tchain ${caller} {
