@@ -39,8 +39,7 @@ export async function countVipConnections(state: VipState, tasks: readonly Regis
       throw uncountableError("the layer 4 load balancer has not applied the drain");
     if (service.protocol !== "tcp" || service.backends.length === 0) return;
     uncounted.add(serviceName(service));
-    for (const { endpoints, spare = [] } of drained)
-      for (const endpoint of [...endpoints, ...spare]) backends.add(backendName(endpoint));
+    for (const { endpoints } of drained) for (const endpoint of endpoints) backends.add(backendName(endpoint));
   });
   if (backends.size === 0) return 0;
   let count = 0;

@@ -1,5 +1,5 @@
-import type { AddressPath, Task, TaskAddress } from "../inventory/task.ts";
-import { contains, type Prefix, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
+import { type AddressPath, findSource, type Task, type TaskAddress } from "../inventory/task.ts";
+import { contains, formatIp, type Prefix, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
 import { listOverlayPrefixes } from "./inventory/site.ts";
 import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
@@ -10,6 +10,7 @@ export interface ReachSettings {
   readonly assumesRouted: boolean;
   /** True if the load balancers use an overlay address even if the task has a host port. */
   readonly prefersOverlays: boolean;
+  readonly requiresEncryption: boolean;
 }
 
 /** The properties of a node that decide how it reaches the addresses of other nodes' tasks. */
@@ -18,7 +19,14 @@ export interface Viewpoint extends ReachSettings {
   /** The addresses of its interfaces outside the overlays, with prefix lengths. */
   readonly interfaces: readonly string[];
   readonly overlays: readonly Prefix[];
-  readonly requiresEncryption: boolean;
+  /** The node's tunnel addresses. Empty if it has no overlays. */
+  readonly tunnel: readonly string[];
+}
+
+/** The node on which a task runs. */
+export interface TaskNode {
+  readonly node: NodeBody;
+  readonly assignment: AssignmentBody | undefined;
 }
 
 export function buildViewpoint(
@@ -27,9 +35,39 @@ export function buildViewpoint(
   settings: ReachSettings,
 ): Viewpoint {
   const overlays = assignment === undefined ? [] : listOverlayPrefixes(assignment).map(({ prefix }) => prefix);
-  const { addresses, reserved, encryption } = node;
-  const requiresEncryption = encryption?.mode === "required";
-  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption, ...settings };
+  const { addresses, reserved } = node;
+  const tunnel = listTunnelAddresses(assignment);
+  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, tunnel, ...settings };
+}
+
+export function listTunnelAddresses(assignment: AssignmentBody | undefined): string[] {
+  if (assignment?.vtep === undefined || listOverlayPrefixes(assignment).length === 0) return [];
+  const { ip, ip6 } = assignment.vtep;
+  return [ip, ip6 ?? []].flat().map((prefix) => formatIp(parsePrefix(prefix).ip));
+}
+
+/**
+ * If encryption is required, lists the addresses of another node's task that the tunnel does not carry. A host that is
+ * not a node has no tunnel, so its tasks are outside machines. So is a task file's address outside its node's bridges.
+ */
+export function addUnprotected(task: Task, from: Viewpoint, findNode: (task: Task) => TaskNode | undefined): Task {
+  const { node, assignment } = (from.requiresEncryption && task.ports.length > 0 && findNode(task)) || {};
+  if (node === undefined || node.addresses.some((address) => from.addresses.includes(address))) return task;
+  const isOfNode = (address: string): boolean =>
+    node.addresses.includes(address) || node.encryption?.otherAddresses?.includes(address) === true;
+  const isTunneled = (address: string): boolean => {
+    const hasFamily = address.includes(":") ? from.tunnel.length > 1 && assignment?.vtep?.ip6 : from.tunnel[0];
+    return Boolean(hasFamily) && assignment?.vtep !== undefined && isOfNode(address);
+  };
+  const isOutside = (address: string): boolean =>
+    findSource(task) === "file" &&
+    !isOfNode(address) &&
+    listGateways(address, node.reserved?.interfaces ?? [], node.addresses).length === 0;
+  const own = task.addresses.filter((entry) => !isOnOverlay(entry, from));
+  const unprotected = [...new Set([...own.map(({ address }) => address), ...task.agent.addresses])].filter(
+    (address) => !isTunneled(address) && !isOutside(address),
+  );
+  return unprotected.length === 0 ? task : { ...task, unprotected };
 }
 
 /**
@@ -40,7 +78,7 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
   if (task.mode === "host" || task.agent.addresses.some((address) => from.addresses.includes(address))) return task;
   const onOverlay = task.addresses.filter((entry) => isOnOverlay(entry, from));
   const mapped = task.ports.filter(({ host }) => host !== undefined).length;
-  const overlayPath = chooseOverlayPath(from);
+  const overlayPath = from.prefersOverlays ? "preferred" : "overlay";
   if (onOverlay.length === task.addresses.length && (overlayPath === "overlay" || mapped === 0)) return task;
   const host = onOverlay.length === task.addresses.length ? undefined : findHost(task);
   const usesOnlyHostPorts = onOverlay.length === 0 && task.mode === "bridge" && mapped === task.ports.length;
@@ -53,11 +91,6 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
   // Until a joining node knows the overlays, every task of an older release has the path `bridge`.
   const hasNoChoice = addresses.length === 1 && mapped === 0 && addresses[0]?.path === "bridge";
   return hasNoChoice || addresses.every(({ path }) => path === undefined) ? task : { ...task, addresses };
-}
-
-function chooseOverlayPath({ prefersOverlays, requiresEncryption }: Viewpoint): AddressPath {
-  if (prefersOverlays) return "preferred";
-  return requiresEncryption ? "encrypted" : "overlay";
 }
 
 /** If encryption is required, containers also reach the addresses of other hosts through the tunnel. */

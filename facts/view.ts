@@ -24,14 +24,17 @@ import {
 import { FactInventory, type ListNodeFacts } from "./inventory/inventory.ts";
 import { Registrations } from "./inventory/registrations.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
+import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
 import { Table } from "./table.ts";
 import {
   addPaths,
+  addUnprotected,
   buildViewpoint,
   isInLocalSubnet,
   needsTunnel,
   type ReachSettings,
+  type TaskNode,
   type Viewpoint,
 } from "./task-paths.ts";
 
@@ -129,7 +132,7 @@ export class FactView {
   #inventory: FactInventory;
   #registrations = Registrations.EMPTY;
   readonly #ownership: Ownership;
-  /** True if owners may have changed without a change of facts. */
+  /** True if owners or the need for encryption may have changed without a change of facts. */
   #hasNewRules = false;
   #isNotifying = false;
   #isCutOff: (task: Task) => boolean = () => false;
@@ -137,7 +140,7 @@ export class FactView {
   #viewpoint: Viewpoint | undefined;
   /** True if an input of `#viewpoint` may have changed. */
   #hasMoved = false;
-  #reach: ReachSettings = { assumesRouted: false, prefersOverlays: false };
+  #reach: ReachSettings = { assumesRouted: false, prefersOverlays: false, requiresEncryption: false };
 
   /** With the ID of the view's own node, the addresses of tasks have their paths from that node. */
   constructor(self?: string) {
@@ -269,9 +272,15 @@ export class FactView {
     this.apply([]);
   }
 
-  setReach(settings: ReachSettings): void {
-    this.#reach = settings;
+  get requiresEncryption(): boolean {
+    return this.#reach.requiresEncryption;
+  }
+
+  setReach(settings: Partial<ReachSettings>): void {
+    const wasRequired = this.requiresEncryption;
+    this.#reach = { ...this.#reach, ...settings };
     this.#hasMoved = true;
+    this.#hasNewRules ||= wasRequired !== this.requiresEncryption;
     this.apply([]);
   }
 
@@ -294,6 +303,7 @@ export class FactView {
       const changes = table.settle();
       if (hasNoChanges(changes)) continue;
       this.#hasMoved ||= name === "nodes" || name === "assignments";
+      if (name === "assignments" && this.requiresEncryption) this.#touchAssigned(changes);
       changed ??= begin();
       changed.delta[name] = changes;
       changed.snapshot[name] = table.shown;
@@ -321,11 +331,32 @@ export class FactView {
     this.#hasMoved = false;
     if (this.#self === undefined) return;
     const node = this.#nodes.shown.get(this.#self)?.fact.body;
-    const assignment = this.#byKind.get("assignment")?.shown.get(this.#self) as FactOf<"assignment"> | undefined;
-    const viewpoint = node && buildViewpoint(node, assignment?.body, this.#reach);
+    const viewpoint = node && buildViewpoint(node, this.#assignmentOf(this.#self), this.#reach);
     if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
     this.#viewpoint = viewpoint;
     this.#tasks.touchAll();
+  }
+
+  /** The tunnel carries a node's addresses only while the node has an assignment. */
+  #touchAssigned({ added, changed, removed }: Changes<unknown>): void {
+    for (const { key } of [...added, ...changed, ...removed]) this.#touchOwner(key);
+  }
+
+  #addPaths(task: Task): Task {
+    const from = this.#viewpoint;
+    return from === undefined ? task : addUnprotected(addPaths(task, from, this.#findHost), from, this.#findNode);
+  }
+
+  /** Unlike `#findHost`, also finds a node whose Mesos agent has another address. */
+  readonly #findNode = ({ agent: { id, addresses } }: Task): TaskNode | undefined => {
+    const hosts = addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]);
+    const [owner] = [...hosts, ...this.#authorities.authoritiesFor(id)].filter((each) => !this.hasLeft(each));
+    const node = owner === undefined ? undefined : this.#nodes.shown.get(owner)?.fact.body;
+    return owner === undefined || node === undefined ? undefined : { node, assignment: this.#assignmentOf(owner) };
+  };
+
+  #assignmentOf(node: string): AssignmentBody | undefined {
+    return (this.#byKind.get("assignment")?.shown.get(node) as FactOf<"assignment"> | undefined)?.body;
   }
 
   /** Returns true if only the host with `hostAddresses` can reach `address`. */
@@ -381,7 +412,7 @@ export class FactView {
   #createChoiceContext(): ChoiceContext {
     const authorities = this.#authorities;
     return {
-      addPaths: (task) => (this.#viewpoint === undefined ? task : addPaths(task, this.#viewpoint, this.#findHost)),
+      addPaths: (task) => this.#addPaths(task),
       isCurrent: (owner) => this.isCurrent(owner),
       hasLeft: (owner) => this.hasLeft(owner),
       hostOf: (owner, task) =>
@@ -475,6 +506,7 @@ export class FactView {
     const listNetworks = (fact: NodeFact | undefined) => [
       fact?.body.reserved?.interfaces,
       fact?.body.reserved?.localSubnets,
+      fact?.body.encryption?.otherAddresses,
     ];
     if (agentKeys.length === 0 && Bun.deepEquals(listNetworks(before), listNetworks(after))) return;
     // The paths to a node's tasks depend on its interfaces.

@@ -32,17 +32,39 @@ export interface Balancer {
 export function selectReach(task: Task, port: TaskPort | undefined, route: Route): Reach {
   const candidates = listContainerAddresses(task, port);
   if (route === "container") return atContainer(candidates, port);
-  if (typeof route !== "string") return selectBackend(task, port, candidates, route);
+  if (typeof route !== "string") return selectAddresses(task, port, candidates, route);
   const isMapped = task.ports.some(({ host }) => host !== undefined);
   if (route === "node" || isMapped || task.addresses.length === 0) return atNode(task, port);
   return atContainer(candidates.filter(isUsable), port);
+}
+
+/** Selects the addresses to which a load balancer may send one port's traffic. */
+export function selectBackend(task: Task, port: TaskPort, route: Route): Reach {
+  const reach = selectReach(task, port, route);
+  if (task.unprotected === undefined) return reach;
+  return { ...reach, addresses: reach.addresses.filter((address) => isProtected(task, address)) };
+}
+
+/** Returns the reason if only the required encryption keeps a load balancer from a port. */
+export function explainUnprotected(task: Task, port: TaskPort, route: Route) {
+  if (task.unprotected === undefined || selectBackend(task, port, route).addresses.length > 0) return undefined;
+  const [address] = selectReach(task, port, route).addresses;
+  if (address === undefined) return undefined;
+  return {
+    problem: `encryption is required, but the tunnel to the task's node does not carry its address ${address}`,
+    remedy: "attach the task to an overlay, or publish its port on an address of its node",
+  };
+}
+
+function isProtected({ unprotected }: Task, address: string): boolean {
+  return unprotected?.includes(address) !== true;
 }
 
 /**
  * Follows dcos_l4lb_mesos_poller:backends/3, except for overlays and marathon-lb's rule. Unlike DC/OS, a mapped port
  * also uses IPv6 if both the node and the container have an IPv6 address.
  */
-function selectBackend(
+function selectAddresses(
   task: Task,
   port: TaskPort | undefined,
   candidates: readonly TaskAddress[],
@@ -58,9 +80,10 @@ function selectBackend(
   return { ...node, addresses: node.addresses.filter((address) => !isV6(address) || own.some(isV6)) };
 }
 
-function skipsHostPort({ mode, runtime }: Task, { path }: TaskAddress, balancer: Balancer): boolean {
-  // Traffic between the hosts' own addresses does not enter the encrypted tunnel.
-  if (path === "preferred" || path === "encrypted") return true;
+function skipsHostPort(task: Task, { address, path }: TaskAddress, balancer: Balancer): boolean {
+  const { mode, runtime } = task;
+  if (!isProtected(task, address)) return false;
+  if (path === "preferred") return true;
   // DNAT applies only once, so a connection to a virtual IP cannot also pass through a local host port.
   if (balancer.isOwn) return true;
   // A container network need not have a port mapper. A host port in a task file is the operator's choice.
@@ -73,8 +96,7 @@ function listContainerAddresses(task: Task, port: TaskPort | undefined): readonl
   if (task.addresses.length < 2) return task.addresses;
   const networks = port === undefined ? [] : listPortNetworks(task, port);
   const served = prefer(task.addresses, ({ network }) => network !== undefined && networks.includes(network));
-  const isOverlay = ({ path }: TaskAddress): boolean =>
-    path === "overlay" || path === "preferred" || path === "encrypted";
+  const isOverlay = ({ path }: TaskAddress): boolean => path === "overlay" || path === "preferred";
   // Another routed network can still supply an address family that the overlays lack.
   const isBest = (entry: TaskAddress): boolean =>
     isOverlay(entry) ||

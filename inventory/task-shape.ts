@@ -72,7 +72,7 @@ const port: Parser<TaskPort> = (value, at) => {
   return found;
 };
 
-const taskFields = object<Task>({
+const taskFields = object<Omit<Task, "unprotected">>({
   id: label,
   framework,
   name: label,

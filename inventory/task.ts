@@ -45,13 +45,12 @@ export interface TaskAddress {
 
 /**
  * How a node reaches an address of another node's task:
- * - `overlay`: through the overlay. The path is `preferred` if the node avoids host ports, and `encrypted` if it does
- *   so only while it requires encryption.
+ * - `overlay`: through the overlay. The path is `preferred` if the node avoids host ports.
  * - `bridge`: only if the operator has added routes, because the subnet belongs to a host's own interface.
  * - `doubtful`: like `conflict` by all signs, but `task_reach` declares the network as routed.
  * - `conflict`: not at all, because the address exists only on its host, and may lead to a local container.
  */
-export type AddressPath = "overlay" | "preferred" | "encrypted" | "bridge" | "doubtful" | "conflict";
+export type AddressPath = "overlay" | "preferred" | "bridge" | "doubtful" | "conflict";
 
 /** A port's load balancing labels. Values stay unparsed so that the load balancer can report errors. */
 export interface PortBalance {
@@ -178,6 +177,11 @@ export interface Task {
   readonly identity?: Identity;
   /** The Mesos executor whose container the task shares with the other tasks of a pod. Absent in host mode. */
   readonly executor?: string;
+  /**
+   * The addresses of the task or its node that this node could reach only in plaintext, although encryption is required.
+   * Set by each node's view (facts/task-paths.ts), and never published.
+   */
+  readonly unprotected?: readonly string[];
   readonly state: TaskState;
   readonly health: Health;
   readonly observer: Observer;

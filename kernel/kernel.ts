@@ -200,6 +200,8 @@ export interface Rule {
   readonly to?: Prefix;
   /** The name of the input link, which need not exist. */
   readonly incoming?: string;
+  /** Matches the packets whose mark has all of these bits. Listed rules omit a mark that has another mask. */
+  readonly mark?: number;
   /** Matches one destination port. Kernels before Linux 4.17 ignore this selector. */
   readonly toPort?: { readonly protocol: "tcp" | "udp"; readonly port: number };
   readonly table: number;

@@ -25,8 +25,9 @@ export function metricOfRoute({ priority, dst }: Route): number {
 }
 
 /** Ignores the priority, so that a rule created by DC/OS is adopted unchanged. */
-export function ruleKey({ family, from, to, table }: Rule): string {
-  return `${family} ${from === undefined ? "" : prefixKey(from)} ${to === undefined ? "" : prefixKey(to)} ${table}`;
+export function ruleKey({ family, from, to, mark, table }: Rule): string {
+  const selectors = [from, to].map((prefix) => (prefix === undefined ? "" : prefixKey(prefix)));
+  return `${family} ${selectors.join(" ")} ${table}${mark === undefined ? "" : ` ${mark}`}`;
 }
 
 export function addressKey({ dev, address }: { readonly dev: string; readonly address: Prefix }): string {

@@ -1,6 +1,6 @@
 import { type Bid, type Claim, keyOfClaim } from "../inventory/claims/claim.ts";
 import { explainRefusal } from "../inventory/claims/explain.ts";
-import { type Route, selectReach } from "../inventory/reach.ts";
+import { explainUnprotected, type Route, selectBackend } from "../inventory/reach.ts";
 import { claimantOf, type RegisteredTask, type Task, type TaskPort } from "../inventory/task.ts";
 import { isDefaultNamespace, listNamespaces, weighNamespace } from "../inventory/task-names.ts";
 import { equalIp, type Family, formatPrefix, hostPrefix, type Ip, parseIp } from "../lib/address.ts";
@@ -104,7 +104,7 @@ function checkBackends({ id, vip, endpoints }: Membership, task: Task): string[]
 }
 
 function taskEndpoints(task: Task, taskPort: TaskPort, route: Route): TaskEndpoint[] {
-  const { addresses, port } = selectReach(task, taskPort, route);
+  const { addresses, port } = selectBackend(task, taskPort, route);
   return port === undefined ? [] : addresses.map((address) => ({ ip: parseIp(address), port }));
 }
 
@@ -193,6 +193,8 @@ function explainNoBackend({ host }: Vip, task: Task): string {
     return "gets no backend from this task: neither the task nor its node has a known address";
   if (task.addresses.length === 0 && task.mode === "container")
     return "gets no backend from this task: the task has no address; check that it is connected to a network";
+  const [refusal] = task.ports.flatMap((port) => explainUnprotected(task, port, { isOwn: false }) ?? []);
+  if (refusal !== undefined) return `gets no backend from this task: ${refusal.problem}; ${refusal.remedy}`;
   if (task.addresses.some(({ path }) => path === "conflict"))
     return "gets no backend from this task: its network exists only on its own host; use an overlay or a host port";
   return host.kind === "ip"

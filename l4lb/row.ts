@@ -18,8 +18,6 @@ export interface Member {
   readonly fact: RegisteredTask;
   /** The task's endpoints with the weight from its label. The service shares these objects. */
   readonly endpoints: readonly Backend[];
-  /** Other endpoints of the same ports. They get no new connections, and keep their open TCP connections. */
-  readonly spare?: readonly Omit<Backend, "weight">[];
   readonly balance: BalanceOptions;
   /** The task became unreachable only recently, so its TCP connections stay open. */
   readonly keepsConnections: boolean;
@@ -96,15 +94,10 @@ function buildBackends(members: readonly Member[], lost: boolean, protocol: VipP
       const { ip, port } = endpoint;
       if (ip.family === family) backends.push(endpoint.weight === weight ? endpoint : { ip, port, weight });
     }
-    if (protocol === "tcp" && member.spare) backends.push(...listSpareBackends(member.spare, family));
   }
   // If several tasks have the same endpoint, the highest weight applies.
   backends.sort((a, b) => compareBackends(a, b) || b.weight - a.weight);
   return backends.filter((backend, index) => index === 0 || compareBackends(backends[index - 1] ?? backend, backend));
-}
-
-function listSpareBackends(spare: NonNullable<Member["spare"]>, family: Family): Backend[] {
-  return spare.flatMap(({ ip, port }) => (ip.family === family ? { ip, port, weight: 0 } : []));
 }
 
 /** Returns a row's sorted backends with their tasks. Omits the unreachable backends that the row bypasses. */

@@ -65,8 +65,6 @@ export class VipTable {
   readonly #localAddresses: readonly string[];
   /** Tasks with invalid labels. */
   readonly #labelProblems = new Map<string, { readonly fact: RegisteredTask; readonly problems: readonly string[] }>();
-  /** The tasks that this node has reached at their overlay address only because encryption was required. */
-  readonly #encrypted = new Map<string, Task>();
   readonly #vips = new KnownVips();
   readonly rows: Rows;
   /** The state of the rules with which the labels were checked. */
@@ -198,24 +196,11 @@ export class VipTable {
     this.#updateTimers(fact, since);
     const drain = this.#drains.of(key);
     const keepsConnections = this.#losses.of(key)?.isOver === false;
-    const other = this.#findOtherPath(fact);
-    const spares = other && parseTaskVips({ ...fact, body: other }, isOwn, this.#names.families).memberships;
-    for (const { id, vip, endpoints: targets, balance } of memberships) {
-      const spare = spares?.find((each) => each.id === id)?.endpoints;
+    for (const { vip, endpoints: targets, balance } of memberships) {
       const endpoints = targets.map(({ ip, port }) => ({ ip, port, weight: balance.weight }));
       const known = this.#vips.find(vip) ?? this.#createVip(vip);
-      this.#vips.addMember(known, { fact, endpoints, balance, keepsConnections, drain, ...(spare && { spare }) });
+      this.#vips.addMember(known, { fact, endpoints, balance, keepsConnections, drain });
     }
-  }
-
-  /** Returns the task as it is reached in the other encryption mode, if connections can remain from that mode. */
-  #findOtherPath({ key, body }: RegisteredTask): Task | undefined {
-    if (!body.addresses.some(({ path }) => path === "encrypted")) return this.#encrypted.get(key);
-    this.#encrypted.set(key, body);
-    const addresses = body.addresses.map((each) =>
-      each.path === "encrypted" ? { ...each, path: "overlay" as const } : each,
-    );
-    return { ...body, addresses };
   }
 
   #removeMembers(fact: RegisteredTask): void {
@@ -227,7 +212,6 @@ export class VipTable {
     this.#losses.update(key, undefined, 0, 0);
     this.#timedTasks.delete(key);
     this.#labelProblems.delete(key);
-    this.#encrypted.delete(key);
   }
 
   #createVip(vip: Vip): KnownVip {

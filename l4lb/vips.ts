@@ -65,7 +65,7 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
   readonly needsHostPorts?: VipTableOptions["needsHostPorts"];
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
   readonly isComplete: () => boolean;
-  /** Returns false while a new service might lack backends. */
+  /** Returns false while a new service might lack backends or protection. */
   readonly allowsCreation: () => boolean;
   /** Publishes this node's claims. */
   readonly publish: (updates: readonly ClaimUpdate[]) => void;

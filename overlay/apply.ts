@@ -71,6 +71,8 @@ export interface OverlayOptions {
   readonly guards?: () => readonly GuardRequest[];
   /** Returns true if other programs must not be able to change the isolation table. False by default. */
   readonly protectsTable?: () => boolean;
+  /** Returns true if the virtual IPs keep working after a ruleset flush. */
+  readonly vipsSurviveFlush?: () => boolean;
 }
 
 /** The result of one reconciliation pass. */
@@ -137,7 +139,9 @@ export class OverlayReconciler {
     // A protected table makes a saved ruleset fail to load, which the LAN filter alone does not justify.
     const hasRestrictions = (): boolean =>
       this.#desiredCache === undefined || listRestrictedOverlays(this.#desiredCache.cluster.overlays).length > 0;
-    const protects = (): boolean => options.protectsTable?.() === true && hasRestrictions();
+    const preventsPlaintext = (): boolean =>
+      options.encryption?.()?.mode === "required" && options.vipsSurviveFlush?.() === true;
+    const protects = (): boolean => options.protectsTable?.() === true && (hasRestrictions() || preventsPlaintext());
     this.#table = new ManagedTable(options.kernel.nftables, ISOLATION_TABLE, { protects, ignoredSets: SERVICE_SETS });
   }
 

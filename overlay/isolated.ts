@@ -60,6 +60,8 @@ export interface IsolationOptions {
   /** The name servers that containers are given. The default DNS addresses are always reachable. */
   readonly nameservers?: readonly string[];
   readonly mesosAgent?: MesosAgentPort | undefined;
+  /** True if encryption is required. */
+  readonly isEncrypted?: boolean;
 }
 
 const REFUSE = goto("refuse");

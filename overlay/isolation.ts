@@ -28,6 +28,7 @@ import { FAMILIES, type Family, formatIp, parseIp } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/dcos/mesos-agent-port.ts";
 import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
 import { buildClosedCommands } from "./closed.ts";
+import { buildBackendCommands } from "./encryption/backend-rules.ts";
 import {
   addAddressSet,
   addLinkSet,
@@ -102,9 +103,12 @@ export function buildIsolationCommands(
 ): Command[] {
   const table = addTable(OVERLAY_TABLE);
   const claimed = overlays.flatMap((overlay) => overlay.claimed ?? []);
-  const lanCommands = lan === undefined ? [] : buildLanCommands(lan, claimed);
+  const general = [
+    ...(lan === undefined ? [] : buildLanCommands(lan, claimed)),
+    ...(options.isEncrypted ? buildBackendCommands(overlays) : []),
+  ];
   const specific = [...buildIsolatedCommands(overlays, nodes, options), ...buildClosedCommands(overlays)];
-  if (specific.length === 0) return lan === undefined ? [] : [table, ...buildServiceSets(), ...lanCommands];
+  if (specific.length === 0) return general.length === 0 ? [] : [table, ...buildServiceSets(), ...general];
   const restricted = overlays.filter(({ isolated, closed }) => isolated || closed === true);
   const loops = restricted.flatMap(listBridges).map((bridge) => [bridge, bridge]);
   const { nameservers = [], mesosAgent, recordsBlocked } = options;
@@ -122,7 +126,7 @@ export function buildIsolationCommands(
     ...defineChain("host_reply", [...HOST_REPLY_RULES, ...executors.reply]),
     ...defineChain("send_reset", RESET_RULES),
     ...specific,
-    ...lanCommands,
+    ...general,
   ];
 }
 

@@ -77,7 +77,7 @@ export interface Plan {
  * - routes in the main table and table 42 that have ROUTE_PROTOCOL or use the tunnel device, except kernel routes;
  * - permanent neighbors and all FDB entries on the tunnel device;
  * - addresses on the tunnel device and managed bridges, except link-local addresses;
- * - rules for table 42 at RULE_PRIORITIES.overlay;
+ * - rules for table 42 at RULE_PRIORITIES.overlay and RULE_PRIORITIES.tunnel;
  * - VXLAN devices and empty bridges that have OWNER_ALIAS;
  * - the isolation table.
  * The scope of the desired state can exclude bridges and the entries of unknown peers.
@@ -317,7 +317,8 @@ function planRules(desired: DesiredState, observed: KernelState): Operation[] {
     const key = ruleKey(rule);
     const needed = desired.rules.has(key) && !present.has(key);
     present.add(key);
-    if (needed || rule.table !== AGENT_TABLE || rule.priority !== RULE_PRIORITIES.overlay) continue;
+    const isOwn = rule.priority === RULE_PRIORITIES.overlay || rule.priority === RULE_PRIORITIES.tunnel;
+    if (needed || rule.table !== AGENT_TABLE || !isOwn) continue;
     operations.push({ do: "rule.delete", rule });
   }
   const additions = [...desired.rules].flatMap(([key, rule]): Operation[] =>

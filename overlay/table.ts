@@ -13,7 +13,7 @@ import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts
 import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
 import { addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
-import { AGENT_TABLE, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
+import { AGENT_TABLE, MARKS, RULE_PRIORITIES } from "../kernel/packet-path/identifiers.ts";
 import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import {
   type Family,
@@ -165,7 +165,10 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
   const dev = vtepName(cluster.vni);
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   const devices = overlays.length > 0 ? listRoutingDevices(dev, encryption) : [];
-  if (overlays.length > 0) yield* addTunnels(draft, { ...input, scope }, overlays, devices, v6);
+  const isEncrypted = encryption?.mode === "required";
+  // The load balancers reach the nodes' own IPv6 addresses through the tunnel, even if no overlay has IPv6.
+  const tunnelsV6 = v6 || (isEncrypted && ipv6 && self.vtep.ip6 !== undefined && wireguardMtu >= MIN_MTU_IPV6);
+  if (overlays.length > 0) yield* addTunnels(draft, { ...input, scope }, overlays, devices, tunnelsV6);
   // The DC/OS mode adds only the objects that DC/OS itself creates.
   const claims = isTunnelOnly ? [] : overlays.map((overlay) => claimAddresses(overlay, input));
   yield;
@@ -177,6 +180,7 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
   const bridges = bridged.map((overlay) => addBridge(draft, overlay, self, mtu.mtu));
   const { ip6 } = self.vtep;
   const deferred = input.defersForwarding ? [IPV4_FORWARDING, IPV6_FORWARDING] : [];
+  const sysctls = overlays.length > 0 ? buildSysctls(devices, bridged, { v6, tunnelsV6 }) : [];
   const listExclusions = createExclusionLister(overlays);
   return {
     ...draft,
@@ -185,15 +189,14 @@ export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<Des
     ...(encryption && { encryption }),
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
-    sysctls:
-      overlays.length > 0 ? buildSysctls(devices, bridged, v6).filter(({ path }) => !deferred.includes(path)) : [],
+    sysctls: sysctls.filter(({ path }) => !deferred.includes(path)),
     allocated: claims.flatMap((overlay) => overlay.allocated),
     claimed,
     isolation: buildIsolationCommands(
       claims,
       listTunnelDevices(cluster.vni),
       cluster.nodes,
-      input.isolation,
+      { ...input.isolation, isEncrypted },
       input.lan,
     ),
     networks: own
@@ -238,6 +241,7 @@ function* addTunnels(
 ): Steps<void> {
   for (const dev of devices) addTunnelAddresses(draft, self, dev, v6);
   for (const from of listRuleSources(overlays, scope)) addRule(draft, from, scope);
+  if (encryption !== undefined) addBackendRules(draft, self, v6, scope);
   const peers = cluster.nodes.filter(({ name }) => name !== self.name);
   if (encryption?.mode === "required") rejectUnencryptedPaths(draft, self, peers, v6);
   const [primary] = devices;
@@ -258,6 +262,20 @@ function* addTunnels(
       staticAddresses: (staticAddresses.get(peer.name) ?? []).map(([address]) => parseIp(address)),
     });
     yield;
+  }
+}
+
+/**
+ * Routes the load balancers' connections to other nodes' own addresses like those of containers. HAProxy selects the
+ * tunnel by its source address, and a virtual IP by a mark. The rules outlast the mode `required`, because HAProxy
+ * needs a reload to change its source.
+ */
+function addBackendRules(draft: StateMaps, self: ClusterNode, v6: boolean, scope: OverlayScope): void {
+  for (const from of listTunnelAddresses(self, v6)) {
+    addRule(draft, from, scope);
+    const selector = { family: from.ip.family, mark: MARKS.tunnel };
+    const rule: Rule = { ...selector, table: AGENT_TABLE, priority: RULE_PRIORITIES.tunnel, protocol: KERNEL_PROTOCOL };
+    draft.rules.set(ruleKey(rule), rule);
   }
 }
 
@@ -512,15 +530,19 @@ function buildLocalNetwork(
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
-function buildSysctls(tunnels: readonly string[], own: readonly Overlay[], v6: boolean): Sysctl[] {
+function buildSysctls(
+  tunnels: readonly string[],
+  own: readonly Overlay[],
+  { v6, tunnelsV6 }: Record<"v6" | "tunnelsV6", boolean>,
+): Sysctl[] {
   const list: Sysctl[] = [
     { path: IPV4_FORWARDING, value: "1" },
     // Use loose reverse path filtering. Peers send through the tunnel from their underlay addresses. Strict mode (RFC
     // 3704) would drop those packets, because the main table's reverse path is the underlay link.
     ...tunnels.map((dev) => ({ path: `net/ipv4/conf/${dev}/rp_filter`, value: "2", dev })),
   ];
-  if (!v6) return list;
-  list.push({ path: IPV6_FORWARDING, value: "1" });
+  if (!tunnelsV6) return list;
+  if (v6) list.push({ path: IPV6_FORWARDING, value: "1" });
   const bridges = withFamily(own, 6).map((overlay) => bridgeName("m", overlay.name));
   for (const dev of [...tunnels, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
   // A bridge gets its link-local address when its first port is attached, and needs that address for neighbor

@@ -22,6 +22,9 @@ export const IPVS_USERS = new ExtensionPoint<(host: Host) => boolean>();
 /** True if no packet for another node may leave the host in plaintext. */
 export const REQUIRES_ENCRYPTION = new StateSlot<boolean>("encryption required");
 
+/** True while a running HAProxy lacks a change, such as the source addresses that select the tunnel. */
+export const HAS_PENDING_PROXY = new StateSlot<boolean>("pending HAProxy change");
+
 /** True if the host filters the traffic of a closed network. */
 export const HAS_CLOSED_NETWORK = new StateSlot<boolean>("closed network");
 

@@ -1,6 +1,7 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { MesosContainerObservations } from "../../agent/contracts/containers.ts";
+import { REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { Overlay } from "../../cluster/networks/cluster.ts";
@@ -36,6 +37,7 @@ export const isolationFeature: Feature = {
       view: source.facts.view,
       isComplete: () => source.isSettled,
       hasVips: config.l4lb !== "off",
+      requiresEncryption: () => REQUIRES_ENCRYPTION.read(state) === true,
     });
     let isolated: readonly Overlay[] = [];
     let hasInternal = false;

@@ -6,6 +6,8 @@ import type { Change, Dataplane } from "../../l4lb/dataplane.ts";
 import { type Service, serviceName } from "../../l4lb/service.ts";
 import { contains, type Prefix, parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { BACKEND_CHAIN } from "../../overlay/encryption/backend-rules.ts";
+import { ISOLATION_TABLE } from "../../overlay/filter-commands.ts";
 import { type ServiceEntry, ServiceSets } from "../../overlay/service-sets.ts";
 
 export interface IsolationServicesOptions {
@@ -15,6 +17,8 @@ export interface IsolationServicesOptions {
   readonly isComplete: () => boolean;
   /** False if virtual IPs are disabled on this node. */
   readonly hasVips: boolean;
+  /** Returns true if the table must send the connections of virtual IPs through the tunnel. */
+  readonly requiresEncryption?: () => boolean;
 }
 
 /** Fills the service sets of the isolation table from the tasks and the data plane. Idle while there is no table. */
@@ -57,6 +61,11 @@ export class IsolationServices {
         dataplane.close();
       },
     };
+  }
+
+  admitsServices(): boolean {
+    const { requiresEncryption, nftables } = this.#options;
+    return !requiresEncryption?.() || nftables.chains("inet", ISOLATION_TABLE)?.includes(BACKEND_CHAIN) === true;
   }
 
   /** Stops sharing the services of the previous run that the complete view does not confirm. */

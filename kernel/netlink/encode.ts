@@ -92,9 +92,9 @@ export function describeOperation(operation: Operation): string {
       return `${verbOf(operation.do)} route ${describeRoute(operation.route)}`;
     case "rule.add":
     case "rule.delete": {
-      const { from, to, table } = operation.rule;
+      const { from, to, mark, table } = operation.rule;
       const selector = `from ${from ? formatPrefix(from) : "all"}${to ? ` to ${formatPrefix(to)}` : ""}`;
-      return `${verbOf(operation.do)} rule ${selector} lookup ${table}`;
+      return `${verbOf(operation.do)} rule ${selector}${mark === undefined ? "" : ` fwmark 0x${mark.toString(16)}`} lookup ${table}`;
     }
     case "neighbor.add":
     case "neighbor.replace":

@@ -52,10 +52,6 @@ export const HOOKS = {
   lanFilter: at("dcos_overlay", "filter", -150, "prerouting"),
   /** Needs the connection's state, and precedes Docker's translation. */
   gatewayHoldInbound: at("dcos_docker_hold", "filter", -150, "prerouting"),
-  /** Has the priority of iptables' mangle table, at which a changed mark makes the kernel route a packet again. */
-  reroute: at("dcos_encryption", "route", -150, "output"),
-  /** Directly follows `reroute`, so that no other chain sees the changed mark. */
-  restoreMark: at("dcos_encryption", "filter", -149, "output"),
 
   // Destination NAT.
 
@@ -67,6 +63,13 @@ export const HOOKS = {
   dockerPorts: at("dcos_docker_ports", "nat", -101, "prerouting", "output"),
   /** Has the standard priority, like the reference plugin's rules. */
   hostPorts: at("dcos_host_ports", "nat", -100, "prerouting", "output"),
+
+  // Between destination NAT and routing.
+
+  /** Sees the backend of a virtual IP before the kernel routes the packet. */
+  forwardedBackends: at("dcos_overlay", "filter", -90, "prerouting"),
+  /** Also follows IPVS (-99). In a route chain, a changed mark makes the kernel route the packet again. */
+  hostBackends: at("dcos_overlay", "route", -90, "output"),
 
   // Filters. They precede the host's firewall (0), which cannot override a drop anyway.
 
@@ -103,6 +106,8 @@ export const HOOKS = {
   closedNetworks: at("dcos_overlay", "nat", 95, "postrouting"),
   /** Follows virtual IPs, and precedes host ports and the containers' own masquerading. */
   egress: at("dcos_egress", "nat", 95, "postrouting"),
+  /** Follows `egress`, so that overlay containers keep their address. */
+  tunneledClients: at("dcos_overlay", "nat", 96, "postrouting"),
   /** Precedes the masquerading of containers, which exempts their own subnet. */
   hairpin: at("dcos_host_ports", "nat", 99, "postrouting"),
   /** Precedes Docker's masquerading (100). */

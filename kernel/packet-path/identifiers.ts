@@ -34,6 +34,8 @@ export const RULE_PRIORITIES = {
   direct: 32_041,
   /** Precedes the main table, and distinguishes the agent's rules from those of the DC/OS daemon. */
   overlay: 32_042,
+  /** Selects the same table as `overlay`, for the packets with the mark `tunnel`. */
+  tunnel: 32_043,
   /** The kernel's rule for the main table. */
   main: 32_766,
 } as const;
@@ -50,8 +52,8 @@ export const CONTAINER_RULE_PRIORITIES = {
 
 /** Packet marks. dcos-net sets no conntrack mark. */
 export const MARKS = {
-  /** Inverted to make the kernel route a packet again. Any bit would do, because the next chain restores it. */
-  reroute: 0x10_0000,
+  /** Routes a virtual IP's connection to another node's own address through the tunnel. */
+  tunnel: 0x20_0000,
   /** Lets relayed queries pass the DNS redirect. It exists only in a container, so it takes the whole mark. */
   dnsRelay: 0xdc05_0035,
 } as const;

@@ -13,7 +13,9 @@ export const FRA_DST = 1;
 export const FRA_SRC = 2;
 const FRA_IIFNAME = 3;
 const FRA_PRIORITY = 6;
+const FRA_FWMARK = 10;
 const FRA_TABLE = 15;
+const FRA_FWMASK = 16;
 const FRA_PROTOCOL = 21;
 export const FRA_IP_PROTO = 22;
 const FRA_DPORT_RANGE = 24;
@@ -24,7 +26,7 @@ export const FIB_RULE_HEADER_LENGTH = 12;
 /** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
 export function encodeRuleMessage(
   verb: "add" | "delete",
-  { family, from, to, incoming, toPort, table, priority, protocol }: Rule,
+  { family, from, to, incoming, mark, toPort, table, priority, protocol }: Rule,
 ): Uint8Array {
   const writer = new MessageWriter(
     verb === "add" ? RTM_NEWRULE : RTM_DELRULE,
@@ -43,6 +45,7 @@ export function encodeRuleMessage(
   if (to !== undefined) writer.attribute(FRA_DST, ipBytes(to.ip));
   if (from !== undefined) writer.attribute(FRA_SRC, ipBytes(from.ip));
   if (incoming !== undefined) writer.attributeText(FRA_IIFNAME, incoming);
+  if (mark !== undefined) for (const type of [FRA_FWMARK, FRA_FWMASK]) writer.attributeU32(type, mark);
   if (priority !== undefined) writer.attributeU32(FRA_PRIORITY, priority);
   if (table >= 256) writer.attributeU32(FRA_TABLE, table);
   if (protocol !== undefined) writer.attributeU8(FRA_PROTOCOL, protocol);
@@ -70,6 +73,9 @@ export function decodeRule({ payload }: Message): Rule | undefined {
   const table = attributes.get(FRA_TABLE);
   const priority = attributes.get(FRA_PRIORITY);
   const toPort = decodePort(attributes.get(FRA_IP_PROTO), attributes.get(FRA_DPORT_RANGE));
+  const [mark, mask] = [FRA_FWMARK, FRA_FWMASK]
+    .map((type) => attributes.get(type))
+    .map((each) => each && readU32(each));
   return {
     family,
     table: table === undefined ? readU8(payload, 4) : readU32(table),
@@ -77,6 +83,7 @@ export function decodeRule({ payload }: Message): Rule | undefined {
     ...(to === undefined ? {} : { to }),
     ...(from === undefined ? {} : { from }),
     ...(incoming === undefined ? {} : { incoming }),
+    ...(mark === undefined || mark !== mask ? {} : { mark }),
     ...(toPort === undefined ? {} : { toPort }),
   };
 }

@@ -7,6 +7,8 @@ import type { Dataplane } from "../dataplane.ts";
 export interface DataplaneFollower {
   /** Wraps the data plane, to see each service before the kernel has it. */
   follow(dataplane: Dataplane): Dataplane;
+  /** Returns false while a new service could send plaintext, as it can after a boot or a ruleset flush. */
+  admitsServices(): boolean;
 }
 
 export const DATAPLANE_FOLLOWER = new StateSlot<DataplaneFollower>("isolation");

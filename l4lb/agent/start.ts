@@ -244,7 +244,8 @@ export class RunningVips implements VipState {
       needsHostPorts: (task) => needsDockerHostPorts(kernel, kind, task),
       log,
       isComplete: () => this.#readiness.isComplete(),
-      allowsCreation: () => this.#readiness.allowsCreation(),
+      allowsCreation: () =>
+        this.#readiness.allowsCreation() && this.#dependencies.isolation?.admitsServices() !== false,
       publish: (updates) => publishClaims(source.facts, updates, log),
       name: (names) => {
         if (names.length > 0) dns?.publish(names);

@@ -102,6 +102,7 @@ export class RunningAdminRouter {
       certificateStore,
       claims: this.#dependencies.claims,
       name: ADMIN_ROUTER,
+      cluster: source,
       source: {
         pool: () => ({
           ...buildAdminRouterPool(options(), this.#masters),

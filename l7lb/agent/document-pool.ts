@@ -289,6 +289,7 @@ export class DocumentPool {
     this.#balancer ??= startBalancer({
       ...this.#dependencies,
       name: this.#name,
+      cluster: source,
       source: { pool: this.report.pool, backend: (backend) => this.#serving?.table.backend(backend) },
     });
     this.#serving = version;
@@ -381,6 +382,7 @@ export class DocumentPool {
         remedy: "narrow the service's selector, or add the group with `dcos-net binding add`",
       };
     }
+    for (const refusal of this.#serving?.table.unprotected() ?? []) yield { object, ...refusal };
     for (const { backend, ...refusal } of this.#balancer?.refusals ?? []) {
       yield { object: `${backend} in ${object}`, ...refusal };
     }

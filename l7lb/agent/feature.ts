@@ -1,4 +1,5 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
+import { HAS_PENDING_PROXY } from "../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
 import { L7_FINDINGS } from "./findings.ts";
@@ -37,7 +38,13 @@ export const l7lbFeature: Feature = {
     context.own(...servePoolResults(source, l7), ...serveCertificateRequests(source, l7));
     context.own(...serveBalancerQueries(source.rpc, config, l7));
     return {
-      state: { ...L7_STATE.provide(() => l7), ...TLS_STATE.provide(() => l7.tls()) },
+      state: {
+        ...L7_STATE.provide(() => l7),
+        ...TLS_STATE.provide(() => l7.tls()),
+        ...HAS_PENDING_PROXY.provide(() =>
+          l7.pools().some(({ balancer }) => balancer()?.listeners !== undefined && balancer()?.isApplied === false),
+        ),
+      },
       reload: () => l7.reload(),
       stop: () => l7.stop(),
     };

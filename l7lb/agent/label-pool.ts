@@ -103,6 +103,7 @@ export class RunningLabelPool {
       ...this.#dependencies,
       name: labelPoolName(config),
       keepsForwardedProto: standalone !== undefined,
+      cluster: source,
       source: {
         pool: () => ({ ...this.#buildPool(), challenges: collectChallenges(view.snapshot()) }),
         backend: (backend) => this.#table.backend(backend),

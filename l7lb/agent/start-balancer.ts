@@ -22,6 +22,7 @@ import { acceptsSharedNames, hasResponseTimeouts } from "./haproxy-version.ts";
 import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
 import { L7_SETTINGS } from "./schema/l7.ts";
 import { parseTrustedProxies, scratchDirectory } from "./settings.ts";
+import { TunneledSource } from "./tunneled.ts";
 
 export interface EnvironmentOptions extends Pick<FeatureContext, "config" | "files" | "log"> {
   /** Letters, digits and `-` only, because the name appears in unit names and paths. */
@@ -33,6 +34,7 @@ export interface EnvironmentOptions extends Pick<FeatureContext, "config" | "fil
 export interface StartBalancerOptions extends EnvironmentOptions {
   readonly clock: Clock;
   readonly source: Pick<PoolSource, "pool" | "backend">;
+  readonly cluster: Pick<ClusterSource, "facts" | "self">;
   readonly certificateStore: CertificateStore;
   /** The ports of all pools on this node. */
   readonly claims: PortClaims;
@@ -60,7 +62,7 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
   );
   const sendCommand = createSocketSender(clock);
   const directory = `${config.state_dir}/l7/${name}`;
-  const source = new ResolvedSource({
+  const resolved = new ResolvedSource({
     source: options.source,
     clock,
     lookup: (host) => lookupServerName(config, host),
@@ -71,6 +73,8 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
     },
     onChange: (backends) => balancer.change(backends, false),
   });
+  const { facts, self } = options.cluster;
+  const source = new TunneledSource(resolved, facts.view, self.id, (backends) => balancer.change(backends, true));
   let reportedPorts: string | undefined;
   const balancer: Balancer = new Balancer({
     name,

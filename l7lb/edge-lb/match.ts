@@ -1,3 +1,4 @@
+import { explainUnprotected, type Route } from "../../inventory/reach.ts";
 import type { RegisteredTask, Task, TaskPort } from "../../inventory/task.ts";
 import { declaredName, ownsName } from "../../inventory/task-names.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
@@ -15,6 +16,8 @@ export interface Matcher extends ServerSettings {
   readonly fixed?: Pick<Target, "host" | "port">;
   /** Returns one server per selected port, or an empty list if the task does not match. */
   readonly serversOf: (fact: RegisteredTask, isLocal: boolean) => Omit<Server, "weight">[];
+  /** Returns the reason if the task matches, but the required encryption keeps it from being a server. */
+  readonly findUnprotected?: (fact: RegisteredTask) => ReturnType<typeof explainUnprotected>;
 }
 
 /**
@@ -58,7 +61,11 @@ function compileAddress({ address = "", port = -1 }: EndpointDocument): Pick<Mat
   return { fixed: { host: ip === undefined ? address : formatIp(ip), port }, serversOf: () => [] };
 }
 
-function compileTaskSelection({ marathon, mesos, endpoint = {} }: ServiceDocument): Pick<Matcher, "serversOf"> {
+function compileTaskSelection({
+  marathon,
+  mesos,
+  endpoint = {},
+}: ServiceDocument): Pick<Matcher, "serversOf" | "findUnprotected"> {
   const tests = [
     ...compileSelector("marathon", marathon ?? {}, {
       serviceID: (task) => (isMarathon(task) ? applicationOf(task).id : undefined),
@@ -73,12 +80,14 @@ function compileTaskSelection({ marathon, mesos, endpoint = {} }: ServiceDocumen
   ];
   if (tests.length === 0) throw new ShapeError("marathon", "a marathon or mesos task selector is required");
   const usesName = Boolean(mesos?.taskName || mesos?.taskNamePattern);
+  const listPorts = (fact: RegisteredTask): TaskPort[] => {
+    const isMatch = (!usesName || ownsName(fact, declaredName(fact.body))) && tests.every((test) => test(fact.body));
+    return isMatch ? selectPorts(fact.body, endpoint) : [];
+  };
   return {
-    serversOf(fact, isLocal) {
-      if (usesName && !ownsName(fact, declaredName(fact.body))) return [];
-      if (!tests.every((test) => test(fact.body))) return [];
-      return selectPorts(fact.body, endpoint).flatMap((port) => buildServer(fact, port, endpoint, isLocal) ?? []);
-    },
+    serversOf: (fact, isLocal) => listPorts(fact).flatMap((port) => buildServer(fact, port, endpoint, isLocal) ?? []),
+    findUnprotected: (fact) =>
+      listPorts(fact).flatMap((port) => explainUnprotected(fact.body, port, chooseRoute(endpoint, false)) ?? [])[0],
   };
 }
 
@@ -119,8 +128,11 @@ function selectPorts(task: Task, { port = -1, portName, allPorts }: EndpointDocu
   return [known ?? { protocol: "tcp", host: port, container: port, vips: [] }];
 }
 
-function buildServer(fact: RegisteredTask, port: TaskPort, { type }: EndpointDocument, isLocal: boolean) {
-  const route = type === "AGENT_IP" ? "node" : type === "CONTAINER_IP" ? "container" : { isOwn: isLocal };
-  const endpoint = selectEndpoint(fact, port, route);
+function chooseRoute({ type }: EndpointDocument, isLocal: boolean): Route {
+  return type === "AGENT_IP" ? "node" : type === "CONTAINER_IP" ? "container" : { isOwn: isLocal };
+}
+
+function buildServer(fact: RegisteredTask, port: TaskPort, document: EndpointDocument, isLocal: boolean) {
+  const endpoint = selectEndpoint(fact, port, chooseRoute(document, isLocal));
   return endpoint && { ...endpoint, task: fact.body.id };
 }

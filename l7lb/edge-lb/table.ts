@@ -94,6 +94,24 @@ export class DocumentTable {
     }
   }
 
+  /** Describes the first task of each backend to which the required encryption allows no traffic. */
+  *unprotected(): Generator<{ readonly problem: string; readonly remedy: string }> {
+    const facts = [...this.#facts.values()].filter(({ body }) => body.unprotected && body.state === "running");
+    for (const [name, { services }] of this.#members) {
+      yield* facts
+        .values()
+        .flatMap((fact) =>
+          services
+            .flatMap(({ findUnprotected }) => findUnprotected?.(fact) ?? [])
+            .map(({ problem, remedy }) => ({
+              problem: `backend ${name} omits ${describeTask(fact)}: ${problem}`,
+              remedy,
+            })),
+        )
+        .take(1);
+    }
+  }
+
   /** Describes the services whose selectors match the tasks of several groups, unless a binding allows that. */
   *sharedServices(): Generator<string> {
     if (this.#options.binding?.() !== undefined) return;

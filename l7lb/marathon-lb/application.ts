@@ -1,4 +1,4 @@
-import { type Route, selectReach } from "../../inventory/reach.ts";
+import { type Route, selectBackend } from "../../inventory/reach.ts";
 import type { DiscoveryPort, RegisteredTask, Task, TaskPort } from "../../inventory/task.ts";
 
 /** The Mesos application that a task is an instance of. */
@@ -117,7 +117,7 @@ function findTaskPort({ ports, mode }: Task, { number, scope, protocol }: Discov
 
 /** Selects a single endpoint for a task port, so that a task with several addresses gets no extra traffic. */
 export function selectEndpoint({ body: task }: RegisteredTask, taskPort: TaskPort, route: Route) {
-  const { addresses, port } = selectReach(task, taskPort, route);
+  const { addresses, port } = selectBackend(task, taskPort, route);
   // Like marathon-lb, use the first address that the runtime reports.
   const reported = route === "node" ? undefined : task.addresses.find(({ address }) => addresses.includes(address));
   const ip = reported?.address ?? addresses[0];

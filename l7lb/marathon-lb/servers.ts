@@ -1,3 +1,4 @@
+import { explainUnprotected } from "../../inventory/reach.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { directive } from "../directive.ts";
 import type { Server } from "../pool.ts";
@@ -47,6 +48,16 @@ export function buildServers(
     });
   }
   return [...servers.values()];
+}
+
+/** Returns the reason if the required encryption keeps one of the tasks from being a server. */
+export function findUnprotected(instances: readonly Instance[], index: number) {
+  for (const { fact, isOwn } of instances) {
+    const port = fact.body.unprotected && listTaskPorts(fact.body)[index];
+    const refusal = port && explainUnprotected(fact.body, port, { isOwn, followsMode: true });
+    if (refusal !== undefined) return { ...refusal, problem: `a task gets no traffic: ${refusal.problem}` };
+  }
+  return undefined;
 }
 
 function buildServerState(

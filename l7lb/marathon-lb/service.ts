@@ -21,7 +21,7 @@ import {
   readPort,
   readTaskLabels,
 } from "./port.ts";
-import { buildServers, type Instance } from "./servers.ts";
+import { buildServers, findUnprotected, type Instance } from "./servers.ts";
 import { resolveCertificates } from "./service-tls.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
 import { applyTemplates, type TemplateRules } from "./templates/apply.ts";
@@ -211,6 +211,9 @@ function buildPlannedService(
   const check = findCheck(appState.definition?.checks ?? [], checkIndex);
   const service = buildService(appState, plan, { portLabels, check, checkIndex }, options, report);
   if (service === undefined) return undefined;
+  const unprotected = findUnprotected(appState.instances, index);
+  const entrance = `HAPROXY_${index}_${service.routes.length > 0 ? "VHOST" : "PORT"}`;
+  if (unprotected !== undefined) report({ label: entrance, ...unprotected, closes: false });
   const isStandalone = options.standalone !== undefined;
   // Auto pool labels have their own reports.
   const own = { ...portLabels, hosts: `HAPROXY_${index}_VHOST` in appState.labels ? portLabels.hosts : [] };

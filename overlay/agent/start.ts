@@ -147,6 +147,7 @@ export class RunningOverlay implements RunningFeature {
       }),
       lan: () => readLanSettings(config),
       defersForwarding: () => this.#dockerWait !== undefined,
+      vipsSurviveFlush: () => config.l4lb === "ipvs" || config.l4lb === "socket",
       protectsTable: () => config.protect_tables === "on" && !isDcosMode(config),
     });
     this.#reconciler.reclaimTable(dependencies.log);

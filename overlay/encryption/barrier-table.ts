@@ -3,7 +3,7 @@ import { listRanges } from "../../cluster/networks/ranges.ts";
 import { HOOKS, type Hook } from "../../kernel/packet-path/hooks.ts";
 import { MARKS } from "../../kernel/packet-path/identifiers.ts";
 import { ADDRESS_FAMILY } from "../../kernel/packet-path/rules/agent-fields.ts";
-import { toggleMark } from "../../kernel/packet-path/rules/agent-statements.ts";
+import { hasMark } from "../../kernel/packet-path/rules/agent-statements.ts";
 import { buildChain } from "../../kernel/packet-path/rules/commands.ts";
 import { type Address, DESTINATION, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../../kernel/packet-path/rules/fields.ts";
 import { ADDRESS_TYPE, addSet, type SetSpec, toKeys } from "../../kernel/packet-path/rules/sets.ts";
@@ -18,11 +18,6 @@ const TABLE: Table = { family: "inet", name: ENCRYPTION_TABLE };
 /** Up to this number of elements, one rule per element costs less per packet than a set lookup. */
 const MAX_COMPARISONS = 3;
 
-export interface BarrierHost {
-  readonly uplinks: readonly string[];
-  readonly usesIpvs: boolean;
-}
-
 /** Returns the addresses that must never appear on the underlay if encryption is required. */
 export function listPrivateRanges({ overlays }: Cluster, self: ClusterNode): Prefix[] {
   return [...listRanges(overlays), ...listTunnelRanges(self)];
@@ -32,7 +27,7 @@ export function listPrivateRanges({ overlays }: Cluster, self: ClusterNode): Pre
  * Returns the contents of the table that lets containers start if encryption is required. A saved ruleset can restore
  * the table at boot, before the agent has added routes and traffic filters, so the table also drops plaintext itself.
  */
-export function buildBarrierTable(cluster: Cluster, self: ClusterNode, { uplinks, usesIpvs }: BarrierHost): Command[] {
+export function buildBarrierTable(cluster: Cluster, self: ClusterNode, uplinks: readonly string[]): Command[] {
   const links = [...new Set(uplinks)];
   // Every packet passes these hooks before and after encryption, so match its link only once.
   const buildUplinkChains = (name: string, hook: Hook, link: Field<string>, rules: readonly Rule[]) => [
@@ -52,35 +47,20 @@ export function buildBarrierTable(cluster: Cluster, self: ClusterNode, { uplinks
         [isPrivate(DESTINATION[family]), drop],
         ...(dropsToNodes ? [[isPrivate(SOURCE[family]), isToNode(family), drop]] : []),
       ]);
+    // A marked packet misses the tunnel if the tunnel lacks its address family.
+    const marked = dropsToNodes ? FAMILIES.map((family) => [hasMark(MARKS.tunnel), isToNode(family), drop]) : [];
     // The encrypted packets themselves pass these rules, and usually use IPv4.
-    return [...forFamily(4), [is(ADDRESS_FAMILY, 4), accept], ...forFamily(6)];
+    return [...marked, ...forFamily(4), [is(ADDRESS_FAMILY, 4), accept], ...forFamily(6)];
   };
   return [
     addSet(TABLE, { name: "uplinks", key: ["ifname"] }, toKeys(links)),
     ...FAMILIES.flatMap((family) => [addRanges("private", family, ranges), addRanges("nodes", family, nodes)]),
     ...buildUplinkChains("inbound", HOOKS.inboundPlaintext.prerouting, INPUT_LINK, dropPrivate(false)),
     ...buildUplinkChains("outbound", HOOKS.outboundPlaintext.postrouting, OUTPUT_LINK, dropPrivate(true)),
-    ...(usesIpvs ? buildRerouteChains() : []),
     ...buildReadyCommands(
       ENCRYPTION_TABLE,
       cluster.overlays.map(({ name }) => name),
     ),
-  ];
-}
-
-/**
- * IPVS routes a container's packet without its source address, and so bypasses the policy rule. A changed mark makes
- * the kernel route the packet again. Without these chains, the outbound chain drops the packet.
- */
-function buildRerouteChains(): Command[] {
-  const rules = FAMILIES.map((family) => [
-    inSet([SOURCE[family]], `private${family}`),
-    isToNode(family),
-    toggleMark(MARKS.reroute),
-  ]);
-  return [
-    ...buildChain(TABLE, "reroute", rules, HOOKS.reroute.output),
-    ...buildChain(TABLE, "restore_mark", rules, HOOKS.restoreMark.output),
   ];
 }
 

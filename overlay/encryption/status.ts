@@ -81,8 +81,8 @@ export interface Unencrypted {
   /** The node addresses that containers reach outside the tunnel. */
   readonly addresses: readonly { readonly address: string; readonly node: string }[];
   readonly addressCount: number;
-  /** True if this node's load balancers prefer host ports, unless the mode is `required`. */
-  readonly usesHostPorts?: boolean;
+  /** The nodes whose load balancers reach those services in plaintext. Set only if the mode is `required`. */
+  readonly outdatedNodes?: readonly string[];
 }
 
 /** Returns the state of each peer by node ID. */

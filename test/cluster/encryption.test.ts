@@ -8,6 +8,15 @@ import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import {
+  capturePlaintext,
+  exchangeMarker,
+  PROXY,
+  SERVER_PORT,
+  startHostBackend,
+  startLabPeer,
+  VIPS,
+} from "../support/overlay/encryption/backends.ts";
+import {
   canPing,
   expectFinding,
   expectNoLoss,
@@ -56,6 +65,17 @@ describeLab("tunnel encryption in a running cluster", function () {
         expect(await findTunnels(lab, client, backend)).to.deep.equal([tunnel]);
       }
     });
+  });
+
+  it("carries the traffic of both load balancers to a backend on a host's own network", async () => {
+    await lab.restart(1, { l7: "on" });
+    await startHostBackend(lab);
+    lab.defer(() => lab.setTask(2, "on-host"));
+    const [peer, countPlaintext] = [await startLabPeer(lab, lab.host(1)), await capturePlaintext(lab)];
+    await exchangeMarker(peer, [...VIPS, PROXY]);
+    expect(await countPlaintext()).to.equal(0);
+    await exchangeMarker(peer, [["tcp", "10.77.0.2", SERVER_PORT]]);
+    expect(await countPlaintext(), "a direct connection").to.be.above(0);
   });
 
   it("shows the state of each peer", async () => {

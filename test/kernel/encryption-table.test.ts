@@ -37,9 +37,9 @@ for (const [form, count] of [
     let network: OverlayNetwork;
     let host: TestNamespace;
     let peer: TestNamespace;
-    const load = (usesIpvs: boolean) => {
+    const load = () => {
       const uplinks = numbers.map((n) => `eth${n - 1}`);
-      const commands = buildBarrierTable(cluster, cluster.nodes[0] as ClusterNode, { uplinks, usesIpvs });
+      const commands = buildBarrierTable(cluster, cluster.nodes[0] as ClusterNode, uplinks);
       new ManagedTable(host.kernel.nftables, ENCRYPTION_TABLE).put(commands);
       return run(host, "nft list ruleset").output;
     };
@@ -62,7 +62,7 @@ for (const [form, count] of [
         // These pings also fill the neighbor tables, so that only the rules can stop the later pings.
         for (const target of [node, outside, theirs]) expect(ping(host, ours, target, REPLY_SECONDS)).to.equal(true);
       }
-      expect(load(false).includes("@private4")).to.equal(form === "sets");
+      expect(load().includes("@private4")).to.equal(form === "sets");
     });
     afterEach(() => network.close());
 
@@ -77,10 +77,5 @@ for (const [form, count] of [
         expect(countEchoes(peer)).to.not.equal(before[1]);
       });
     }
-
-    it("has output hooks only for IPVS", () => {
-      expect(load(true)).to.include("type route hook output");
-      expect(load(false)).to.not.include("hook output");
-    });
   });
 }

@@ -132,9 +132,8 @@ export const hasLabel = (label: Label): Statement => textStatement(`ct label & $
 export const lacksLabel = (label: Label): Statement => textStatement(`ct label & ${label} != ${label}`);
 export const setLabel = (label: Label): Statement => textStatement(`ct label set ${label}`);
 
-export function toggleMark(bits: Mark): Statement {
-  return textStatement(`${MARK.text} set ${MARK.text} ^ 0x${bits.toString(16)}`);
-}
+export const hasMark = (bit: Mark): Statement => textStatement(`${MARK.text} & ${bit} == ${bit}`);
+export const setMark = (bit: Mark): Statement => textStatement(`${MARK.text} set ${MARK.text} | ${bit}`);
 
 /** Matches the packets within a rate. A burst can use the allowance of one second. */
 export function isWithinRate(perSecond: number): DirectStatement {

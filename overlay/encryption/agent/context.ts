@@ -2,12 +2,13 @@ import type { Config } from "../../../agent/config/config.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ChangeSource } from "../../../cluster/change-support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import type { FactView } from "../../../facts/view.ts";
 
 export interface EncryptionContext
-  extends Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries" | "notifyStateChanged"> {
-  readonly config: Pick<
-    Config,
-    "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port" | "task_reach"
-  >;
-  readonly source: ChangeSource & Pick<ClusterSource, "tunnelKeys" | "publishFields" | "nat">;
+  extends Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries" | "notifyStateChanged" | "state"> {
+  readonly config: Pick<Config, "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port">;
+  readonly source: ChangeSource &
+    Pick<ClusterSource, "tunnelKeys" | "publishFields" | "nat"> & {
+      readonly facts: { readonly view: Pick<FactView, "setReach"> };
+    };
 }

@@ -1,3 +1,4 @@
+import { HAS_PENDING_PROXY } from "../../../agent/contracts/packet-path.ts";
 import type { Receipt } from "../../../cluster/definition/changes/operator-change.ts";
 import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
 import { identityKind } from "../../../cluster/definition/kinds/identity.ts";
@@ -21,6 +22,7 @@ import { Settling } from "./settling.ts";
 import { buildEncryptionStatus } from "./status.ts";
 import { listUnencrypted } from "./unencrypted.ts";
 
+const PROXY_POLL_MS = 100;
 const NO_KEYS: VerifiedKeys = { accepted: new Map(), refused: new Map() };
 const NO_PATHS: ReadonlyMap<string, NatPath> = new Map();
 
@@ -42,6 +44,10 @@ export class EncryptionController {
   #input: EncryptionInput | undefined;
   readonly #settling = new Settling();
   #isStopped = false;
+  /** The mode of the previous call of `prepare`. */
+  #mode: string | undefined;
+  /** Set from a change to `required` until HAProxy has loaded it. */
+  #cancelProxyWait: Cancel | undefined;
 
   constructor(context: EncryptionContext, inputs: ControllerInputs) {
     const { source } = context;
@@ -60,7 +66,27 @@ export class EncryptionController {
   /** Applies the current mode. Loads or generates this node's key first, if the mode needs one. */
   async prepare(): Promise<void> {
     if (this.#inputs.setting().mode !== "off" && !this.#isStopped) await this.#ownKey?.load();
+    const { mode } = this.#inputs.setting();
+    const requiresEncryption = this.#ownKey !== undefined && mode === "required";
+    this.#context.source.facts.view.setReach({ requiresEncryption });
+    if (requiresEncryption && (this.#mode ?? mode) !== mode) this.#awaitProxy();
+    this.#mode = mode;
     this.#updateAndNotify();
+  }
+
+  /** `encryption set` returns once all nodes announce `required`, so a node must send no plaintext by then. */
+  #awaitProxy(): void {
+    this.#cancelProxyWait?.();
+    this.#cancelProxyWait = this.#context.clock.schedule(PROXY_POLL_MS, () => {
+      if (HAS_PENDING_PROXY.read(this.#context.state) === true) return this.#awaitProxy();
+      this.#cancelProxyWait = undefined;
+      this.#updateAndNotify();
+    });
+  }
+
+  #readReport(): EncryptionReport | undefined {
+    const report = this.#inputs.report();
+    return report?.mode === "required" && this.#cancelProxyWait ? { ...report, mode: "preferred" } : report;
   }
 
   input(): EncryptionInput | undefined {
@@ -82,8 +108,12 @@ export class EncryptionController {
   }
 
   describe(): EncryptionStatus {
-    const { setting, report } = this.#inputs;
-    const inputs = { setting: setting(), report: report(), keys: this.#keys, problem: this.#findProblem() };
+    const inputs = {
+      setting: this.#inputs.setting(),
+      report: this.#readReport(),
+      keys: this.#keys,
+      problem: this.#findProblem(),
+    };
     return buildEncryptionStatus(this.#context.source, inputs);
   }
 
@@ -104,6 +134,7 @@ export class EncryptionController {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#cancelProxyWait?.();
     for (const cancel of this.#cancels) cancel();
     await this.#ownKey?.stop();
   }
@@ -111,11 +142,10 @@ export class EncryptionController {
   /** Unlike `describe`, reads all tasks. */
   #describeFully(): EncryptionStatus {
     const status = this.describe();
-    const { source, config } = this.#context;
+    const { source } = this.#context;
     const cluster = source.current()?.cluster;
     if (status.mode === "off" || cluster === undefined) return status;
-    const unencrypted = listUnencrypted(source.facts.view.snapshot(), cluster);
-    return { ...status, unencrypted: { ...unencrypted, usesHostPorts: config.task_reach === "declared" } };
+    return { ...status, unencrypted: listUnencrypted(source.facts.view.snapshot(), cluster, status.mode) };
   }
 
   #isIdle(): boolean {
@@ -191,7 +221,7 @@ export class EncryptionController {
   #buildFactField(ownKey: OwnKey): NodeEncryption {
     const { source } = this.#context;
     const { nodes } = source.facts.view.snapshot();
-    const report = this.#inputs.report();
+    const report = this.#readReport();
     const problem = this.#findProblem()?.cause.slice(0, LIMIT.sentence);
     const unencrypted = [...(report?.peers ?? [])].flatMap(([id, { route, isAnswering }]) => {
       const node = nodes.get(id);

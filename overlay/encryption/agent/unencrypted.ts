@@ -1,3 +1,4 @@
+import { TUNNELED_BACKENDS_FEATURE } from "../../../cluster/encryption/support.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { listRanges } from "../../../cluster/networks/ranges.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -10,7 +11,7 @@ import type { Unencrypted } from "../status.ts";
 
 const MAX_LISTED = 1000;
 
-export function listUnencrypted({ inventory, nodes }: Snapshot, cluster: Cluster): Unencrypted {
+export function listUnencrypted({ inventory, nodes }: Snapshot, cluster: Cluster, mode: string): Unencrypted {
   const ranges = listRanges(cluster.overlays);
   const isOnOverlay = ({ addresses, mode }: Task): boolean =>
     mode !== "host" && addresses.some(({ address }) => ranges.some((range) => contains(range, parseIp(address))));
@@ -28,7 +29,11 @@ export function listUnencrypted({ inventory, nodes }: Snapshot, cluster: Cluster
     const known = new Set([...(body?.tunnelSources ?? []), ...(body?.encryption?.otherAddresses ?? [])]);
     return [...known.difference(tunneled)].map((address) => ({ address, node: body?.name ?? node.name }));
   });
+  const outdated = [...nodes.values()].flatMap(({ fact: { body } }) =>
+    body.features?.includes(TUNNELED_BACKENDS_FEATURE) ? [] : body.name,
+  );
   return {
+    ...(mode === "required" && { outdatedNodes: outdated.sort(compareText).slice(0, MAX_LISTED) }),
     services: services.slice(0, MAX_LISTED),
     serviceCount: services.length,
     addresses: addresses.slice(0, MAX_LISTED),

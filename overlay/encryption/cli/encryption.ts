@@ -155,24 +155,22 @@ function describeNat({ name, nat }: NodeEncryptionStatus): string[] {
 }
 
 function formatUnencrypted(unencrypted: Unencrypted): string[] {
-  const { services, serviceCount, addresses, addressCount, usesHostPorts } = unencrypted;
+  const { services, serviceCount, addresses, addressCount, outdatedNodes } = unencrypted;
   const describe = (what: string, names: readonly string[], count: number): string[] => {
     const shown = names.slice(0, MAX_NAMES_SHOWN);
     const rest = count > shown.length ? `, and ${count - shown.length} more` : "";
     return count === 0 ? [] : [`  ${what}: ${shown.join(", ")}${rest}`];
   };
+  const clients = outdatedNodes === undefined ? "hosts and load balancers" : "hosts that bypass the load balancers";
+  const outdated = serviceCount === 0 ? [] : (outdatedNodes ?? []);
   const serviceNames = services.map(({ name, framework }) => `${name}.${framework}`);
   const addressNames = addresses.map(({ address, node }) => `${address} (${node})`);
   return [
     "Not encrypted:",
     "  traffic from host processes to other hosts and their published ports, and with machines outside the cluster",
     "  packets to released addresses: a literal virtual IP without tasks, or a previous pool of virtual IPs",
-    ...describe("hosts and load balancers to services without an overlay address", serviceNames, serviceCount),
+    ...describe(`${clients} to services without an overlay address`, serviceNames, serviceCount),
+    ...describe("load balancers to those services, until you upgrade these nodes", outdated, outdated.length),
     ...describe("containers to addresses that nodes share or do not announce", addressNames, addressCount),
-    ...(usesHostPorts
-      ? [
-          "  this node's load balancers to host ports, in connections that start before the mode is required (task_reach is declared)",
-        ]
-      : []),
   ];
 }

@@ -2,12 +2,9 @@ import { expect } from "chai";
 import { generateRecords } from "../../../dns/naming.ts";
 import { factName } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
-import { type Route, selectReach } from "../../../inventory/reach.ts";
-import type { Task } from "../../../inventory/task.ts";
+import { type Route, selectBackend, selectReach } from "../../../inventory/reach.ts";
+import type { Task, TaskPort } from "../../../inventory/task.ts";
 import { parseTaskVips } from "../../../l4lb/declare.ts";
-import { backendName } from "../../../l4lb/service.ts";
-import { VipTable } from "../../../l4lb/table.ts";
-import { parseIp } from "../../../lib/address.ts";
 import { assignmentFact, nodeFact, registeredTask, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 
 const OVERLAY = { address: "9.0.1.6", network: "dcos" };
@@ -26,11 +23,11 @@ const MARATHON = { isOwn: false, followsMode: true };
 function putNode(
   view: FactView,
   number: number,
-  { mode = "preferred", bridges = ["10.88.8.1/24"], localSubnets = [] as string[] } = {},
+  { bridges = ["10.88.8.1/24"], localSubnets = [] as string[] } = {},
 ): void {
   const fact = nodeFact(`n${number}`);
   const reserved = { interfaces: [`10.0.0.${number}/24`, ...bridges], localSubnets, dns: [], upstreams: [] };
-  const body = { ...fact.body, addresses: [`10.0.0.${number}`], reserved, encryption: { mode } };
+  const body = { ...fact.body, addresses: [`10.0.0.${number}`], reserved };
   view.apply([{ type: "put", fact: { ...fact, body } }]);
 }
 
@@ -81,17 +78,14 @@ describe("the addresses of a port on another node", () => {
     }
   });
 
-  it("skip the host port of a task on an overlay in every encryption mode, if overlays are preferred", () => {
+  it("skip the host port of a task on an overlay if overlays are preferred", () => {
     for (const [addresses, expected] of [
       [[OVERLAY], "9.0.1.6:80"],
       [[BRIDGE], "10.0.0.1:31000"],
     ] as const) {
       const { view, reach } = setUp({ addresses, ports });
       view.setReach({ assumesRouted: false, prefersOverlays: true });
-      for (const mode of ["off", "required"]) {
-        putNode(view, 2, { mode });
-        expect([reach(REMOTE), reach("task")]).to.deep.equal([expected, "10.0.0.1:31000"]);
-      }
+      expect([reach(REMOTE), reach("task")]).to.deep.equal([expected, "10.0.0.1:31000"]);
     }
   });
 
@@ -125,20 +119,62 @@ describe("the addresses of a port on another node", () => {
     const [service] = lookUp("_http._app._tcp.marathon.autoip.dcos.thisdcos.directory");
     expect(lookUp(service?.type === "SRV" ? service.target : "")).to.deep.equal([{ type: "A", address: "9.1.1.6" }]);
   });
+});
 
-  it("use the tunnel while encryption is required, and keep the connections of the other path", () => {
-    const { view } = setUp({ ports });
-    const pools = { 4: { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.254") }, 6: undefined };
-    const table = new VipTable({ node: "n2", addresses: ["10.0.0.2"], pools, drainMs: 1000, now: () => 0 });
-    table.begin(view.snapshot());
-    view.subscribe((delta) => table.change(delta));
-    const backends = () =>
-      [...table.rows].flatMap(({ service }) => service.backends.map((each) => `${backendName(each)}=${each.weight}`));
-    expect(backends()).to.deep.equal(["10.0.0.1:31000=1"]);
-    putNode(view, 2, { mode: "required" });
-    expect(backends()).to.have.members(["9.0.1.6:80=1", "10.0.0.1:31000=0"]);
-    putNode(view, 2);
-    expect(backends()).to.have.members(["9.0.1.6:80=0", "10.0.0.1:31000=1"]);
+describe("a backend on another node while encryption is required", () => {
+  const unmapped = [{ protocol: "tcp", container: 80, vips: ["/app:80"] }] as const;
+  const at = (address: string) => ({ agent: { id: "S1", addresses: [address] } });
+
+  function setUpRequired(overrides: Partial<Task>, self?: string) {
+    const { view, task } = setUp(overrides, self);
+    view.apply([{ type: "put", fact: assignmentFact("n1", "n1", 1) }]);
+    view.setReach({ requiresEncryption: true });
+    const backends = (route: Route): string => {
+      const { addresses, port } = selectBackend(task(), task().ports[0] as TaskPort, route);
+      return addresses.map((address) => `${address}:${port}`).join(" ");
+    };
+    return { view, task, backends };
+  }
+
+  for (const [name, task, route, expected] of [
+    ["is at its overlay address", { addresses: [OVERLAY], ports: unmapped }, REMOTE, "9.0.1.6:80"],
+    ["is at its host port", { addresses: [BRIDGE], ports, mode: "bridge" }, REMOTE, "10.0.0.1:31000"],
+    ["is at its node's address", { addresses: [], ports: unmapped, mode: "host" }, REMOTE, "10.0.0.1:80"],
+    ["is at its host port instead of a routed address", { addresses: [ROUTED], ports }, MARATHON, "10.0.0.1:31000"],
+    ["is refused at a routed address", { addresses: [ROUTED], ports: unmapped }, MARATHON, ""],
+    ["is refused on the LAN", { addresses: [LAN], ports: unmapped }, REMOTE, ""],
+    ["is refused if a pool asks for its routed address", { addresses: [ROUTED], ports }, "container", ""],
+    ["is used on a host that is not a node", { addresses: [], ports, ...at("10.0.0.9") }, REMOTE, "10.0.0.9:31000"],
+  ] as const)
+    it(name, () => expect(setUpRequired(task).backends(route)).to.equal(expected));
+
+  it("is used at the address of an outside machine in a task file", () => {
+    const framework = { id: "file.S1.lab", name: "lab" };
+    const { backends } = setUpRequired({ addresses: [LAN], ports: unmapped, framework, ...at("10.0.0.1") });
+    expect(backends(REMOTE)).to.equal("10.0.0.77:80");
+  });
+
+  it("is reported if it is refused, and returns with another mode", () => {
+    const { view, task, backends } = setUpRequired({ addresses: [LAN], ports: unmapped });
+    const { problems } = parseTaskVips(registeredTask(task()), false, new Set([4]));
+    expect(problems.join()).to.include("encryption is required").and.include("10.0.0.77");
+    view.setReach({ requiresEncryption: false });
+    expect(backends(REMOTE)).to.equal("10.0.0.77:80");
+  });
+
+  it("is not refused on its own node", () => {
+    expect(setUpRequired({ addresses: [LAN], ports: unmapped }, "n1").backends({ isOwn: true })).to.equal(
+      "10.0.0.77:80",
+    );
+  });
+
+  it("waits for its node's assignment", () => {
+    const { view, backends } = setUpRequired({ addresses: [BRIDGE], ports, mode: "bridge" });
+    const fact = assignmentFact("n1", "n1", 1);
+    view.apply([{ type: "remove", owner: "n1", name: factName(fact) }]);
+    expect(backends(REMOTE)).to.equal("");
+    view.apply([{ type: "put", fact }]);
+    expect(backends(REMOTE)).to.equal("10.0.0.1:31000");
   });
 });
 

@@ -20,12 +20,10 @@ export class PlaintextBarrier {
   problem: EncryptionProblem | undefined;
   readonly #kernel: Kernel;
   readonly #log: Log;
-  readonly #usesIpvs: () => boolean;
   readonly #table: ManagedTable;
   #isRemoved = false;
 
-  constructor(kernel: Kernel, log: Log, usesIpvs: () => boolean) {
-    this.#usesIpvs = usesIpvs;
+  constructor(kernel: Kernel, log: Log) {
     this.#kernel = kernel;
     this.#log = log;
     this.#table = new ManagedTable(kernel.nftables, ENCRYPTION_TABLE);
@@ -45,11 +43,8 @@ export class PlaintextBarrier {
       filterUplinks(this.#kernel, this.#log, cluster, self, uplinks);
     });
     this.#attempt("install libnftables and load nf_tables; no container can start until then", () => {
-      const commands = buildBarrierTable(cluster, self, {
-        uplinks: uplinks.map(({ name }) => name),
-        usesIpvs: this.#usesIpvs(),
-      });
-      this.#table.put(commands);
+      const names = uplinks.map(({ name }) => name);
+      this.#table.put(buildBarrierTable(cluster, self, names));
     });
   }
 

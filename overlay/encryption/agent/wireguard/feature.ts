@@ -1,7 +1,6 @@
 import { hasTable } from "../../../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../../agent/config/dcos-mode.ts";
-import { IPVS_USERS } from "../../../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../../../agent/feature.ts";
 import { hostFirewallFeature } from "../../../agent/host-firewall/feature.ts";
 import { guardFeature } from "../../../guard/agent/feature.ts";
@@ -28,7 +27,6 @@ export const wireguardFeature: Feature<EncryptedTunnel> = {
       source: context.get(clusterFeature).source,
       input: () => control.input(),
       hasBootBarrier: () => context.get(bootBarrierFeature).isRaised(),
-      usesIpvs: () => IPVS_USERS.list(context.features).some((usesIpvs) => usesIpvs(context)),
       requestGuard: (request) => context.get(guardFeature).request("wireguard", request),
       whenFirewallOpen: async () => context.find(hostFirewallFeature)?.whenOpen(),
     });

@@ -43,7 +43,6 @@ export interface TunnelOptions
   readonly input: () => EncryptionInput | undefined;
   /** Returns true if plaintext is blocked although the overlay has not completed a pass yet. */
   readonly hasBootBarrier: () => boolean;
-  readonly usesIpvs: () => boolean;
   readonly requestGuard: (request: GuardRequest | undefined) => void;
   /** Resolves when the host firewall allows the traffic of the last overlay pass. */
   readonly whenFirewallOpen: () => Promise<void>;
@@ -79,11 +78,11 @@ export class EncryptedTunnel implements RunningFeature {
   #isRemoved = false;
 
   constructor(options: TunnelOptions) {
-    const { config, kernel, files, log, clock, random, usesIpvs } = options;
+    const { config, kernel, files, log, clock, random } = options;
     this.#options = options;
     this.#device = new WireguardDevice(kernel, files);
     this.#configurator = new DeviceConfigurator(this.#device, log);
-    this.#barrier = new PlaintextBarrier(kernel, log, usesIpvs);
+    this.#barrier = new PlaintextBarrier(kernel, log);
     this.#probes = new TunnelProbes(kernel);
     this.#listAddresses = memoUntilChange(kernel, () => kernel.addresses());
     this.#input = options.input();

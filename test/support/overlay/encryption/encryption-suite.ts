@@ -157,27 +157,32 @@ export function describeEncryptedTunnel(
   });
 
   if (hasIpvs) {
-    itAtFullLevel("encrypts a container's traffic through IPVS to a backend on another node's address", async () => {
-      await lab.stopTraffic();
-      await lab.stopAgent("n1");
-      await lab.in("n1", `sed -i 's/"nftables"/"ipvs"/' ${lab.path("n1", "config.json")}`);
-      await lab.startAgent("n1");
-      const tasks = [{ name: "on-host", addresses: ["10.77.0.2"], ports: [{ container: 7, vips: ["11.8.8.8:7"] }] }];
-      await lab.in("n2", `echo '${JSON.stringify({ tasks })}' >${lab.path("n2", "tasks/on-host.json")}`);
-      await retry(() => lab.in("n1", "ipvsadm -Ln -t 11.8.8.8:7 | grep -F 10.77.0.2:7"));
-      await retry(() =>
-        lab.in("client2", "exec 3<>/dev/tcp/11.8.8.8/7; echo plaintext-payload-marker >&3; read -t 30 <&3"),
-      );
-      expect(await lab.takePlaintext()).to.deep.equal([]);
-      await lab.stopAgent("n1");
-      await lab.in("n1", `sed -i 's/"ipvs"/"nftables"/' ${lab.path("n1", "config.json")}`);
-      await lab.startAgent("n1");
-      await lab.in("n2", `rm ${lab.path("n2", "tasks/on-host.json")}`);
-      // The earlier nftables table may still exist, so only the removal of IPVS shows that the switch is complete.
-      await retry(async () => expect(await lab.in("n1", "ipvsadm -Ln")).to.not.include("TCP"));
-      await retry(() => lab.in("n1", `nft list table inet dcos_l4lb | grep -F ${lab.addressesOf("twin")[0]}`));
-      for (const node of NODES) await retry(() => lab.in(node, "! ip route show table all | grep -F 11.8.8.8"));
-    });
+    itAtFullLevel(
+      "encrypts the traffic of a container and of the host through IPVS to a backend on another node's address",
+      async () => {
+        await lab.stopTraffic();
+        await lab.stopAgent("n1");
+        await lab.in("n1", `sed -i 's/"nftables"/"ipvs"/' ${lab.path("n1", "config.json")}`);
+        await lab.startAgent("n1");
+        const tasks = [{ name: "on-host", addresses: ["10.77.0.2"], ports: [{ container: 7, vips: ["11.8.8.8:7"] }] }];
+        await lab.in("n2", `echo '${JSON.stringify({ tasks })}' >${lab.path("n2", "tasks/on-host.json")}`);
+        await retry(() => lab.in("n1", "ipvsadm -Ln -t 11.8.8.8:7 | grep -F 10.77.0.2:7"));
+        for (const client of ["client2", "n1"]) {
+          await retry(() =>
+            lab.in(client, "exec 3<>/dev/tcp/11.8.8.8/7; echo plaintext-payload-marker >&3; read -t 30 <&3"),
+          );
+        }
+        expect(await lab.takePlaintext()).to.deep.equal([]);
+        await lab.stopAgent("n1");
+        await lab.in("n1", `sed -i 's/"ipvs"/"nftables"/' ${lab.path("n1", "config.json")}`);
+        await lab.startAgent("n1");
+        await lab.in("n2", `rm ${lab.path("n2", "tasks/on-host.json")}`);
+        // The earlier nftables table may still exist, so only the removal of IPVS shows that the switch is complete.
+        await retry(async () => expect(await lab.in("n1", "ipvsadm -Ln")).to.not.include("TCP"));
+        await retry(() => lab.in("n1", `nft list table inet dcos_l4lb | grep -F ${lab.addressesOf("twin")[0]}`));
+        for (const node of NODES) await retry(() => lab.in(node, "! ip route show table all | grep -F 11.8.8.8"));
+      },
+    );
   }
 
   it("loses no datagram and no connection on the way to off, and leaves nothing behind", async () => {

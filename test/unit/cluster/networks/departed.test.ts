@@ -32,7 +32,7 @@ describe("a node that has left", () => {
   }
 
   it("can receive plaintext under required encryption", () => {
-    const table = buildBarrierTable(AFTER_LEAVE, SELF, { uplinks: ["eth0"], usesIpvs: false }).join("\n");
+    const table = buildBarrierTable(AFTER_LEAVE, SELF, ["eth0"]).join("\n");
     expect(table).to.include("10.0.0.2").and.not.include("10.0.0.3");
   });
 
