@@ -1,9 +1,5 @@
-import {
-  renderForwardedHeaders,
-  renderSourceAcl,
-  renderTlsCondition,
-  unlessForwardedTls,
-} from "./config-forwarding.ts";
+import { renderForwardedHeaders, renderSourceAcl, renderTlsCondition } from "./config-forwarding.ts";
+import { renderPlaintextRules } from "./config-https.ts";
 import { hasDecision, IS_UNRESOLVABLE, MARK_UNUSUAL, REJECT, renderPathChecks } from "./config-request.ts";
 import { renderTimeouts, type TimeoutDefaults } from "./config-timeouts.ts";
 import { type Directive, directive, literal, word } from "./directive.ts";
@@ -99,12 +95,8 @@ function renderHttpOptions(http: HttpOptions, name: string, forwarding: Forwardi
     directive`  option http-server-close`,
     directive`  retry-on conn-failure empty-response`,
     directive`  http-request disable-l7-retry unless METH_GET || METH_OPTIONS`,
+    ...renderPlaintextRules(http, forwarding),
   ];
-  if (http.redirectToHttps === true) {
-    const to = directive`https://%[req.hdr(host),host_only]%[pathq]`;
-    const isPlaintext = directive`{ fe_name http application } !{ ssl_fc }${unlessForwardedTls(forwarding)}`;
-    lines.push(directive`  http-request redirect location ${to} code 301 if ${isPlaintext}`);
-  }
   if (http.clientCertificate === true) {
     lines.push(directive`  http-request deny unless { ssl_c_used } { ssl_c_verify 0 }`);
     lines.push(directive`  http-request set-header X-SSL-Client-DN %[ssl_c_s_dn]`);

@@ -1,5 +1,6 @@
 import { formatHost } from "../lib/net/endpoint.ts";
 import { renderTrustedProxies, renderUntrustedHeaders, unlessForwardedTls } from "./config-forwarding.ts";
+import { renderHttpsLookups } from "./config-https.ts";
 import {
   hasDecision,
   IS_UNUSUAL,
@@ -38,6 +39,7 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
     ...renderTrustedProxies(frontend, forwarding),
     ...(isHttp ? [...renderFirstStep(), ...renderUntrustedHeaders(forwarding)] : []),
     ...(frontend.challenges === true ? [renderChallengeRule(environment)] : []),
+    ...renderHttpsLookups(frontend, pool, HOSTNAME, environment),
     ...(checksLast ? [] : conditionChecks),
     ...listRules(extra).map(indent),
     ...(redirectUnless === undefined ? [] : renderHttpsRedirect(redirectUnless, httpsPort, forwarding)),

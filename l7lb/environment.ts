@@ -46,7 +46,7 @@ export interface OldWorkerLimits {
 }
 
 /** The map files that HAProxy uses to route requests. */
-export const MAPS = ["routes", "loose", "wildcards", "applications", "challenges"] as const;
+export const MAPS = ["routes", "loose", "wildcards", "applications", "challenges", "certified"] as const;
 export type MapName = (typeof MAPS)[number];
 
 export function mapFile({ maps }: Pick<HaproxyEnvironment, "maps">, name: MapName): string {

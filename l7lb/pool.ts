@@ -19,6 +19,8 @@ export interface Pool {
   readonly applicationRoutes?: readonly Route[];
   /** ACME challenge responses by URL path, for frontends with `challenges`. */
   readonly challenges?: ReadonlyMap<string, string>;
+  /** The hostnames and wildcards that have a certificate on the shared HTTPS port. */
+  readonly certified?: readonly string[];
   readonly management?: readonly ManagementListener[];
   /** Validated lines for the end of the `global` section. */
   readonly globalLines?: readonly Directive[];
@@ -174,8 +176,12 @@ export interface HttpOptions {
   readonly rules?: readonly Directive[];
   /** Requires a verified client certificate. */
   readonly clientCertificate?: boolean;
-  /** Redirects requests on the shared plaintext ports to HTTPS. */
-  readonly redirectToHttps?: boolean;
+  /** Redirects requests on the shared plaintext ports to HTTPS. `certified` does so only for `Pool.certified`. */
+  readonly redirectToHttps?: boolean | "certified";
+  /** Unlike marathon-lb's, the redirect keeps the request's method, and names an unusual HTTPS port. */
+  readonly isRedirectExact?: boolean;
+  /** Refuses a plaintext request instead of requesting the password of `auth`. */
+  readonly hidesLogin?: boolean;
   /** Maximum requests per second per client. Excess requests get status 429. */
   readonly rateLimit?: number;
   /** Compresses responses if the client supports it and the task has not already done so. */

@@ -1,13 +1,14 @@
 import type { Files } from "../lib/storage/files.ts";
 import { type HaproxyEnvironment, MAPS, type MapName, mapFile } from "./environment.ts";
-import { NO_BACKEND, type Pool, type Route } from "./pool.ts";
+import { type Frontend, NO_BACKEND, type Pool, type Route } from "./pool.ts";
 import { encodeNormalPath, UNRESOLVED } from "./request.ts";
 
 /** The ordered entries of each HAProxy map file. */
 export type Maps = Readonly<Record<MapName, readonly (readonly [key: string, value: string])[]>>;
 
 /** The parts of a pool that are stored in maps. */
-export type RoutingState = Pick<Pool, "routes" | "applications" | "applicationRoutes" | "challenges">;
+export type RoutingState = Pick<Pool, "routes" | "applications" | "applicationRoutes" | "challenges" | "certified"> &
+  Partial<Pick<Pool, "frontends">>;
 
 /**
  * Builds the maps. An application with its own routes is only in the route maps, so that no order of updates exposes
@@ -18,6 +19,8 @@ export function buildMaps({
   applications,
   applicationRoutes = [],
   challenges = new Map(),
+  certified = [],
+  frontends = [],
 }: RoutingState): Maps {
   const byId = applicationRoutes.map((route) => ({ ...route, host: `@${Buffer.from(route.host).toString("hex")}` }));
   const lines: Record<"routes" | "loose", [string, string][]> = { routes: [], loose: [] };
@@ -29,7 +32,14 @@ export function buildMaps({
     .sort((a, b) => b.length - a.length || (a < b ? -1 : 1))
     .map((host) => [host.slice(1), host] as const);
   const validApplications = [...applications].filter(([id]) => !routedIds.has(id) && !/[\s\p{Cc}]/u.test(id));
-  return { ...lines, wildcards, applications: validApplications, challenges: [...challenges] };
+  // The HTTPS port is missing while another program has it. In the map, `example.com.` stands for `*.example.com`.
+  const secure = findHttpsFrontend(frontends) === undefined ? [] : certified;
+  const names = secure.map((name) => [name.startsWith("*.") ? `${name.slice(2)}.` : name, "1"] as const);
+  return { ...lines, wildcards, applications: validApplications, challenges: [...challenges], certified: names };
+}
+
+export function findHttpsFrontend(frontends: Pool["frontends"]): Frontend | undefined {
+  return frontends.find(({ by, tls }) => by === "routes" && tls !== undefined);
 }
 
 /**

@@ -1,6 +1,7 @@
 import { explainOmission } from "../acme/names.ts";
 import type { LocalCertificate } from "../api/certificate-query.ts";
 import type { Pool } from "../pool.ts";
+import { findHttpsFrontend } from "../routes.ts";
 import { ACME_PREFIX } from "../tls/choice.ts";
 import type { FileProblem } from "../tls/identities.ts";
 import type { CertificateReport, UncoveredHostname } from "../tls/report.ts";
@@ -18,14 +19,23 @@ export function findUncovered(
   store: Pick<CertificateStore, "covers">,
   acme: Pick<RunningAcme, "isNeeded"> | undefined,
 ): UncoveredHostname[] {
-  if (!frontends.some(({ by, tls }) => by === "routes" && tls !== undefined)) return [];
+  if (findHttpsFrontend(frontends) === undefined) return [];
   return [...Map.groupBy(routes, ({ host }) => host)].flatMap(([name, group]) => {
     if (name === "*" || acme?.isNeeded(name) || store.covers(name)) return [];
     const requiresHttps = group.some(({ backend }) => {
       const { redirectToHttps, clientCertificate } = backends.get(backend)?.http ?? {};
       return redirectToHttps === true || clientCertificate === true;
     });
-    return { name, requiresHttps, ...(acme === undefined ? ACME_DISABLED : explainOmission(name)) };
+    const { problem, remedy } = acme === undefined ? ACME_DISABLED : explainOmission(name);
+    if (!group.some(({ backend }) => backends.get(backend)?.http?.hidesLogin))
+      return { name, requiresHttps, problem, remedy };
+    return {
+      name,
+      requiresHttps: true,
+      hasLogin: true,
+      problem: `${problem}; the password of the AUTH label is not requested over plain HTTP`,
+      remedy: `${remedy}; or allow plain HTTP with the label REDIRECT_TO_HTTPS=false`,
+    };
   });
 }
 

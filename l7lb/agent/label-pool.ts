@@ -223,6 +223,7 @@ function buildSharedPorts(config: Config, certificateStore: CertificateStore): S
     https: config.l7_https_port,
     application: config.l7_application_port,
     reservedPorts: listManagementListeners(config).map(({ port }) => port),
+    listCertified: (hosts) => certificateStore.listCovered(hosts),
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
   };
 }

@@ -127,13 +127,14 @@ export class RunningL7 implements L7State {
     const { reports: certificates } = this.#certificates.certificateStore;
     const adminRouter = this.#adminRouter?.problem;
     const refusals = [...(this.acme?.problems() ?? [])];
-    const uncovered = this.acme && { uncovered: this.#findUncovered() };
+    const isProxied = this.#dependencies.config.l7_trusted_proxies !== "";
+    const uncovered = this.#findUncovered().filter(({ hasLogin }) => this.acme || (hasLogin && !isProxied));
     const { startProblem } = this.#certificates;
     return {
       certificates,
       problems,
       refusals,
-      ...uncovered,
+      ...((this.acme || uncovered.length > 0) && { uncovered }),
       ...(startProblem !== undefined && { startProblem }),
       ...(adminRouter !== undefined && { adminRouter }),
     };

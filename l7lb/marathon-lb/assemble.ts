@@ -22,6 +22,8 @@ export interface SharedPorts {
   readonly reservedPorts: readonly number[];
   /** If undefined, the HTTPS port is disabled. */
   readonly tls: FrontendTls | undefined;
+  /** Lists the names that have a certificate, given the routed hostnames. */
+  readonly listCertified?: (hosts: readonly string[]) => readonly string[];
 }
 
 export interface Assembled {
@@ -90,8 +92,9 @@ export function assemble(all: readonly Service[], shared: SharedPorts, global?: 
   const frontends = [...common, ...dedicated];
   if (restrictsAllPorts(templates)) closed.push(...frontends.splice(0));
   const head = Object.keys(templates).length > 0 && compileHead(templates, reportGlobal);
+  const certified = shared.listCertified?.(routes.map(({ host }) => host)) ?? [];
   return {
-    pool: { frontends, backends, routes, ...byId, ...head },
+    pool: { frontends, backends, routes, ...byId, ...head, ...(certified.length > 0 && { certified }) },
     backends,
     closedFrontends: closed,
     problems: [...problems.values()],

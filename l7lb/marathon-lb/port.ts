@@ -20,7 +20,8 @@ export interface PortLabels {
   readonly ignoreCase: boolean;
   readonly weight: number;
   readonly sticky: boolean;
-  readonly redirectToHttps: boolean;
+  /** Undefined without the label. */
+  readonly redirectToHttps: boolean | undefined;
   readonly hsts: boolean;
   /** The task uses HTTP/2 without TLS (h2c). */
   readonly http2: boolean;
@@ -121,7 +122,7 @@ export function readPort(labels: Labels, index: number, report: (problem: LabelP
     ignoreCase,
     weight: weight === 0 && paths.length > 0 ? 1 : weight,
     sticky: read("STICKY", values.parseFlag, false),
-    redirectToHttps: read("REDIRECT_TO_HTTPS", values.parseFlag, false, true),
+    redirectToHttps: read<boolean | undefined>("REDIRECT_TO_HTTPS", values.parseFlag, undefined, true),
     hsts: read("USE_HSTS", values.parseFlag, false),
     http2: read("HTTP2", values.parseFlag, false),
     rateLimit: read<number | undefined>(

@@ -12,6 +12,7 @@ import {
 import { planBasicPorts } from "./basic-edge-labels.ts";
 import { type PortPlan, planPorts } from "./edge-labels.ts";
 import { addDefaultGroup, listHostnameIndexes, reviewHostnamePorts, usesHostnameLabel } from "./hostname-label.ts";
+import { preferHttps } from "./https.ts";
 import {
   isExposed,
   type LabelProblem,
@@ -232,7 +233,10 @@ function buildPlannedService(
     isStandalone,
     report,
   });
-  if (templated === undefined || !followsMarathonLb(options)) return templated;
+  if (templated === undefined) return undefined;
+  if (!appState.application.isMesos && !isStandalone)
+    return preferHttps(templated, portLabels, isExposed(appState.labels), report);
+  if (!followsMarathonLb(options)) return templated;
   return { ...templated, backend: redirectRootOfHosts(templated.backend, portLabels.hosts) };
 }
 

@@ -25,6 +25,8 @@ export interface UncoveredHostname {
   readonly remedy: string;
   /** False if clients can use plain HTTP instead. */
   readonly requiresHttps: boolean;
+  /** Set if a route refuses plain HTTP because it has a password. */
+  readonly hasLogin?: true;
 }
 
 export interface AdminRouterProblem {
@@ -41,7 +43,7 @@ export interface TlsReport {
   readonly refusals: readonly AcmeRefusal[];
   /** Set while an error in the first load of the certificates keeps the load balancers from starting. */
   readonly startProblem?: string;
-  /** Absent unless ACME is enabled. */
+  /** Without ACME, lists only the hostnames that have a password and no trusted proxy. */
   readonly uncovered?: readonly UncoveredHostname[];
   /** The error that makes the masters unreachable through the `admin-router` pool, if any. */
   readonly adminRouter?: AdminRouterProblem;

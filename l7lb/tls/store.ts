@@ -142,6 +142,14 @@ export class CertificateStore {
     return fallback !== undefined && matchesAddress(fallback.text, formatIp(address));
   }
 
+  /** Returns the names in the served certificates, and those of the IP addresses among `hosts` that they cover. */
+  listCovered(hosts: readonly string[]): string[] {
+    const addresses = hosts.filter(
+      (host) => !this.#servedHostnames.has(host) && /^[\d[]/.test(host) && this.covers(host),
+    );
+    return [...new Set([...this.#servedHostnames, ...addresses])].filter((name) => name !== "*").sort();
+  }
+
   /** Returns the stored path of the certificate in a source file, or undefined if there is none. */
   pathOf(file: string): string | undefined {
     return this.#paths.get(file) ?? this.#paths.get(`${file}.pem`);

@@ -2,10 +2,12 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, wr
 import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";
 import type { PeerCertificate } from "node:tls";
 import { expect } from "chai";
+import { freePort } from "../support/free-port.ts";
 import { type Issued, TestAuthority } from "../support/l7lb/certificates.ts";
 import { eachHaproxy, L7Balancer } from "../support/l7lb/l7-balancer.ts";
 import { requestHttp2, shownCertificate } from "../support/l7lb/l7-clients.ts";
-import { REPLY_SECONDS, until } from "../support/wait.ts";
+import { HASHES } from "../support/services/model.ts";
+import { REPLY_SECONDS, retry, until } from "../support/wait.ts";
 
 for (const program of eachHaproxy()) suite(program);
 
@@ -250,6 +252,43 @@ function suite(program: string): void {
         () => reloads() === before + 1,
         () => balancer.log.join(""),
       );
+    });
+
+    it("move the clients of a service outside Mesos to HTTPS, and keep passwords off plain HTTP", async () => {
+      const auth = { HAPROXY_0_AUTH: `site:user:${HASHES.one}` };
+      const servicePort = await freePort();
+      const serve = (name: string, labels: Record<string, string>, id = `docker.S0.${name}`) =>
+        balancer.serve(name, labels, (_, response) => response.end(), { framework: { id, name: "docker" } });
+      await serve("open", { HAPROXY_0_VHOST: "open.plain.test,*.sub.plain.test" });
+      await serve("locked", { HAPROXY_0_VHOST: "locked.plain.test", HAPROXY_0_PORT: String(servicePort), ...auth });
+      await serve("allowed", { HAPROXY_0_VHOST: "allowed.plain.test", HAPROXY_0_REDIRECT_TO_HTTPS: "false", ...auth });
+      await serve("mesos", { HAPROXY_0_VHOST: "mesos.plain.test", ...auth }, "F1");
+      const ask = async (name: string, { method = "GET", path = "/a?b", port = balancer.http } = {}) => {
+        const headers = { host: name.includes(":") ? name.slice(0, -1) : `${name}:${port}` };
+        const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, headers, redirect: "manual" });
+        const text = await response.text();
+        return `${response.status} ${response.headers.get("location") ?? (response.status === 403 ? text : "")}`.trim();
+      };
+      const expectAnswer = (name: string, answer: RegExp, options = {}) =>
+        retry(async () => expect(await ask(name, options), name).to.match(answer));
+      await expectAnswer("open.plain.test", /^200$/);
+      await expectAnswer("locked.plain.test", /^403 .*install a certificate/);
+      await expectAnswer("locked.plain.test", /^403 .*SSL_CERT/, { port: servicePort });
+      await expectAnswer("mesos.plain.test", /^401$/);
+      await retry(() => expect(balancer.pools[0]?.balancer()?.isApplied).to.equal(true));
+      const reloads = balancer.pools[0]?.balancer()?.metrics.reloads;
+      const issued = authority.issue(["*.plain.test", "one.sub.plain.test"]);
+      put("plain.pem", issued);
+      await shows("open.plain.test", issued);
+      for (const name of ["open.plain.test", "locked.plain.test", "one.sub.plain.test"])
+        await expectAnswer(name, new RegExp(`^301 https://${name}:${balancer.https}/a\\?b$`));
+      expect(await ask("open.plain.test", { method: "POST" })).to.match(/^308 /);
+      expect(await ask("open.plain.test:"), "through a forwarded port").to.equal("301 https://open.plain.test/a?b");
+      expect(await ask("two.sub.plain.test"), "deeper than the wildcard").to.equal("200");
+      expect(await ask("open.plain.test", { path: "/.well-known/acme-challenge/own" })).to.equal("200");
+      for (const name of ["allowed.plain.test", "mesos.plain.test"]) expect(await ask(name), name).to.equal("401");
+      expect(await curl("locked.plain.test", "-o", "/dev/null", "-w", "%{http_code}")).to.equal("401");
+      expect(balancer.pools[0]?.balancer()?.metrics.reloads).to.equal(reloads);
     });
 
     it("keep their private keys out of logs, in files that only root can read", () => {

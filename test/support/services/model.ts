@@ -279,6 +279,8 @@ export function labelsOf(deployment: Deployment): Record<string, string> {
     ...(route && { HAPROXY_0_VHOST: route.host }),
     ...(route && route.path !== "/" && { HAPROXY_0_PATH: route.path }),
     ...(route?.password && { HAPROXY_0_AUTH: `site:user:${HASHES[route.password]}` }),
+    // The clients use plain HTTP. All replicas of a route have the label, because it is part of a version's routing.
+    ...(route && { HAPROXY_0_REDIRECT_TO_HTTPS: "false" }),
     ...(port && { HAPROXY_0_PORT: String(port) }),
     ...(vip && { VIP_0: `/${vip}:80` }),
     ...(framework && { "dcos.framework": framework }),
