@@ -66,6 +66,16 @@ export function checkBinding(overlay: DockerOverlay, internal: boolean, project?
   });
 }
 
+/** Throws `invalid` for an internal network that would share its subnet and bridge with other containers. */
+export function checkInternal({ internal, isLocal }: NetworkRecord, overlay: DockerOverlay): void {
+  if (!internal || isLocal === true || overlay.internal === true) return;
+  throw new NetError("invalid", {
+    tried: `create an internal network on overlay ${overlay.name}`,
+    said: "that overlay is not internal, so its other containers could reach the network",
+    remedy: `create the network with --internal ${BINDING_OPTIONS}`,
+  });
+}
+
 /** Returns the field that marks the record of a flat network. */
 export function toFlatField(overlay: DockerOverlay): Pick<NetworkRecord, "isFlat"> {
   return isFlat(overlay) ? { isFlat: true } : {};

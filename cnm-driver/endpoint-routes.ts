@@ -71,7 +71,7 @@ export function listEndpointRoutes(
       ? []
       : [{ destination: local }, ...remote.filter(({ destination }) => destination !== local)];
   });
-  const needsServiceRoutes = network.internal || (isBoundIpv6Only(network) && overlay.closed !== true);
+  const needsServiceRoutes = overlay.internal === true || (isBoundIpv6Only(network) && overlay.closed !== true);
   return [...ownRoutes, ...(needsServiceRoutes ? serviceRanges(overlay).flatMap(viaGateway) : [])];
 }
 

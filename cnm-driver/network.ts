@@ -7,6 +7,7 @@ import type { AddressHistory } from "./address-history.ts";
 import {
   type ClusterNetworkRequest,
   checkBinding,
+  checkInternal,
   hasCurrentPools,
   readBinding,
   toBoundPools,
@@ -107,7 +108,7 @@ export class NetworkDriver {
     const { network, project } = parsed;
     const name = readBinding(parsed, pools, overlays);
     if (name === undefined || network === undefined || overlays.some((overlay) => overlay.name === name)) {
-      return this.recordNetwork(body, overlays);
+      return this.recordNetwork(body, overlays, true);
     }
     const request = {
       name,
@@ -123,14 +124,15 @@ export class NetworkDriver {
     }
   }
 
-  /** Saves the record of a network on an existing overlay and creates its bridge. */
-  async recordNetwork(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
+  /** Saves the record of a network on an existing overlay and creates its bridge. Unless `isNew`, Docker has it. */
+  async recordNetwork(body: ConfigObject, overlays: readonly DockerOverlay[], isNew = false): Promise<object> {
     const { store, kernel, clock } = this.#dependencies;
     const request = readCreateNetwork(body);
     const record = buildNetworkRecord(request, overlays, clock.now(), this.#dependencies.reportedPorts());
     const existing = store.network(record.id);
     checkNetworkConflict(store.networks(), record);
     const overlay = resolveOverlay(overlays, record);
+    if (isNew) checkInternal(record, overlay);
     this.#saving.add(record.id);
     try {
       await store.putNetwork(existing ?? record);

@@ -9,11 +9,13 @@ import type { Services } from "../lib/services.ts";
 import { type Alias, findAlias } from "./answer.ts";
 import { CLIENT_DOMAINS, type ClientNames, type ClientWait } from "./client-names.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
+import { CONFINED_REPLY, type ConfinedScope, Confinement, type InternalNetworks } from "./confinement.ts";
 import { ServerCookies } from "./cookie.ts";
 import { type Endpoint, isLinkLocal } from "./endpoint.ts";
 import { ContainerSocket } from "./fast/container-socket.ts";
 import { Denials } from "./fast/denials.ts";
 import type { DeferredQuery } from "./fast/query-ring.ts";
+import { RestrictedClients } from "./fast/restricted.ts";
 import { SharedTable } from "./fast/table.ts";
 import { Workers } from "./fast/workers.ts";
 import type { Forwarding } from "./forward/forwarder.ts";
@@ -23,7 +25,7 @@ import type { Name } from "./name.ts";
 import { expandWildcardEndpoint } from "./own-endpoints.ts";
 import { LARGE_BYTES, RateLimit } from "./rate.ts";
 import { emptyReply, type Reply } from "./reply.ts";
-import { type Authority, encode, respond, type Transport } from "./respond.ts";
+import { type Authority, encode, type Outcome, respond, type Transport } from "./respond.ts";
 import { listenTcp, type TcpServer } from "./tcp.ts";
 import type { ServedZones } from "./zones.ts";
 
@@ -59,6 +61,11 @@ const MAX_CLIENT_HOLD_MS = 1000;
 /** The struct sockaddr of a UDP client, or the address of a TCP client. */
 type QuerySource = Uint8Array | string;
 
+/** A confined client of another listener. */
+interface Confined {
+  readonly scope: ConfinedScope;
+}
+
 /** A query is `held` while the records load or its client is unknown, and then `awaited` for a starting container. */
 type Stage = "new" | "held" | "awaited";
 
@@ -89,6 +96,8 @@ export interface BoundEndpoint {
 
 /** Serves the zones over UDP and TCP. */
 export class DnsServer {
+  readonly confinement = new Confinement();
+  readonly #restricted = new RestrictedClients();
   readonly #options: DnsServerOptions;
   #authority: Authority;
   readonly #table: SharedTable;
@@ -120,6 +129,7 @@ export class DnsServer {
     this.#rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
     this.#workers = new Workers({
       table: this.#table,
+      restricted: this.#restricted,
       count: workers,
       openSocket: options.openSocket?.udp,
       recursion,
@@ -140,6 +150,16 @@ export class DnsServer {
   setAliases(aliases: readonly Alias[]): void {
     this.reserveDomains(listAliasDomains(aliases), listAliasDomains(this.#authority.aliases));
     this.#authority = { ...this.#authority, aliases };
+  }
+
+  setInternalNetworks(internal: InternalNetworks | undefined): void {
+    this.confinement.set(internal);
+    this.#restricted.setRanges(this.confinement.ranges);
+  }
+
+  /** Keeps the workers from answering the cluster's names on the socket of a container that may be confined. */
+  restrictContainer(fd: number, isRestricted: boolean): void {
+    this.#restricted.setSocket(fd, isRestricted);
   }
 
   /** Declares the domains in which short names can exist. See {@link Denials.reserve}. */
@@ -182,8 +202,9 @@ export class DnsServer {
     message: Uint8Array,
     transport: Transport,
     client?: ClientKey,
+    scope?: ConfinedScope,
   ): Promise<Uint8Array | undefined> | Uint8Array | undefined {
-    return this.#answer(message, transport, undefined, undefined, client);
+    return this.#answer(message, transport, scope && { scope }, undefined, client);
   }
 
   /** Returns fast path statistics. */
@@ -351,15 +372,16 @@ export class DnsServer {
   #answer(
     message: Uint8Array,
     transport: Transport,
-    from?: QuerySource,
+    sender?: QuerySource | Confined,
     stage: Stage = "new",
     client?: ClientKey,
   ): Promise<Uint8Array | undefined> | Uint8Array | undefined {
     try {
+      const from = sourceOf(sender);
       const source = typeof from === "string" ? undefined : from;
       const makeCookie =
         source && ((cookie: Uint8Array) => this.#cookies.option(cookie, addressIn(source), this.#now()));
-      const outcome = respond(message, transport, this.#authority, makeCookie);
+      const outcome = this.#confine(respond(message, transport, this.#authority, makeCookie), transport, sender);
       if (outcome.outcome === "dropped") return undefined;
       const { query } = outcome;
       const isProvisional = outcome.outcome === "reply" && outcome.isProvisional === true;
@@ -367,12 +389,12 @@ export class DnsServer {
       const isDenied = outcome.outcome === "reply" && isUnknown && !isProvisional;
       if (isDenied) this.#enableDenials(query.name);
       const waited = isDenied && stage !== "awaited" ? this.#awaitRecord(query, from) : undefined;
-      if (waited !== undefined) return waited.then(() => this.#answer(message, transport, from, "awaited"));
+      if (waited !== undefined) return waited.then(() => this.#answer(message, transport, sender, "awaited"));
       const canHold = stage === "new" && this.#heldQueries < MAX_HELD_QUERIES;
       const own = isUnknown ? this.#answerClient(query, from, canHold) : undefined;
       if (typeof own === "object")
         return this.#applyRateLimit(encode(query, own, transport, this.#authority), query, source);
-      if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, from);
+      if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, sender);
       if (!isUnknown) this.#publishOnDemand(query.name);
       if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
       const forwarded = this.#forward(query, transport, client ?? from ?? "").then(async (reply) => {
@@ -387,6 +409,20 @@ export class DnsServer {
     } catch (error) {
       return this.#handleFailure(error);
     }
+  }
+
+  /** Denies a confined client every external name, and the cluster names that do not concern it. */
+  #confine(outcome: Outcome, transport: Transport, sender: QuerySource | Confined | undefined): Outcome {
+    if (sender === undefined || outcome.outcome === "dropped") return outcome;
+    const scope = isConfined(sender) ? sender.scope : this.confinement.findByAddress(() => formatSource(sender));
+    if (scope === undefined) return outcome;
+    const { query } = outcome;
+    const isAllowed =
+      outcome.outcome === "reply" &&
+      (readRcode(outcome.message) !== RCODE.NOERROR || this.confinement.concerns(scope, query.name, this.#authority));
+    return isAllowed
+      ? outcome
+      : { outcome: "reply", query, message: encode(query, CONFINED_REPLY, transport, this.#authority) };
   }
 
   #answerClient(query: Query, from: QuerySource | undefined, canHold: boolean): ReturnType<ClientNames> {
@@ -405,9 +441,10 @@ export class DnsServer {
     message: Uint8Array,
     transport: Transport,
     query: Query,
-    from?: QuerySource,
+    sender?: QuerySource | Confined,
   ): Promise<Uint8Array | undefined> {
     const { clock } = this.#options;
+    const from = sourceOf(sender);
     const clientDeadline = clock.monotonic() + MAX_CLIENT_HOLD_MS;
     this.#heldQueries++;
     const isReady = (): boolean => {
@@ -417,7 +454,7 @@ export class DnsServer {
     };
     await pollUntil(clock, MAX_HOLD_MS, isReady, HOLD_POLL_MS);
     this.#heldQueries--;
-    return this.#answer(message, transport, from, "held");
+    return this.#answer(message, transport, sender, "held");
   }
 
   #handleFailure(error: unknown): undefined {
@@ -452,9 +489,20 @@ function listAliasDomains(aliases: readonly Alias[]): Name[] {
   return aliases.map(({ from }) => from);
 }
 
+function readRcode(reply: Uint8Array): number {
+  return (reply[3] ?? 0) & 0xf;
+}
+
 function isDenial(reply: Uint8Array): boolean {
-  const rcode = (reply[3] ?? 0) & 0xf;
-  return rcode === RCODE.NXDOMAIN;
+  return readRcode(reply) === RCODE.NXDOMAIN;
+}
+
+function sourceOf(sender: QuerySource | Confined | undefined): QuerySource | undefined {
+  return isConfined(sender) ? undefined : sender;
+}
+
+function isConfined(sender: QuerySource | Confined | undefined): sender is Confined {
+  return typeof sender === "object" && "scope" in sender;
 }
 
 /** A wildcard IPv6 socket reports IPv4 clients as mapped addresses. */

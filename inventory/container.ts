@@ -21,6 +21,8 @@ export interface ContainerReport<Network extends ContainerNetwork = ContainerNet
   readonly service?: string;
   /** The ports that the container declares. Absent if there are none. */
   readonly ports?: readonly { readonly protocol: Protocol; readonly container: number }[];
+  /** Set if a network outside the overlays, such as `docker0`, gives the container a gateway. */
+  readonly hasOtherGateway?: boolean;
   /** Absent if the container has no health check. */
   readonly health?: Health;
 }

@@ -1,4 +1,5 @@
 import {
+  flag,
   integer,
   interned,
   ipText,
@@ -60,7 +61,13 @@ const portFields = object<TaskPort>({
   vips: textSet(label, LIMIT.vips),
   balance: maybe(
     interned(
-      object<PortBalance>({ scheduler: maybe(word), affinity: maybe(word), weight: maybe(word), shared: maybe(word) }),
+      object<PortBalance>({
+        scheduler: maybe(word),
+        affinity: maybe(word),
+        weight: maybe(word),
+        shared: maybe(word),
+        isImplied: maybe(flag),
+      }),
     ),
   ),
 });

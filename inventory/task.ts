@@ -62,6 +62,8 @@ export interface PortBalance {
   readonly weight?: string;
   /** Label `L4LB_SHARED`: `true` or `false`. See {@link isSharedPort}. */
   readonly shared?: string;
+  /** Set if only a published port, and no label, has set `shared`. Internal networks cannot use such a port. */
+  readonly isImplied?: boolean;
 }
 
 /**

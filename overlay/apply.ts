@@ -384,7 +384,10 @@ export class OverlayReconciler {
 
   #isolate(plan: Plan, desired: DesiredState): void {
     if (desired.isolation.length === 0) this.#options.serviceSets?.clear();
-    if (!plan.isolation) return;
+    if (!plan.isolation) {
+      this.#options.serviceSets?.follow(this.#desiredCache?.cluster.overlays ?? []);
+      return;
+    }
     // The table cannot tell whether the service sets differ.
     this.#table.invalidate();
     this.#table.put(desired.isolation, this.#fillServiceSets);

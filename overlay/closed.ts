@@ -1,13 +1,15 @@
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
-import { INPUT_INDEX } from "../kernel/packet-path/rules/agent-fields.ts";
+import { INPUT_INDEX, SOURCE_TYPE, sourceNetwork } from "../kernel/packet-path/rules/agent-fields.ts";
 import { hasDirection, hasTcpFlags, rejectWith, translate } from "../kernel/packet-path/rules/agent-statements.ts";
 import { DESTINATION, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
 import {
   accept,
+  drop,
   goto,
   hasStatus,
   inSet,
   is,
+  isNot,
   jump,
   leaveChain,
   masquerade,
@@ -32,7 +34,10 @@ import {
   matchVip,
   REPLY,
   REQUEST,
+  selectKey,
 } from "./filter-commands.ts";
+
+const CHECK_VIP = jump("internal_vip");
 
 /**
  * Returns the sets and chains that enforce closed and internal overlays, or an empty list if there are none. The rules
@@ -54,9 +59,9 @@ export function buildClosedCommands(overlays: readonly FilteredOverlay[]): Comma
       [hasTcpFlags(["syn"], "==", []), goto("send_reset")],
       [rejectWith("admin-prohibited")],
     ]),
-    ...buildForwardChains(),
+    ...(internal.length === 0 ? [] : [...buildInternalVipChain(internal), ...buildInternalChains()]),
+    ...buildForwardChains(internal.length > 0),
     ...buildMasqueradeChain(),
-    ...(internal.length === 0 ? [] : buildInternalChains()),
   ];
 }
 
@@ -65,7 +70,8 @@ export function buildClosedCommands(overlays: readonly FilteredOverlay[]): Comma
  * used a virtual IP. Packets from the tunnel have therefore been checked already. Host processes and IPVS do not use
  * the forward hook of their own node.
  */
-function buildForwardChains(): Command[] {
+function buildForwardChains(hasInternal: boolean): Command[] {
+  const fromInternal = [inSet([INPUT_LINK], "internal_bridges"), hasDirection("original")];
   return [
     ...[REQUEST, REPLY].flatMap(buildDirectionChains),
     ...defineChain(
@@ -73,6 +79,7 @@ function buildForwardChains(): Command[] {
       [
         ACCEPT_BRIDGED,
         ...ACCEPT_OWN_NETWORK,
+        ...(hasInternal ? [[hasStatus("dnat"), ...fromInternal, CHECK_VIP]] : []),
         [hasStatus("dnat"), accept],
         ACCEPT_ICMP_ERRORS,
         [hasDirection("reply"), goto("closed_reply")],
@@ -127,6 +134,33 @@ function buildMasqueradeChain(): Command[] {
   );
 }
 
+/** Returns only if a request from an internal network may reach the backend that a virtual IP has selected. */
+function buildInternalVipChain(internal: readonly FilteredOverlay[]): Command[] {
+  const ranges = internal.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
+  const toOwnBackends = ranges.flatMap((range) => {
+    const { family } = range.ip;
+    const key = [sourceNetwork(range), ...selectKey(REQUEST.service, family)];
+    const isClient = is(SOURCE[family], range);
+    return [
+      [isClient, is(DESTINATION[family], range), leaveChain],
+      [isClient, inSet(key, `related${family}`), leaveChain],
+    ];
+  });
+  return [
+    ...FAMILIES.map((family) => addRangeSet("internal", family, listRanges(family, internal))),
+    ...defineChain("internal_vip", [
+      ACCEPT_ICMP_ERRORS,
+      // Docker routes the virtual IPs through a container's internal network, even if it has another one.
+      ...ifInSet([SOURCE], "routed", leaveChain),
+      ...ifInSet(REQUEST.service, "offered", leaveChain),
+      ...toOwnBackends,
+      ...ifInSet([SOURCE], "confined", goto("prohibit")),
+      // The agent does not know the networks of a container that has just started. Its client repeats the packet.
+      [drop],
+    ]),
+  ];
+}
+
 function buildInternalChains(): Command[] {
   return [
     // Translating an address to itself keeps host ports from matching.
@@ -141,9 +175,14 @@ function buildInternalChains(): Command[] {
     ...defineChain("from_internal", [
       ACCEPT_ICMP_ERRORS,
       [hasDirection("reply"), accept],
+      // IPVS sets no status.
+      ...matchVip(CHECK_VIP),
+      [hasStatus("dnat"), CHECK_VIP],
       [jump("host_request")],
       [goto("prohibit")],
     ]),
+    // The requests that IPVS forwards pass the output hook.
+    ...defineChain("internal_ipvs", matchVip(CHECK_VIP)),
     ...defineChain("to_internal", [
       [hasDirection("reply"), jump("host_reply")],
       [hasDirection("reply"), goto("prohibit")],
@@ -151,7 +190,10 @@ function buildInternalChains(): Command[] {
     ]),
     ...defineChain(
       "internal_output",
-      [[inSet([OUTPUT_LINK], "internal_bridges"), goto("to_internal")]],
+      [
+        ...ifInSet([SOURCE], "internal", isNot(SOURCE_TYPE, "local"), hasDirection("original"), jump("internal_ipvs")),
+        [inSet([OUTPUT_LINK], "internal_bridges"), goto("to_internal")],
+      ],
       HOOKS.isolation.output,
     ),
     ...defineChain(

@@ -42,6 +42,19 @@ export function explainUnshared(
   };
 }
 
+/** Explains why the node has refused the connection of an internal network to a backend of a virtual IP. */
+export function explainUnrelated(
+  networks: readonly NetworkRestrictions[],
+  { from, to }: Connection,
+): NetworkBlock | undefined {
+  const source = findNetwork(networks, from);
+  if (source?.internal !== true || source === findNetwork(networks, to)) return undefined;
+  return {
+    cause: `network ${source.name} is internal, so it reaches only shared virtual IPs and those of its own project`,
+    remedy: `set the label L4LB_SHARED=true on backend ${formatIp(to)}, or attach the client to a second network that is not internal`,
+  };
+}
+
 /** Applies the rules of closed.ts and isolated.ts to a direct connection. */
 export function explainBlock(
   networks: readonly NetworkRestrictions[],

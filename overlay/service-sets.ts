@@ -1,7 +1,7 @@
 import type { Overlay } from "../cluster/networks/cluster.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
 import { applyCommands } from "../kernel/packet-path/rules/commands.ts";
-import { addSet, changeKeys, type SetSpec, serviceType } from "../kernel/packet-path/rules/sets.ts";
+import { ADDRESS_TYPE, addSet, changeKeys, type SetSpec, serviceType } from "../kernel/packet-path/rules/sets.ts";
 import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, formatIp, type Ip } from "../lib/address.ts";
 import { ISOLATION_TABLE, OVERLAY_TABLE } from "./filter-commands.ts";
@@ -11,25 +11,36 @@ import { ISOLATION_TABLE, OVERLAY_TABLE } from "./filter-commands.ts";
  * - `vips`: the services of this node's data plane.
  * - `shared`: the backends in isolated overlays that other networks can use.
  * - `direct`: the backends of the socket data plane, to which clients connect without NAT.
+ * - `offered`: the backends that all internal networks can use.
+ * - `related`: the backends that one internal network can use, each with the first address of that network.
+ * - `routed`, `confined`: the local clients on internal networks that have, or lack, a network that is not internal.
  */
-const KINDS = ["vips", "shared", "direct"] as const;
+const KINDS = ["vips", "shared", "direct", "offered", "related", "routed", "confined"] as const;
 export type ServiceSetKind = (typeof KINDS)[number];
 
-export interface ServiceEntry {
-  readonly kind: ServiceSetKind;
+interface Endpoint {
   readonly ip: Ip;
   readonly protocol: string;
   readonly port: number;
 }
 
-/** Supplies the elements. `start` runs before each creation of the table, and `stop` if the table is not needed. */
+export type ServiceEntry =
+  | (Endpoint & { readonly kind: "vips" | "shared" | "direct" | "offered" })
+  | (Endpoint & { readonly kind: "related"; readonly network: Ip })
+  | { readonly kind: "routed" | "confined"; readonly ip: Ip };
+
+/** Supplies the elements. `start` runs in each pass that needs the table, and `stop` in the others. */
 export interface ServiceSource {
   start(overlays: readonly Overlay[]): void;
   stop(): void;
 }
 
 const SPECS: readonly SetSpec[] = KINDS.flatMap((kind) =>
-  FAMILIES.map((family) => ({ name: `${kind}${family}`, key: serviceType(family) })),
+  FAMILIES.map((family): SetSpec => {
+    const [name, address] = [`${kind}${family}`, ADDRESS_TYPE[family]];
+    if (kind === "routed" || kind === "confined") return { name, key: [address] };
+    return { name, key: kind === "related" ? [address, ...serviceType(family)] : serviceType(family) };
+  }),
 );
 export const SERVICE_SETS = SPECS.map(({ name }) => name);
 
@@ -39,7 +50,7 @@ export function buildServiceSets(): Command[] {
 
 /**
  * Keeps the elements of the service sets, and writes changes incrementally. An element stays in its set while any owner
- * lists it. Internally, an element is the text `SET ADDRESS PROTOCOL PORT`.
+ * lists it. Internally, an element is the name of its set and the parts of its key, separated by spaces.
  */
 export class ServiceSets {
   readonly #nftables: Nftables;
@@ -101,6 +112,13 @@ export class ServiceSets {
     return buildCommands("add", [...this.#counts.keys()]);
   }
 
+  /** Updates the elements of an unchanged table. They also depend on keys, such as `project`, that no rule contains. */
+  follow(overlays: readonly Overlay[]): void {
+    if (this.#state !== "written") return;
+    this.#source.start(overlays);
+    this.commit();
+  }
+
   /** Forgets all elements after the table was removed. */
   clear(): void {
     this.#source.stop();
@@ -143,8 +161,10 @@ export class ServiceSets {
   }
 }
 
-function formatEntry({ kind, ip, protocol, port }: ServiceEntry): string {
-  return `${kind}${ip.family} ${formatIp(ip)} ${protocol} ${port}`;
+function formatEntry(entry: ServiceEntry): string {
+  const network = entry.kind === "related" ? `${formatIp(entry.network)} ` : "";
+  const service = "port" in entry ? ` ${entry.protocol} ${entry.port}` : "";
+  return `${entry.kind}${entry.ip.family} ${network}${formatIp(entry.ip)}${service}`;
 }
 
 function buildCommands(verb: "add" | "delete", elements: readonly string[]): Command[] {

@@ -31,12 +31,12 @@ export const DOCKER_RULES: readonly DiagnosisRule<DockerObservations>[] = [
         const effect = isExposed
           ? "--internal does not keep the overlay's other containers out"
           : "their containers reach each other";
+        const neighbors = others.length === 0 ? "" : ` with ${formatList(others)}`;
         yield {
           object: `Docker network ${name}`,
-          cause: `the network shares one subnet of overlay ${overlay} with ${formatList(others)}, so ${effect}`,
+          cause: `the network shares one subnet of overlay ${overlay}${neighbors}, so ${effect}`,
           remedy: `for a separate network, remove the network's containers and run \`${command}\``,
-          // Not failing, because earlier releases documented this setup, and scripts rely on the exit status.
-          ...(isExposed && { severity: "degraded" }),
+          ...(isExposed && { severity: "failing", impact: "other containers can reach the internal network" }),
         };
       }
     },

@@ -174,7 +174,10 @@ export class DockerService implements RunningFeature, ContainerEngine {
     parts.requestPass = () => this.#controllers[1].requestUrgently();
     const localNetworks = createLocalNetworks(driver.store);
     const userNetworks = {
-      current: () => assessUserNetworks(reconciler.listed, driver.store),
+      current: () =>
+        assessUserNetworks(reconciler.listed, driver.store, (overlay) =>
+          (driver.overlays.current() ?? []).some(({ name, internal }) => name === overlay && internal === true),
+        ),
       refresh: () => this.#awaitListing(clock),
     };
     parts.onNetworkCreated = () => {

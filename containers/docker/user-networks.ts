@@ -12,7 +12,7 @@ export interface SharedNetwork {
   readonly overlay: string;
   /** The names of the overlay's other Docker networks on this host. */
   readonly others: readonly string[];
-  /** True if the network is internal, and one of the others is not. */
+  /** True if the network is internal, but its overlay is not. The driver creates no further such networks. */
   readonly isExposed: boolean;
   readonly command: string;
 }
@@ -27,6 +27,7 @@ export interface UserNetworks {
 export function assessUserNetworks(
   listed: readonly EngineNetwork[],
   store: Pick<DockerStore, "network" | "endpoints">,
+  isInternal: (overlay: string) => boolean,
 ): UserNetworks {
   const networks = listed
     .flatMap((network) => {
@@ -44,16 +45,17 @@ export function assessUserNetworks(
       containers: store.endpoints(record.id).length,
       command: formatRecreation(network),
     }));
-  const shared = networks.flatMap(({ network, record: { overlay, internal, isBound } }) => {
+  const shared = networks.flatMap(({ network, record: { overlay, internal, isBound, isLocal } }) => {
+    const isExposed = internal && isLocal !== true && !isInternal(overlay);
     // These networks state that they are the overlay's.
-    if (isManaged(network) || isBound === true || network.options["network"] || network.name === overlay) return [];
+    const isDeclared = isManaged(network) || isBound === true || network.options["network"] || network.name === overlay;
     const others = (byOverlay.get(overlay) ?? []).filter((other) => other.network !== network);
-    if (others.length === 0) return [];
+    if (!isExposed && (isDeclared || others.length === 0)) return [];
     return {
       name: network.name,
       overlay,
       others: others.map((other) => other.network.name),
-      isExposed: internal && others.some(({ record }) => !record.internal),
+      isExposed,
       command: formatRecreation(network),
     };
   });

@@ -2,7 +2,7 @@ import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos/names.ts";
-import { explainUnshared } from "../../overlay/explain-block.ts";
+import { explainUnrelated, explainUnshared } from "../../overlay/explain-block.ts";
 import type { Explanation } from "../evidence/model.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import {
@@ -172,6 +172,13 @@ async function traceService(
       .flatMap((backend) => diagnoseClosedNetwork(context, origin, parseIp(backend.ip), explainUnshared, dialed) ?? []);
     return reason && buildFailedHop("filter", name, reason);
   };
+  const findUnrelated = (result: string): Hop | undefined => {
+    const [backend] = service.backends;
+    // The rules answer with the ICMP error "administratively prohibited".
+    if (backend === undefined || !["EHOSTUNREACH", "EACCES"].includes(result)) return undefined;
+    const reason = diagnoseClosedNetwork(context, origin, parseIp(backend.ip), explainUnrelated, parseIp(ip));
+    return reason && buildFailedHop("filter", name, reason);
+  };
   // This check needs no probe, which could succeed by chance if only some backends are blocked.
   const unshared = findUnshared();
   if (unshared !== undefined) return [unshared];
@@ -184,7 +191,7 @@ async function traceService(
   const block =
     first.result === "connected"
       ? undefined
-      : (diagnoseSocketDataplane(context, origin, service) ?? findUnshared(parseIp(ip)));
+      : (diagnoseSocketDataplane(context, origin, service) ?? findUnshared(parseIp(ip)) ?? findUnrelated(first.result));
   if (block !== undefined) return [block];
   const hop = await explainConnection(context, origin, connection, first);
   if (!isClean(hop)) return [hop];

@@ -15,6 +15,7 @@ import type { Services } from "../../lib/services.ts";
 import { type Alias, resolveLocalRecords } from "../answer.ts";
 import { DnsReconciler } from "../apply.ts";
 import { deriveClusterAddresses } from "../cluster-addresses.ts";
+import type { InternalNetworks } from "../confinement.ts";
 import { type Endpoint, tryParseScopedUpstream } from "../endpoint.ts";
 import { type ForwardZone, Routes, rejectSelfForwarding } from "../forward/route.ts";
 import { listOwnAddresses } from "../host-upstreams.ts";
@@ -95,6 +96,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
   #aliases: readonly Alias[];
   #forwardZones: readonly ForwardZone[] = [];
   #shortNames: ShortNameSettings | undefined;
+  #internal: InternalNetworks | undefined;
   #searchDomains: readonly string[] = [];
   readonly #serverSettings = createTable<ServerSettings>((key) => {
     this.process.feed.mark("settings", key);
@@ -253,6 +255,13 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
     this.#syncSettings();
   }
 
+  setInternalNetworks(internal: InternalNetworks | undefined): void {
+    if (internal === this.#internal) return;
+    this.#internal = internal;
+    const settings = this.#serverSettings.get(SETTINGS_KEY);
+    if (settings !== undefined) this.#serverSettings.set(SETTINGS_KEY, { ...settings, internal });
+  }
+
   /** Enables short names, or disables them if `settings` is undefined. */
   setShortNames(settings: ShortNameSettings | undefined): void {
     if (Bun.deepEquals(settings, this.#shortNames)) return;
@@ -398,6 +407,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
       forwardZones: this.#forwardZones.map((zone) => ({ ...zone, upstreams: zone.upstreams.map(formatEndpoint) })),
       mesosZone: this.#mesosZone?.name,
       shortNames: this.#shortNames && { ...this.#shortNames, searchDomains: this.#searchDomains },
+      internal: this.#internal,
       ...this.#processSettings(),
     });
     return isValid;

@@ -28,10 +28,10 @@ import { createEmbeddedCaller } from "./mesos-state.ts";
 import { DnsProcessClient } from "./process/client.ts";
 import { findDnsProcess } from "./process/registration.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
-import { DNS_STATE } from "./state.ts";
+import { DNS_STATE, INTERNAL_NETWORKS } from "./state.ts";
 
 export interface DnsDependencies
-  extends Pick<FeatureContext, "clock" | "config" | "kernel" | "files" | "log" | "retries"> {
+  extends Pick<FeatureContext, "clock" | "config" | "kernel" | "files" | "log" | "retries" | "state"> {
   readonly source: ClusterSource;
   readonly notifyStateChanged: () => void;
 }
@@ -155,6 +155,11 @@ export class RunningDns implements RunningFeature {
     this.dns.reconfigure(settings, vipRanges(parseVipSettings(config)));
   }
 
+  stateChanged(): void {
+    const internal = INTERNAL_NETWORKS.read(this.#dependencies.state);
+    if (internal !== undefined) this.dns.setInternalNetworks(internal.networks.length === 0 ? undefined : internal);
+  }
+
   ready(): void {
     void this.#serve();
   }
@@ -198,7 +203,9 @@ export class RunningDns implements RunningFeature {
       this.#stopRequested.promise,
     ]);
     if (isAnswered) await waitAtMost(TAKEOVER_TIMEOUT_MS, isLoaded, clock);
-    if (!this.#isStopped) this.dns.publish();
+    if (this.#isStopped) return;
+    this.stateChanged();
+    this.dns.publish();
   }
 
   #createVipNameServer(): VipNameServer {

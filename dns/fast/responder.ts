@@ -77,7 +77,8 @@ export class Responder {
 
   /**
    * Like {@link respond}, for a query on the socket with the descriptor `container`. Short names take precedence there,
-   * and the cache does not apply, because the container's runtime resolves external names.
+   * and the cache does not apply, because the container's runtime resolves external names. Without `hasZones`, only
+   * short names are answered.
    */
   respondInContainer(
     container: number,
@@ -86,6 +87,7 @@ export class Responder {
     length: number,
     output: Uint8Array,
     out: number,
+    hasZones = true,
   ): number {
     const hash = this.#readQuery(input, at, length);
     if (this.#nameEnd === 0) return 0;
@@ -93,7 +95,7 @@ export class Responder {
     const shortName = this.#findWithTail(0, container, CONTAINER_TAIL_BYTES);
     if (shortName !== 0)
       return this.#chooseShortName(shortName, type) ? this.#write(input, at, output, out, FLAG.RA) : 0;
-    const zone = this.#findZone(type);
+    const zone = hasZones ? this.#findZone(type) : NO_ZONE;
     if (zone === NO_ZONE || this.#marks.isWatched(container)) return 0;
     const entry = this.#find(hash, 0, this.#nameLength);
     if (entry === 0) return this.#deny(zone, input, at, output, out);

@@ -4,6 +4,7 @@ import { openWakeSignal, raiseWakeSignal } from "../../kernel/system/wake-signal
 import { systemClock } from "../../lib/clock.ts";
 import { CONTROL, IDLE, POLL_TAG } from "./layout.ts";
 import { type DeferredQuery, QueryRing } from "./query-ring.ts";
+import type { RestrictedClients } from "./restricted.ts";
 import type { SharedTable } from "./table.ts";
 import type { WorkerEvent, WorkerStart } from "./worker.ts";
 
@@ -27,6 +28,7 @@ export async function preloadWorker(): Promise<void> {
 
 export interface ThreadOptions {
   readonly table: SharedTable;
+  readonly restricted: RestrictedClients;
   /** Whether responses set the RA flag. */
   readonly recursion: boolean;
   /** Handles the queries on the node's sockets that the worker cannot answer. */
@@ -143,6 +145,7 @@ export class WorkerThread {
     });
     const start: WorkerStart = {
       memory: table.memory,
+      restrictedMemory: this.#options.restricted.memory,
       worker: this.#index,
       recursion,
       nodeQueryMemory: nodeQueries.memory,

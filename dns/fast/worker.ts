@@ -6,10 +6,13 @@ import { LARGE_BYTES, RateLimit } from "../rate.ts";
 import { CONTROL, IDLE, MAX_WAITING, POLL_TAG } from "./layout.ts";
 import { QueryRing } from "./query-ring.ts";
 import { Responder } from "./responder.ts";
+import { RestrictedClients } from "./restricted.ts";
 
 /** The startup message for a worker. */
 export interface WorkerStart {
   readonly memory: SharedArrayBuffer;
+  /** Memory of the {@link RestrictedClients}. */
+  readonly restrictedMemory: SharedArrayBuffer;
   /** Zero-based worker index. */
   readonly worker: number;
   readonly recursion: boolean;
@@ -50,6 +53,7 @@ class QueryWorker {
   readonly #control: Int32Array;
   readonly #worker: number;
   readonly #responder: Responder;
+  readonly #restricted: RestrictedClients;
   readonly #nodeQueries: QueryRing;
   readonly #containerQueries: QueryRing;
   readonly #batch = new DatagramBatch(BATCH, SLOT_BYTES);
@@ -60,7 +64,9 @@ class QueryWorker {
   #busySocket = NO_SOCKET;
   #checkpoint = 0;
 
-  constructor({ memory, worker, recursion, nodeQueryMemory, containerQueryMemory, pollSet }: WorkerStart) {
+  constructor(start: WorkerStart) {
+    const { memory, worker, recursion, nodeQueryMemory, containerQueryMemory, pollSet } = start;
+    this.#restricted = new RestrictedClients(start.restrictedMemory);
     this.#control = new Int32Array(memory);
     this.#worker = worker;
     this.#responder = new Responder(memory, recursion);
@@ -132,6 +138,7 @@ class QueryWorker {
   /** Writes the reply to the next output slot. Returns its length, or 0 to defer to the main thread. */
   #respond(index: number): number {
     const { input, output, sources, nextReply } = this.#batch;
+    if (this.#restricted.hasSource(sources, this.#batch.sourceOffset(index))) return 0;
     const out = this.#batch.offsetOf(nextReply);
     const reply = this.#responder.respond(input, this.#batch.offsetOf(index), this.#batch.lengthOf(index), output, out);
     if (reply <= LARGE_BYTES) return reply;
@@ -144,7 +151,8 @@ class QueryWorker {
     const batch = this.#batch;
     const at = batch.offsetOf(index);
     const out = batch.offsetOf(batch.nextReply);
-    return this.#responder.respondInContainer(fd, batch.input, at, batch.lengthOf(index), batch.output, out);
+    const hasZones = !this.#restricted.hasSocket(fd);
+    return this.#responder.respondInContainer(fd, batch.input, at, batch.lengthOf(index), batch.output, out, hasZones);
   }
 
   /** Queues a query for the main thread. If the queue is full, drops the query and returns false. */

@@ -147,7 +147,8 @@ export class DnsService {
 
   #applySettings(): void {
     if (this.#serving === undefined) return;
-    const { aliases, forwardZones, listen } = this.#requireSettings();
+    const { aliases, forwardZones, listen, internal } = this.#requireSettings();
+    this.#serving.server.setInternalNetworks(internal);
     this.#serving.server.setAliases(aliases);
     this.#shortNames.applySettings();
     this.#serving.forwarder.setZones(

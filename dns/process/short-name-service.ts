@@ -57,9 +57,9 @@ export class ShortNameService {
     return sandboxes;
   }
 
-  /** Call this method after the settings have changed, because they determine which networks are closed. */
+  /** Call this method after the settings have changed, because they determine which networks are closed or internal. */
   applySettings(): void {
-    this.#serving?.sandboxes.withdrawShortNames(() => true);
+    this.#serving?.sandboxes.applySettings();
   }
 
   #update(key: string, after: NamedContainer | undefined, before: NamedContainer | undefined): void {

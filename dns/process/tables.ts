@@ -1,5 +1,6 @@
 import type { Level } from "../../lib/log.ts";
 import type { Alias } from "../answer.ts";
+import type { InternalNetworks } from "../confinement.ts";
 import type { ForwardZone } from "../forward/route.ts";
 import type { Name } from "../name.ts";
 import type { DnsRecord } from "../record.ts";
@@ -28,6 +29,8 @@ export interface ServerSettings {
   readonly mesosZone?: Name | undefined;
   /** Undefined if short names are disabled. */
   readonly shortNames?: ShortNameSettings | undefined;
+  /** Undefined if there is no internal network. */
+  readonly internal?: InternalNetworks | undefined;
   readonly failover: FailoverSettings;
   readonly logLevel: Level;
   /** The agent's process, if no other watchdog would end that process when it hangs. */

@@ -3,6 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../../lib/scheduling/time-limit.ts";
 import { RCODE, TYPE } from "../codes.ts";
+import { CONFINED_REPLY, type ConfinedScope } from "../confinement.ts";
 import type { ContainerSocket } from "../fast/container-socket.ts";
 import { decodeQuery, type Query, readRecord, u16 } from "../message.ts";
 import type { Name } from "../name.ts";
@@ -37,7 +38,7 @@ const MAX_SEARCH_DOMAINS = 6;
 export interface NameSources {
   readonly shortNames: Pick<ShortNames, "lookup" | "reverse" | "knows">;
   readonly waits: RecordWaits;
-  readonly cluster: Pick<DnsServer, "serves" | "answer">;
+  readonly cluster: Pick<DnsServer, "serves" | "answer" | "confinement">;
   /** Returns true if `cluster` forwards external names to this server. */
   readonly isUpstream: (server: Ip) => boolean;
   /** Returns true while names may still be missing after a start. */
@@ -84,6 +85,12 @@ export class ContainerAnswers {
     this.#external = new BlockedUpstream({ ...options, forward });
   }
 
+  /** Returns undefined unless the container has only internal networks. */
+  findConfinement(): ConfinedScope | undefined {
+    const { cluster, client } = this.#options;
+    return cluster.confinement.findByClient(client(), () => this.#listOtherSubnets().length > 0);
+  }
+
   /** Returns undefined to drop the message. Answers synchronously if possible. */
   answer(message: Uint8Array, transport: Transport): Response {
     const { shortNames, client, clock } = this.#options;
@@ -110,10 +117,14 @@ export class ContainerAnswers {
     // A single label can be both a container on another network and the top of a zone, such as `zk`.
     if (!isSingleLabel(name)) {
       this.#learnSearchDomain(name);
-      return cluster.serves(name) ? cluster.answer(request.message, request.transport) : this.#relayOrWait(request);
+      return cluster.serves(name) ? this.#askCluster(request.message, request.transport) : this.#relayOrWait(request);
     }
     const isMissing = isLoading() && shortNames.lookup(client(), name) === undefined;
     return isMissing ? this.#relayWhileLoading(request) : this.#relayOrWait(request);
+  }
+
+  #askCluster(message: Uint8Array, transport: Transport): Response {
+    return this.#options.cluster.answer(message, transport, undefined, this.findConfinement());
   }
 
   /** Only the container's queries reveal a search list that differs from the host's. */
@@ -130,7 +141,9 @@ export class ContainerAnswers {
     const reply = await this.#relay(request);
     if (!isDenial(reply) || !SHORT_NAME_TYPES.has(query.type)) return reply;
     const send = (message: Uint8Array, name: Name): Response =>
-      cluster.serves(name) ? cluster.answer(message, "udp") : this.#external.resolve(message, "udp", () => false);
+      cluster.serves(name) || this.findConfinement()
+        ? this.#askCluster(message, "udp")
+        : this.#external.resolve(message, "udp", () => false);
     await waits.awaitName(client(), query.name, send, this.#searchDomains);
     const found = this.#lookUp(query);
     if (found !== undefined) return this.#answerShortName(request, found);
@@ -166,7 +179,7 @@ export class ContainerAnswers {
     const { message, query, transport } = request;
     const target = address === undefined ? undefined : shortNames.reverse(client(), address);
     if (target !== undefined) return encode(request, buildReply(query, [{ type: "PTR", target }]));
-    const reply = cluster.serves(query.name) ? await cluster.answer(message, transport) : undefined;
+    const reply = cluster.serves(query.name) ? await this.#askCluster(message, transport) : undefined;
     return hasAnswers(reply) ? reply : undefined;
   }
 
@@ -224,6 +237,8 @@ export class ContainerAnswers {
 
   async #relay(request: Request): Promise<Uint8Array> {
     const { message, transport, query } = request;
+    // Before release 26, Docker's resolver forwards the queries of internal networks to the host's own resolver.
+    if (this.findConfinement() !== undefined) return encode(request, CONFINED_REPLY);
     const mayBeLocal = () =>
       isSingleLabel(query.name) || query.type === TYPE.PTR || this.#listOtherSubnets().length > 0;
     const reply = await this.#external.resolve(message, transport, mayBeLocal);

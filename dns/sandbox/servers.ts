@@ -17,7 +17,7 @@ const DRAIN_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 10;
 
 export interface SandboxServerOptions extends NameSources, Pick<Services, "log" | "clock"> {
-  readonly cluster: Pick<DnsServer, "serves" | "answer" | "serveContainer">;
+  readonly cluster: Pick<DnsServer, "serves" | "answer" | "confinement" | "serveContainer" | "restrictContainer">;
   readonly accessSandbox: (id: number) => SandboxAccess;
 }
 
@@ -39,13 +39,19 @@ export interface SandboxControl {
 export interface SandboxServers extends SandboxControl {
   /** Makes the workers forget the short names of the selected containers. Call whenever those names may change. */
   withdrawShortNames(isAffected: (client: DnsClient) => boolean): void;
+  applySettings(): void;
 }
 
 /** Answers the queries of containers on sockets that a privileged process has opened. */
 export function createSandboxServers(options: SandboxServerOptions): SandboxServers {
   const limiter = new ConnectionLimiter("container-dns", options.clock);
   const servers = new Map<number, SandboxServer>();
+  // Docker's resolver sends a container's external queries to the node's server, through the internal network.
+  options.cluster.confinement.hasWayOut = (address) => servers.values().some((server) => server.hasWayOut(address));
   return {
+    applySettings() {
+      for (const server of servers.values()) server.applySettings();
+    },
     async openSandbox(sandbox) {
       if (servers.has(sandbox.id)) return;
       servers.getOrInsertComputed(sandbox.id, () => new SandboxServer(options, sandbox)).open(limiter);
@@ -72,6 +78,7 @@ class SandboxServer {
   readonly #tcpTurns = new TurnQueue<() => void>((answer) => answer());
   #udp: UdpListener | undefined;
   #tcp: TcpServer | undefined;
+  #udpSocket: number | undefined;
   #pending = 0;
 
   constructor(options: SandboxServerOptions, { id, client }: SandboxClient) {
@@ -98,12 +105,26 @@ class SandboxServer {
     const answer: AnswerMessage = (message) => this.#answerInTurn(message);
     this.#tcp = listenTcp(this.#access.takeListener("tcp"), 0, answer, this.#options.clock, { admit });
     const fd = this.#access.takeListener("udp");
+    this.#udpSocket = fd;
+    this.applySettings();
     this.#udp = new UdpListener(this.#options.cluster, fd, (message) => this.#answer(message, "udp"));
   }
 
   setClient(client: DnsClient): void {
     this.#client = client;
+    this.applySettings();
+  }
+
+  applySettings(): void {
+    const { cluster } = this.#options;
     this.#udp?.socket.withdrawShortNames();
+    if (this.#udpSocket !== undefined)
+      cluster.restrictContainer(this.#udpSocket, cluster.confinement.isCandidate(this.#client));
+  }
+
+  /** Returns true if the container has the address, and is not confined. */
+  hasWayOut(address: string): boolean {
+    return this.#client.addresses.includes(address) && this.#answers.findConfinement() === undefined;
   }
 
   withdrawShortNames(isAffected: (client: DnsClient) => boolean): void {

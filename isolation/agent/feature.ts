@@ -5,12 +5,14 @@ import { REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { Overlay } from "../../cluster/networks/cluster.ts";
+import { INTERNAL_NETWORKS } from "../../dns/agent/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { DATAPLANE_FOLLOWER } from "../../l4lb/agent/inputs.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
 import { findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
+import { Deferred } from "../../lib/scheduling/deferred.ts";
 import { SERVICE_SETS_STATE } from "../../overlay/agent/inputs.ts";
 import type { BlockedMonitor } from "./blocked.ts";
 import { MESOS_EXECUTOR_RULES } from "./executor-rules.ts";
@@ -32,13 +34,19 @@ export const isolationFeature: Feature = {
   async start(context) {
     const { config, kernel, get, state, isStatic } = context;
     const { source } = get(clusterFeature);
+    const changed = new Deferred(context.notifyStateChanged);
+    let isStopped = false;
     const services = new IsolationServices({
       nftables: kernel.nftables,
       view: source.facts.view,
       isComplete: () => source.isSettled,
+      self: source.self.id,
+      onChange: () => changed.request(context.clock, 0),
       hasVips: config.l4lb !== "off",
       requiresEncryption: () => REQUIRES_ENCRYPTION.read(state) === true,
     });
+    // The DNS server must not lose its restrictions until the overlay's first pass.
+    if (!isDcosMode(config)) services.internal.follow(source.current()?.cluster.overlays ?? []);
     let isolated: readonly Overlay[] = [];
     let hasInternal = false;
     let monitor: BlockedMonitor | undefined;
@@ -72,6 +80,7 @@ export const isolationFeature: Feature = {
       state: {
         ...ISOLATION_STATE.provide(() => ({ isolation: isolation(), blockedMesosAgent: monitor?.blockedMesosAgent })),
         ...SERVICE_SETS_STATE.provide(() => services.sets),
+        ...INTERNAL_NETWORKS.provide(() => (isStopped ? undefined : services.internal.describe())),
         ...DATAPLANE_FOLLOWER.provide(() => services),
       },
       overlayApplied({ cluster }) {
@@ -85,8 +94,10 @@ export const isolationFeature: Feature = {
       stateChanged: () => services.settle(),
       reload: restartMonitor,
       stop() {
+        isStopped = true;
         monitor?.stop();
         services.stop();
+        changed.cancel();
       },
     };
   },

@@ -9,8 +9,9 @@ import type { Cancel } from "../../lib/clock.ts";
 import { BACKEND_CHAIN } from "../../overlay/encryption/backend-rules.ts";
 import { ISOLATION_TABLE } from "../../overlay/filter-commands.ts";
 import { type ServiceEntry, ServiceSets } from "../../overlay/service-sets.ts";
+import { InternalAccess, type InternalAccessOptions } from "./internal.ts";
 
-export interface IsolationServicesOptions {
+export interface IsolationServicesOptions extends Pick<InternalAccessOptions, "self" | "onChange"> {
   readonly nftables: Nftables;
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
   /** Returns true once the view has the tasks of all nodes. */
@@ -24,6 +25,7 @@ export interface IsolationServicesOptions {
 /** Fills the service sets of the isolation table from the tasks and the data plane. Idle while there is no table. */
 export class IsolationServices {
   readonly sets: ServiceSets;
+  readonly internal: InternalAccess;
   readonly #options: IsolationServicesOptions;
   #dataplane: Dataplane | undefined;
   /** The ranges of the isolated overlays. Undefined while there is no table. */
@@ -35,6 +37,7 @@ export class IsolationServices {
   constructor(options: IsolationServicesOptions) {
     this.#options = options;
     this.sets = new ServiceSets(options.nftables, { start: (each) => this.#start(each), stop: () => this.stop() });
+    this.internal = new InternalAccess({ ...options, sets: this.sets });
   }
 
   /**
@@ -71,11 +74,17 @@ export class IsolationServices {
   /** Stops sharing the services of the previous run that the complete view does not confirm. */
   settle(): void {
     if (this.#ranges === undefined || !this.#options.isComplete()) return;
-    this.sets.releaseInherited("shared");
+    for (const kind of ["shared", "offered", "related", "routed", "confined"] as const)
+      this.sets.releaseInherited(kind);
     this.sets.commit();
   }
 
   stop(): void {
+    this.internal.stop();
+    this.#stopSharing();
+  }
+
+  #stopSharing(): void {
     this.#unsubscribe?.();
     this.#unsubscribe = undefined;
     this.#ranges = undefined;
@@ -83,11 +92,12 @@ export class IsolationServices {
 
   #start(overlays: readonly Overlay[]): void {
     const { view, hasVips } = this.#options;
+    this.internal.follow(overlays);
     const ranges = overlays
       .flatMap(({ isolated, v4, v6 }) => (isolated ? [v4, v6] : []))
       .flatMap((range) => range?.subnet ?? []);
     if (Bun.deepEquals(ranges, this.#ranges)) return;
-    this.stop();
+    this.#stopSharing();
     this.#ranges = ranges;
     this.sets.removeOwners("task ");
     if (ranges.length > 0) {

@@ -141,22 +141,18 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     expect(await node.pings("web", "9.0.1.1"), "the first overlay").to.equal(true);
   });
 
-  it("masquerades traffic that leaves the overlays and blocks egress from an internal network", async () => {
+  it("masquerades traffic that leaves the overlays and refuses an internal network on an open overlay", async () => {
     // An external host beyond the uplink.
     await node.machine.script(`ip -n internet address replace ${OUTSIDE}/24 dev wan0`);
     const server = ["ip", "netns", "exec", "internet", process.execPath, ECHO, "7000", OUTSIDE];
     const echo = await node.machine.start(server);
-    const seen = (from: string, seconds = REPLY_SECONDS) =>
-      node.docker("exec", from, "sh", "-c", `nc -w ${seconds} ${OUTSIDE} 7000 </dev/null || true`);
+    const seen = (from: string) =>
+      node.docker("exec", from, "sh", "-c", `nc -w ${REPLY_SECONDS} ${OUTSIDE} 7000 </dev/null || true`);
     await node.run("web", "--network", "dcos");
     expect(await seen("web")).to.match(new RegExp(`^${NODE.v4} `));
     const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos", "--internal"];
-    await node.docker(...create, "--subnet", "9.0.0.128/25", "inside");
-    await node.run("in", "--network", "inside");
-    expect(await seen("in", PROBE_SECONDS)).to.equal("");
-    expect(await node.pings("in", "9.0.1.1"), "the overlay on the other node").to.equal(true);
-    await node.docker("rm", "--force", "in");
-    await node.docker("network", "rm", "inside");
+    const refusal = await node.docker(...create, "--subnet", "9.0.0.128/25", "inside").catch(String);
+    expect(refusal).to.include("that overlay is not internal");
     await echo.stop();
   });
 

@@ -233,18 +233,18 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
   });
 
   atFullLevel(() => {
-    it("report networks that share a subnet, and thereby defeat --internal", async () => {
+    it("report networks that share a subnet", async () => {
       const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos", "--ipam-opt", "overlay=dcos"];
       await docker(1, ...create, "outer");
-      await docker(1, ...create, "--internal", "vault");
+      await docker(1, ...create, "vault");
       await Promise.all([runTask(1, "outer", "outer"), runTask(1, "vault", "vault")]);
       const address = await docker(1, "inspect", "--format", "{{.NetworkSettings.Networks.vault.IPAddress}}", "vault");
       await expectAnswer(1, "outer", address, "vault");
       const list = () => findFindings(1, "docker-network-shared");
       const found = await eventually(HANG_MS, list, ({ length }) => length === 2);
       expect(found.map(({ severity, object }) => `${severity} ${object}`)).to.deep.equal([
-        "degraded Docker network vault",
         "notice Docker network outer",
+        "notice Docker network vault",
       ]);
       await Remedies.inLab(lab, 1).follow("docker-network-shared", /remove the network's containers/, async () => {
         await docker(1, "rm", "--force", "outer", "vault");
@@ -253,7 +253,7 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
       const listing = await onHost(1, "dcos-net", "network", "ls");
       expect(listing)
         .to.match(/^outer .* closed /m)
-        .and.match(/^vault .* internal /m);
+        .and.match(/^vault .* closed /m);
       await docker(1, "network", "rm", "outer", "vault");
       for (const name of ["outer", "vault"]) await onHost(1, "dcos-net", "network", "rm", name);
     });
@@ -333,6 +333,54 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
       await eventually(HANG_MS, () => docker(host, "exec", `docker${host}`, ...client).catch(String), hasAll);
     }
     await docker(1, "rm", "--force", "labelled");
+  });
+
+  it("confine the names and virtual IPs of an internal network, unless a container has another network", async () => {
+    await onHost(1, "dcos-net", "network", "create", "sealed", "--internal");
+    const start = async (host: number, name: string, networks: readonly string[], ...labels: string[]) => {
+      const [first = "", ...others] = networks;
+      await retry(() => docker(host, "network", "inspect", first));
+      const options = ["--name", name, "--network", first, "--expose", "80", ...labels.flatMap((each) => ["-l", each])];
+      await docker(host, "create", ...options, IMAGE, ...nameServer(name));
+      lab.defer(() => docker(host, "rm", "--force", name));
+      for (const other of others) await docker(host, "network", "connect", other, name);
+      await docker(host, "start", name);
+    };
+    await Promise.all([
+      start(1, "inside", ["sealed"]),
+      start(1, "both", ["sealed", "bridge"]),
+      start(2, "peer", ["sealed"], "VIP_0=/peer:80"),
+      start(2, "foreign", ["dcos"], "VIP_0=/foreign:80"),
+      start(2, "offered", ["dcos"], "VIP_0=/offered:80", "L4LB_SHARED=true"),
+    ]);
+    const vip = (name: string) => `${name}.docker.l4lb.thisdcos.directory`;
+    const run = (name: string, ...words: string[]) => docker(1, "exec", name, "busybox", ...words).catch(String);
+    // The static BusyBox cannot resolve names in wget.
+    const resolve = async (client: string, name: string) =>
+      /^Name:.*\nAddress: (\S+)/m.exec(await run(client, "nslookup", "-type=a", name))?.[1] ?? expect.fail(name);
+    const get = (client: string, address: string) =>
+      run(client, "wget", "-qO-", "-T", String(REPLY_SECONDS), `http://${address}/`);
+    for (const [client, server] of [
+      ["inside", "peer"],
+      ["inside", "offered"],
+      ["both", "foreign"],
+    ] as const)
+      await retry(async () =>
+        expect(await get(client, await resolve(client, vip(server))), `${client} to ${server}`).to.equal(server),
+      );
+    expect(await get("inside", await resolve("inside", "peer"))).to.equal("peer");
+    // The lab has no upstream server, so a forwarded query fails instead of being denied.
+    for (const server of ["127.0.0.11", "198.51.100.1"]) {
+      const lookUp = (client: string, name: string) => run(client, "nslookup", "-type=a", name, server);
+      for (const name of ["data.example.org", vip("foreign"), "foreign.docker.containerip.dcos.thisdcos.directory"])
+        expect(await lookUp("inside", name), `${name} at ${server}`).to.include("NXDOMAIN");
+      expect(await lookUp("inside", "peer.docker.containerip.dcos.thisdcos.directory")).not.to.include("NXDOMAIN");
+    }
+    expect(await run("both", "nslookup", "-type=a", "data.example.org", "198.51.100.1")).not.to.include("NXDOMAIN");
+    const address = await resolve("both", vip("foreign"));
+    expect(await get("inside", address)).to.include("No route to host");
+    const trace = await lab.tryCommand(1, "trace", "--from", "inside", `${address}:80`);
+    expect(trace.stdout + trace.stderr).to.include("L4LB_SHARED=true");
   });
 
   // A lab's engine has its own mount namespace, so the agent cannot open the sandbox at the path that Docker reports.

@@ -88,7 +88,12 @@ describe("the resolver inside a network namespace", function () {
 
   function startResolver(changes: Partial<SandboxResolverOptions> = {}, names = nameSources(FACTS)): SandboxResolver {
     const accessSandbox = (id: number) => resolver.accessSandbox(id);
-    const cluster = { ...names.cluster, serveContainer: (server ?? expect.fail()).serveContainer.bind(server) };
+    const { serveContainer, restrictContainer } = server ?? expect.fail();
+    const cluster = {
+      ...names.cluster,
+      serveContainer: serveContainer.bind(server),
+      restrictContainer: restrictContainer.bind(server),
+    };
     const resolver: SandboxResolver = new SandboxResolver({
       servers: createSandboxServers({ ...names, cluster, accessSandbox, clock: changes.clock ?? systemClock, log }),
       table: containerTable("a"),

@@ -49,6 +49,8 @@ interface NetworkInspection {
   readonly EndpointID?: string;
   readonly IPAddress?: string;
   readonly GlobalIPv6Address?: string;
+  readonly Gateway?: string;
+  readonly IPv6Gateway?: string;
   readonly Aliases?: readonly string[] | null;
   /** Entries of the form `name`, `name:alias` or `/name:/container/alias`. */
   readonly Links?: readonly string[] | null;

@@ -42,6 +42,7 @@ export function reportContainer(
     ...(isMesosTask && { runtime: "mesos" }),
     ...(identity !== undefined && { identity }),
     ...(ports.length > 0 && { ports }),
+    ...(hasOtherGateway(container, overlays) && { hasOtherGateway: true }),
     ...(health !== "unknown" && { health }),
   };
 }
@@ -56,6 +57,13 @@ export function reportName(container: ContainerInspection, task: Task | undefine
   if (task === undefined ? !isIgnored : task.name === name) return undefined;
   const identity = identifyContainer(container);
   return { id: container.Id.slice(0, SHORT_ID_LENGTH), name, networks: [], ...(identity && { identity }) };
+}
+
+function hasOtherGateway(container: ContainerInspection, overlays: Pick<LocalOverlays, "find">): boolean {
+  return containerAddresses(container).some(({ address, network }) => {
+    const { Gateway, IPv6Gateway } = container.NetworkSettings.Networks?.[network] ?? {};
+    return Boolean(Gateway || IPv6Gateway) && overlays.find(address) === undefined;
+  });
 }
 
 function listNetworks(

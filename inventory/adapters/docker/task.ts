@@ -136,7 +136,8 @@ function shareIfPublished(port: TaskPort, { Config, HostConfig }: ContainerInspe
     bindings.length > 0
       ? bindings.some(({ HostIp = "" }) => isReachable(HostIp, agent))
       : HostConfig.PublishAllPorts === true && Config.ExposedPorts?.[name] !== undefined;
-  return isPublished && port.vips.length > 0 ? { ...port, balance: { ...port.balance, shared: "true" } } : port;
+  if (!isPublished || port.vips.length === 0 || port.balance?.shared === "true") return port;
+  return { ...port, balance: { ...port.balance, shared: "true", isImplied: true } };
 }
 
 /** Returns true if other nodes can reach a port bound to this address. */

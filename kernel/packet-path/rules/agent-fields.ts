@@ -1,4 +1,4 @@
-import { type Family, formatIp, type Ip } from "../../../lib/address.ts";
+import { type Family, firstAddress, formatIp, type Ip, type Prefix } from "../../../lib/address.ts";
 import { attributes, bitwise, hostU32, integerExpression, REG32_LAST } from "../../nft/expression.ts";
 import type { MARKS } from "../identifiers.ts";
 import {
@@ -109,6 +109,12 @@ export const TCP_SEQUENCE = textField<number>("tcp sequence");
 /** Returns the key `address . protocol . port` to which the client connected. */
 export function originalService(family: Family): readonly DirectField[] {
   return [ORIGINAL_DESTINATION[family], PROTOCOL, ORIGINAL_DESTINATION_PORT];
+}
+
+/** Returns the packet's source address without the bits that follow the prefix length of a range. */
+export function sourceNetwork({ ip: { family }, length }: Prefix): Field {
+  const mask = firstAddress({ ip: { family, value: (1n << (family === 4 ? 32n : 128n)) - 1n }, length });
+  return textField(`${SOURCE[family].text} & ${formatIp(mask)}`);
 }
 
 /** Returns a fixed part of a key. */

@@ -1,3 +1,4 @@
+import { Confinement } from "../../../dns/confinement.ts";
 import { RecordWaits } from "../../../dns/record-waits.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { NameSources } from "../../../dns/sandbox/answer.ts";
@@ -39,6 +40,7 @@ export function nameSources(facts: readonly EndpointFact[]): NameSources & { rea
       clock: systemClock,
     }),
     cluster: {
+      confinement: new Confinement(),
       serves: (name) => zones.zoneOf(name) !== undefined,
       answer(message, transport) {
         const outcome = respond(message, transport, { zones, aliases: [], recursion: true });

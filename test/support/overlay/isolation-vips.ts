@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { Task, TaskPort } from "../../../inventory/task.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { SocketDiag } from "../../../kernel/sockets/diag.ts";
 import type { Dataplane, DataplaneKind } from "../../../l4lb/dataplane.ts";
@@ -13,7 +14,7 @@ import { createNamespacePeers } from "../kernel/namespace-peers.ts";
 import { setBridgedFirewall } from "../l4lb/vip-network.ts";
 import { service } from "../l4lb/vip-services.ts";
 import { until } from "../wait.ts";
-import { getHosts } from "./closed-network.ts";
+import { buildRestrictedCluster, getHosts } from "./closed-network.ts";
 import type { Container } from "./network.ts";
 import {
   addServingBridgeContainer,
@@ -28,6 +29,7 @@ import {
   type Outcome,
   type Probe,
   publishPort,
+  reportContainer,
   restrictOverlays,
   TENANT_PORT,
   TENANTS,
@@ -36,6 +38,7 @@ import {
 
 const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
 const HOST_PORT = 8000;
+const INTERNAL = { open: {}, red: { closed: true }, blue: { closed: true, internal: true } };
 
 export interface IsolationHarness {
   readonly kind: DataplaneKind;
@@ -221,16 +224,46 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   });
 
   if (!isSocket) {
-    it("still lead into and out of closed and internal networks", async () => {
-      restrictOverlays(network, { open: {}, red: { closed: true }, blue: { closed: true, internal: true } });
-      serve(build(8, [on(1, "red", 2)]), build(9, [on(2, "open", 2)]), build(10, [getNode(network, 1)]));
-      await check(fromEveryNetwork(8, "passes"));
+    it("still lead into closed and internal networks, and out of closed ones", async () => {
+      restrictOverlays(network, INTERNAL);
+      serve(build(8, [on(1, "red", 2)]), build(9, [on(2, "open", 2)]), build(10, [on(2, "blue")]));
+      announceTask(network, on(1, "red", 2), { balance: { shared: "true" } });
+      await check({ ...fromEveryNetwork(8, "passes"), ...fromEveryNetwork(10, "passes", false) });
       await check({
         "closed to open": [on(1, "red"), VIP, "passes", 9],
-        "internal to open": [on(1, "blue"), VIP, "passes", 9],
-        "internal to a host service": [on(1, "blue"), VIP, "passes", 10],
         "directly from open to closed": [on(1, "open"), on(1, "red", 2), "prohibited"],
       });
+    });
+
+    it("lead out of an internal network only to its project and to shared backends", async () => {
+      const [client, backend, host] = [on(1, "blue"), on(2, "open", 2), getNode(network, 1)];
+      const onHost = { mode: "host", agent: { id: "S0", addresses: host.addresses } } as const;
+      const inProject = { framework: { id: "F-shop", name: "shop" } };
+      const expectAccess = (outcome: Outcome) =>
+        check({ "another network": [client, VIP, outcome, 11], "a host service": [client, VIP, outcome, 12] });
+      const announce = (port: Partial<TaskPort>, overrides: Partial<Task> = {}): void => {
+        announceTask(network, backend, port, overrides);
+        announceTask(network, host, port, { ...onHost, ...overrides });
+      };
+      const inShop = { ...INTERNAL, blue: { ...INTERNAL.blue, project: "shop" } };
+      restrictOverlays(network, inShop);
+      serve(build(11, [backend]), build(12, [host]));
+      announce({});
+      await expectAccess("dropped");
+      reportContainer(network, client, "blue");
+      await expectAccess("prohibited");
+      announce({ balance: { shared: "true", isImplied: true } });
+      await expectAccess("prohibited");
+      announce({ balance: { shared: "true" } });
+      await expectAccess("passes");
+      announce({});
+      reportContainer(network, client, "blue", { hasOtherGateway: true });
+      await expectAccess("passes");
+      reportContainer(network, client, "blue");
+      await expectAccess("prohibited");
+      announce({}, inProject);
+      await expectAccess("passes");
+      expect(isEmpty(getHosts(network).reconcile(1, buildRestrictedCluster(inShop)).plan)).to.equal(true);
     });
   }
 }

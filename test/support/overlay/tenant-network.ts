@@ -4,6 +4,7 @@ import { FactView } from "../../../facts/view.ts";
 import { buildAddCommands, type FirewallEntry } from "../../../firewall/commands.ts";
 import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../../firewall/portmap-rules.ts";
+import type { ContainerReport } from "../../../inventory/container.ts";
 import type { Task, TaskPort } from "../../../inventory/task.ts";
 import { IsolationServices } from "../../../isolation/agent/services.ts";
 import { probe } from "../../../kernel/sockets/probe.ts";
@@ -74,7 +75,7 @@ export function addTenantHosts(
   const services = new Map<number, IsolationServices>();
   addOverlayHosts(lab, restrictions, (number, { nftables }) => {
     services.get(number)?.stop();
-    const started = new IsolationServices({ nftables, view, isComplete, hasVips: true });
+    const started = new IsolationServices({ nftables, view, isComplete, hasVips: true, self: `n${number}` });
     services.set(number, started);
     return { serviceSets: started.sets, isolation };
   });
@@ -156,6 +157,18 @@ export function announceTask(
     ...overrides,
   });
   getView(lab).apply([{ type: "put", fact: taskFact("n1", task, ++tenants.get(lab).version) }]);
+}
+
+/** Reports a container of node 1 as Docker's adapter does. */
+export function reportContainer(
+  lab: NamespaceLab,
+  { addresses }: Container,
+  overlay: string,
+  overrides: Pick<ContainerReport, "hasOtherGateway"> = {},
+): void {
+  const body = { id: "client", name: "client", networks: [{ overlay, network: overlay, addresses, aliases: [] }] };
+  const head = { owner: "n1", key: "n1~client", version: ++tenants.get(lab).version, observedAt: 0 };
+  getView(lab).apply([{ type: "put", fact: { kind: "endpoint", ...head, body: { ...body, ...overrides } } }]);
 }
 
 /** Runs a pass on the nodes with other restrictions for the same overlays. */

@@ -52,7 +52,11 @@ describe("the label pool's start", () => {
       files: linuxFiles,
       log: SILENT,
       source: { ...sourceOf(facts, []), hasReadTasks },
-      certificateStore: { listCovered: () => [], list: "/list", revision: "" } as CertificateStore,
+      certificateStore: {
+        listCovered: (_hosts: readonly string[]): string[] => [],
+        list: "/list",
+        revision: "",
+      } as CertificateStore,
       standalone: login && { ...options, login },
       adapt: (each) => each,
       claims: new PortClaims(),
