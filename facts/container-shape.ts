@@ -39,7 +39,7 @@ export function containerShape<N extends ContainerNetwork>(
     group: maybe(name),
     service: maybe(name),
     ports: maybe(list(object({ protocol, container: portNumber }), LIMIT.declaredPorts)),
-    hasOtherGateway: maybe(flag),
+    otherNetworks: maybe(list(object({ network: name, hasGateway: flag }), LIMIT.overlays)),
     health: maybe(oneOf("healthy", "unhealthy", "unknown")),
   });
 }

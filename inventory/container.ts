@@ -21,10 +21,15 @@ export interface ContainerReport<Network extends ContainerNetwork = ContainerNet
   readonly service?: string;
   /** The ports that the container declares. Absent if there are none. */
   readonly ports?: readonly { readonly protocol: Protocol; readonly container: number }[];
-  /** Set if a network outside the overlays, such as `docker0`, gives the container a gateway. */
-  readonly hasOtherGateway?: boolean;
+  /** The container's Docker networks outside the overlays, whatever their driver. Absent if there are none. */
+  readonly otherNetworks?: readonly OtherNetwork[];
   /** Absent if the container has no health check. */
   readonly health?: Health;
+}
+
+export interface OtherNetwork {
+  readonly network: string;
+  readonly hasGateway: boolean;
 }
 
 /** The `runtime` of a container that is known only by its address leases. No task source reports it. */

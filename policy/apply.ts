@@ -5,7 +5,6 @@ import type { ProtectedTable } from "../kernel/packet-path/drift/protected-table
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import { runSliced } from "../lib/scheduling/time-slice.ts";
-import type { Subject } from "./model.ts";
 import { type CompilerInput, TableCompiler } from "./table/compiler.ts";
 import { encodeChange, encodeClearing } from "./table/encode.ts";
 import { POLICY_TABLE, type TableChange } from "./table/objects.ts";
@@ -68,10 +67,6 @@ export class PolicyTable {
   /** Returns true if another program has changed the table since the last successful {@link apply}. */
   hasDrift(): boolean {
     return this.#isApplied && this.#table.hasDrift();
-  }
-
-  listUnenforced(): Subject[] {
-    return this.#compiler?.listUnenforced() ?? [];
   }
 
   remove(): void {

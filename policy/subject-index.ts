@@ -1,8 +1,10 @@
 import type { FactView } from "../facts/view.ts";
-import type { Inventory } from "../inventory/workload.ts";
+import type { Inventory, Workload } from "../inventory/workload.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
 import { Subscribers } from "../lib/scheduling/subscribers.ts";
+import { listExposures } from "./escapes.ts";
+import type { Subject } from "./model.ts";
 import { describeWorkload, type IndexedSubject, listSubjects } from "./subjects.ts";
 
 export interface SubjectChange {
@@ -18,6 +20,8 @@ export interface SubjectDelta {
 export interface SubjectIndexOptions {
   readonly view: Pick<FactView, "snapshot" | "subscribe">;
   readonly clock: Pick<Clock, "schedule" | "scope">;
+  /** The node whose exposures the index keeps. */
+  readonly self?: string;
 }
 
 /** Workloads per turn of the event loop. One batch takes a few milliseconds. */
@@ -33,6 +37,8 @@ export class SubjectIndex {
   /** Lags behind the inventory during an update, and so still has the previous holder. */
   readonly #byAddress = new Map<string, IndexedSubject>();
   readonly #byNode = new IndexedKeys<IndexedSubject>();
+  readonly #exposures = new Map<string, readonly Subject[]>();
+  #haveExposuresChanged = false;
   readonly #readers = new Subscribers<[SubjectDelta]>();
   readonly #loading = Promise.withResolvers<void>();
   readonly #unsubscribe: () => void;
@@ -79,6 +85,11 @@ export class SubjectIndex {
     for (const subjects of this.#byWorkload.values()) yield* subjects;
   }
 
+  /** Lists where the local workloads are outside the overlays. Subscribers are notified of changes. */
+  localExposures(): Subject[] {
+    return [...this.#exposures.values()].flat();
+  }
+
   /** Yields the tasks that share their node's addresses, which policies cannot control. Scans all tasks. */
   *hostModeTasks(): Generator<IndexedSubject> {
     const { inventory } = this.#options.view.snapshot();
@@ -119,7 +130,9 @@ export class SubjectIndex {
         this.#settle();
       });
     }
-    if (delta.addresses.length > 0 || wasComplete !== this.#isComplete) this.#readers.notify(delta);
+    const hasChanged = delta.addresses.length > 0 || this.#haveExposuresChanged || wasComplete !== this.#isComplete;
+    this.#haveExposuresChanged = false;
+    if (hasChanged) this.#readers.notify(delta);
   }
 
   #startUpdate(): void {
@@ -149,8 +162,17 @@ export class SubjectIndex {
       for (const { address } of [before?.get(id), workload].flatMap((each) => each?.addresses ?? []))
         for (const holder of [holderAt(address), this.at(address)?.workloadId]) if (holder) batch.add(holder);
       results.set(id, workload === undefined ? [] : listSubjects(inventory, workload, holderAt));
+      this.#setExposures(id, workload);
     }
     return results;
+  }
+
+  #setExposures(id: string, workload: Workload | undefined): void {
+    const exposures = workload !== undefined && workload.node === this.#options.self ? listExposures(workload) : [];
+    if (Bun.deepEquals(exposures, this.#exposures.get(id) ?? [])) return;
+    if (exposures.length === 0) this.#exposures.delete(id);
+    else this.#exposures.set(id, exposures);
+    this.#haveExposuresChanged = true;
   }
 
   /** A subject that ends up equal, as after a health check, keeps its object and is not reported. */

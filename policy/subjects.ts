@@ -80,20 +80,7 @@ function findOrigin({ runtime, legacy, labels, ignored, container }: Workload): 
   return isRenamed || labels["dcos.task"] || labels["dcos.framework"] ? { runtime, name } : undefined;
 }
 
-/** Describes the containers that are no subjects although `ps` lists them, so that a warning can name them. */
-export function listSingleHostContainers(inventory: Inventory): IndexedSubject[] {
-  return [...inventory.containers()].flatMap((workload) => {
-    const { tasks, addresses } = workload;
-    const network = addresses[0]?.network;
-    const isSingleHost = tasks.length === 0 && addresses.every(({ scope }) => scope === "node");
-    return isSingleHost && network !== undefined ? { ...describeWorkload(workload), network } : [];
-  });
-}
-
-/**
- * Outside the overlays, only a task is a subject. A policy reports the subjects that it cannot restrict as a failure,
- * which every container on a default bridge would otherwise cause.
- */
+/** Outside the overlays, only a task is a subject, so that rules can admit it as a peer. */
 function locate({ tasks }: Workload, entry: WorkloadAddress): Omit<WorkloadAddress, "scope"> | undefined {
   if (entry.scope === "overlay") return entry;
   const listed = tasks[0]?.body.addresses.find(({ address }) => address === entry.address);

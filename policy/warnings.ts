@@ -1,6 +1,7 @@
 import { EXECUTOR_REMEDY } from "../lib/dcos/mesos-agent-port.ts";
 import { formatList } from "../lib/log.ts";
 import { findClosestMatch } from "../lib/text/nearest.ts";
+import { describeEscape } from "./escapes.ts";
 import { evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
 import type { Path } from "./fields.ts";
@@ -26,8 +27,8 @@ export interface PolicyWarning {
 export interface RunningTasks {
   readonly workloads: readonly Subject[];
   readonly hostMode: readonly Subject[];
-  /** The containers without a task that are only on single-host networks. */
-  readonly singleHost?: readonly Subject[];
+  /** See `listExposures`. */
+  readonly exposures: readonly Subject[];
   /** The names of the overlays. Policies are enforced only on those. */
   readonly overlays: ReadonlySet<string>;
   /** Absent if policies do not restrict the connections to Mesos agents. */
@@ -89,7 +90,7 @@ function* compareWithTasks(
   tasks: TaskFinder,
   warn: (path: Path, message: string | undefined) => void,
 ): Generator<void> {
-  for (const message of reviewSubject(policy.tasks, tasks)) warn(["tasks"], message);
+  for (const message of reviewSubject(policy, tasks)) warn(["tasks"], message);
   for (const { path, selector } of listPeerSelectors(policy)) {
     yield;
     warn(path, reviewPeer(selector, tasks));
@@ -130,14 +131,13 @@ function withoutReplicas(workloads: readonly Subject[]): Subject[] {
   return [...new Map(workloads.map((workload) => [keyOf(workload), workload])).values()];
 }
 
-function* reviewSubject(selector: Selector, tasks: TaskFinder): Generator<string> {
-  const { select, hostMode, overlays, singleHost = [] } = tasks;
-  const selected = [...select(selector), ...singleHost.filter((container) => selects(selector, container))];
-  const onHost = hostMode.filter((task) => selects(selector, task));
-  const offOverlay = selected.filter(({ network }) => !overlays.has(network ?? ""));
-  if (selected.length + onHost.length === 0) yield describeUnmatched(selector, tasks);
-  if (onHost.length > 0) yield `the policy has no effect on tasks in host mode: ${listNames(onHost)}`;
-  if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
+function* reviewSubject(policy: Policy, tasks: TaskFinder): Generator<string> {
+  const selector = policy.tasks;
+  const selected = tasks.select(selector);
+  const escaped = describeEscape(policy, tasks.exposures);
+  if (selected.length === 0 && escaped === undefined) yield describeUnmatched(selector, tasks);
+  // For an enforced policy, this is an error.
+  if (escaped !== undefined && policy.mode === "audit") yield `the policy ${escaped}`;
   const fallbacks = selected.filter((subject) => rankSelector(selector, subject) !== RANK.firm);
   if (fallbacks.length > 0) {
     yield `because of image labels or dcos.framework, the policy is only a fallback, which other policies replace, for: ${listNames(fallbacks)}`;

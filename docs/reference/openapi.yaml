@@ -322,10 +322,10 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`dryRun`, `revision`, `changes` (with `name`, `diff` and the `action` create, update, remove or none), and the fields of GET /v1/policy/tests." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policy/nodes:
     get: { operationId: policyNodes, tags: [Network policies], summary: Show which nodes enforce the policies,
-      responses: { "200": { $ref: "#/components/responses/Object", description: "The current `revision`, and `nodes` with `id`, `name`, `revision`, `state` and, unless the state is enforcing, a `problem`." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Object", description: "The current `revision`, and `nodes` with `id`, `name`, `revision`, `state` and, unless the state is enforcing, a `problem`. `isEscaped` is set if the problem is a selected workload outside the overlays." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policy/tests:
     get: { operationId: policyTests, tags: [Network policies], summary: Run the tests of the policies,
-      responses: { "200": { $ref: "#/components/responses/Object", description: "`tests` (with `policy`, `index`, `test` and any `failure`) and `warnings` (with `policy`, `path` and `message`)." }, default: { $ref: "#/components/responses/Error" } } }
+      responses: { "200": { $ref: "#/components/responses/Object", description: "`tests` (with `policy`, `index`, `test` and any `failure`), `warnings` (with `policy`, `path` and `message`) and any `escapes` (with `policy` and `message`): the enforced policies that select a running workload outside the overlays. POST /v1/policies refuses to apply those." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policy/check:
     get: { operationId: policyCheck, tags: [Network policies], summary: Check a connection against the policies,
       description: "The `result` is `allowed`, `refused` or `mixed`.",

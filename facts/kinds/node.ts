@@ -131,6 +131,8 @@ export interface Enforcement {
   /** The last revision of the policies that reached the kernel. Empty if there are no rules. */
   readonly revision: string;
   readonly problem?: Pick<NodeProblem, "cause" | "remedy">;
+  /** Set if the problem is a selected workload that is also, or only, outside the overlays. */
+  readonly isEscaped?: boolean;
 }
 
 /** The addresses that a node uses, which VIP labels must not claim. */
@@ -269,7 +271,9 @@ const nodeBody = object<NodeBody>({
       refreshFailure: maybe(failure),
     }),
   ),
-  policy: maybe(object<Enforcement>({ revision: text(LIMIT.word, 0), problem: maybe(failure) })),
+  policy: maybe(
+    object<Enforcement>({ revision: text(LIMIT.word, 0), problem: maybe(failure), isEscaped: maybe(flag) }),
+  ),
   reserved: maybe(
     object<NodeReserved>({
       interfaces: list(prefixText(), LIMIT.interfaceAddresses),

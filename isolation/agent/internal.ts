@@ -129,7 +129,8 @@ export class InternalAccess {
   #listClients({ addresses, container }: Workload): ServiceEntry[] {
     const onOverlays = addresses.filter(({ scope }) => scope === "overlay");
     const own = onOverlays.filter(({ network }) => this.#networks.some(({ name }) => name === network));
-    const kind = own.length < onOverlays.length || container?.hasOtherGateway === true ? "routed" : "confined";
+    const hasOtherGateway = container?.otherNetworks?.some(({ hasGateway }) => hasGateway) === true;
+    const kind = own.length < onOverlays.length || hasOtherGateway ? "routed" : "confined";
     return own.map(({ address }) => ({ kind, ip: parseIp(address) }));
   }
 }

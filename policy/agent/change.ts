@@ -7,16 +7,17 @@ import { formatIp } from "../../lib/address.ts";
 import { DEFAULT_MESOS_AGENT_PORT, findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
-import { runSliced } from "../../lib/scheduling/time-slice.ts";
+import { forEachSliced, runSliced } from "../../lib/scheduling/time-slice.ts";
 import type { Services } from "../../lib/services.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import type { ChangedPolicy, PolicyChangeBody, PolicyRequest, PolicyReview } from "../api/policies.ts";
 import { diffPolicy, unknownPolicyError } from "../change.ts";
 import { parsePolicy } from "../document.ts";
+import { ESCAPE_REMEDY, type Escape, findEscapes, formatEscape, listExposures } from "../escapes.ts";
 import { PolicyError } from "../fields.ts";
-import type { Policy } from "../model.ts";
-import { type IndexedSubject, listSingleHostContainers } from "../subjects.ts";
+import type { Policy, Subject } from "../model.ts";
+import type { IndexedSubject } from "../subjects.ts";
 import { runTests, type TestResult, type TestTopology } from "../tests.ts";
 import { type Executors, findWarnings } from "../warnings.ts";
 import type { PolicyChange, PolicyStore } from "./policy-store.ts";
@@ -36,7 +37,7 @@ const MAX_NAMES_LOGGED = 20;
 const REVIEW_LIMIT_MS = 20_000;
 const WARNINGS_LIMIT_MS = 3000;
 
-/** Validates, tests and stores a change as a whole. A dry run returns failed tests instead of throwing. */
+/** Validates, tests and stores a change as a whole. A dry run returns failed tests and escapes instead of throwing. */
 export async function changePolicies(context: ChangeContext, request: PolicyRequest): Promise<PolicyChangeBody> {
   const { source, store, clock, log } = context;
   const deadline = clock.monotonic() + REVIEW_LIMIT_MS;
@@ -56,6 +57,7 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
       return { dryRun: true, revision: store.current().revision, changes, ...review };
     }
     requirePassed(review.tests);
+    requireEnforceable(review.escapes ?? [], applied);
     let isOutdated = false;
     await operation.store("policy", () => {
       isOutdated = store.current() !== before;
@@ -74,7 +76,7 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
   }
 }
 
-/** Runs the tests of all policies, and looks for warnings in the `reviewed` policies. */
+/** Runs the tests and finds the escapes of all policies, and looks for warnings in the `reviewed` policies. */
 export async function reviewPolicies(
   { source, workloads, clock, config }: ChangeContext,
   reviewed: readonly Policy[],
@@ -96,18 +98,21 @@ export async function reviewPolicies(
   const cluster = source.current()?.cluster;
   const tests = await run(runTests(all, toTopology(cluster, config)));
   const overlays = new Set(cluster?.overlays.map(({ name }) => name));
+  const exposures: Subject[] = [];
+  const { inventory } = source.facts.view.snapshot();
+  await forEachSliced(inventory.values(), (workload) => void exposures.push(...listExposures(workload)));
+  const escapes = await run(findEscapes(all, exposures));
   const warnings = await workloads.use((index) => {
     const indexed = [...index.all()];
     const executors = describeExecutors(source, config, indexed);
-    const singleHost = listSingleHostContainers(source.facts.view.snapshot().inventory);
-    const running = { workloads: indexed, hostMode: [...index.hostModeTasks()], singleHost, overlays, executors };
+    const running = { workloads: indexed, hostMode: [...index.hostModeTasks()], exposures, overlays, executors };
     const until = Math.min(deadline, clock.monotonic() + WARNINGS_LIMIT_MS);
     return runSliced(
       findWarnings(reviewed, all, running, () => clock.monotonic() > until),
       clock,
     );
   });
-  return { tests, warnings };
+  return { tests, warnings, ...(escapes.length > 0 && { escapes }) };
 }
 
 /** Assumes that all nodes have this node's Mesos port and `mesos_agent_access`. */
@@ -201,6 +206,14 @@ function requirePassed(tests: readonly TestResult[]): void {
   const example = `test ${first.index + 1} of policy ${first.policy}: ${first.failure}`;
   const said = `${formatCount(failed.length, "test")} would fail, starting with ${example}`;
   throw new NetError("conflict", { tried: TRIED, said, remedy: "correct the rules or the tests; nothing was changed" });
+}
+
+/** A workload that escapes one policy must not keep the others from being changed. */
+function requireEnforceable(escapes: readonly Escape[], applied: readonly Policy[]): void {
+  const first = escapes.find(({ policy }) => applied.some(({ name }) => name === policy));
+  if (first === undefined) return;
+  const remedy = `${ESCAPE_REMEDY}; nothing was changed`;
+  throw new NetError("conflict", { tried: TRIED, said: formatEscape(first), remedy });
 }
 
 export function toTopology(cluster: Cluster | undefined, config: ChangeContext["config"]): TestTopology {

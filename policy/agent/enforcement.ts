@@ -31,7 +31,15 @@ export function listEnforcement(nodes: Snapshot["nodes"], revision: string): Nod
       const { name, policy } = node.fact.body;
       const state = classify(node, revision);
       const problem = state === "failed" ? policy?.problem : state === "enforcing" ? undefined : PROBLEMS[state];
-      return { id, name, state, revision: policy?.revision ?? "", ...(problem && { problem }) };
+      const isEscaped = state === "failed" && policy?.isEscaped === true;
+      return {
+        id,
+        name,
+        state,
+        revision: policy?.revision ?? "",
+        ...(problem && { problem }),
+        ...(isEscaped && { isEscaped }),
+      };
     })
     .sort((a, b) => compareText(a.name, b.name));
 }

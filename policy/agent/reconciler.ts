@@ -10,16 +10,16 @@ import { MAX_WAIT_MS } from "../../cluster/view/readiness.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import { formatList } from "../../lib/log.ts";
 import { type Controller, startController, startTimer } from "../../lib/scheduling/controller.ts";
+import { runSliced } from "../../lib/scheduling/time-slice.ts";
 import { WAKE_UP_MS } from "../../lib/scheduling/wake-ups.ts";
 import { writeIfPossible } from "../../lib/storage/errors.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
 import { BRIDGE_NETFILTER_SYSCTL } from "../../overlay/guard/agent/ports.ts";
 import { PolicyTable } from "../apply.ts";
+import { ESCAPE_REMEDY, findEscapes, formatEscape } from "../escapes.ts";
 import type { Policy, PolicySet, Subject } from "../model.ts";
-import { formatSubject } from "../selector.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
@@ -32,7 +32,6 @@ import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
 /** Batches a burst of task changes. The first change after a quiet period is applied immediately. */
 const MIN_GAP_MS = 20;
 const BACKOFF_MS = { first: 200, max: 4000 };
-const MAX_LISTED_TASKS = 3;
 const NO_BRIDGE_NETFILTER = {
   cause: "the kernel module br_netfilter is not loaded, so policies do not apply between containers on one bridge",
   remedy: "run `modprobe br_netfilter` on the node, and list the module in /etc/modules-load.d",
@@ -190,9 +189,11 @@ export class PolicyReconciler {
     context.retries.note(OPERATION, undefined);
     if (this.#areGuardsPending) return;
     if (revision !== this.#enforcement.revision) context.log.info("network policies applied", { revision });
+    const [escaped] = await runSliced(findEscapes(policies, this.#lease.index.localExposures()), context.clock);
     const hasBridgeNetfilter = context.kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) !== undefined;
-    const problem = hasBridgeNetfilter ? describeUnenforced(this.#table.listUnenforced()) : NO_BRIDGE_NETFILTER;
-    this.#report({ revision, ...(problem && { problem }) });
+    if (escaped !== undefined)
+      this.#report({ revision, problem: { cause: formatEscape(escaped), remedy: ESCAPE_REMEDY }, isEscaped: true });
+    else this.#report({ revision, ...(!hasBridgeNetfilter && { problem: NO_BRIDGE_NETFILTER }) });
   }
 
   /** Tells the CNI plugin whether the table will notice that an address has a new container. */
@@ -282,13 +283,4 @@ export class PolicyReconciler {
     this.#enforcement = enforcement;
     this.#options.report(enforcement);
   }
-}
-
-function describeUnenforced(workloads: readonly Subject[]): Enforcement["problem"] {
-  if (workloads.length === 0) return undefined;
-  const names = formatList([...new Set(workloads.map(formatSubject))].sort(), MAX_LISTED_TASKS);
-  return {
-    cause: `policies are enforced only on overlays, and these selected tasks are on another network: ${names}`,
-    remedy: "move the tasks to an overlay, or add `network` to the selectors of the policies",
-  };
 }

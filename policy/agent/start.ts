@@ -232,7 +232,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const limit = (text: string): string => text.slice(0, LIMIT.text);
     const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
     const isIdle = revision === "" && problem === undefined && !this.#hasAnnounced;
-    this.#source.publishFields({ policy: isIdle ? undefined : { revision, ...published } });
+    this.#source.publishFields({ policy: isIdle ? undefined : { ...this.#enforcement, ...published } });
   }
 }
 

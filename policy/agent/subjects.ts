@@ -48,7 +48,8 @@ export class SharedSubjects {
   }
 
   #addUser(isPolicy: boolean): SubjectLease {
-    this.#index ??= new SubjectIndex({ view: this.#source.facts.view, clock: this.#context.clock });
+    const { facts, self } = this.#source;
+    this.#index ??= new SubjectIndex({ view: facts.view, clock: this.#context.clock, self: self.id });
     const user = { isPolicy };
     this.#users.add(user);
     const release = (): void => {

@@ -5,6 +5,7 @@ import type { Receipt } from "../../cluster/definition/changes/operator-change.t
 import { strictObject } from "../../lib/formats/schema.ts";
 import type { PolicyObservation } from "../agent/rules/policy.ts";
 import type { Denial } from "../denials/denial.ts";
+import type { Escape } from "../escapes.ts";
 import { POLICY_LIMIT } from "../fields.ts";
 import type { PolicyDocument } from "../format.ts";
 import type { Policy } from "../model.ts";
@@ -29,6 +30,8 @@ export type PolicyRequest = v.InferOutput<typeof policyRequest>;
 export interface PolicyReview {
   readonly tests: readonly TestResult[];
   readonly warnings: readonly PolicyWarning[];
+  /** Covers all policies. A change is refused if it applies one of these. Absent if there are none. */
+  readonly escapes?: readonly Escape[];
 }
 
 export interface ChangedPolicy {
@@ -58,6 +61,8 @@ export interface NodeEnforcement {
   readonly revision: string;
   /** Present unless the state is `enforcing`. */
   readonly problem?: { readonly cause: string; readonly remedy: string };
+  /** Set if the problem is a workload that escapes a policy. The node enforces everything else. */
+  readonly isEscaped?: true;
 }
 
 /** The response of `GET /v1/policy/nodes`. */

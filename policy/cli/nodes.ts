@@ -26,9 +26,13 @@ export function shouldEnforce({ state }: NodeEnforcement): boolean {
   return state === "behind" || state === "failed";
 }
 
-export function formatEnforcement({ revision, nodes }: EnforcementBody): string[] {
-  const others = nodes.filter((node) => (revision === "" ? shouldEnforce(node) : node.state !== "enforcing"));
-  const problems = [...Map.groupBy(others, ({ problem }) => problem?.cause).values()].flatMap((group) => {
+/** Returns true if the node would leave containers unrestricted, whichever policies it is given. */
+export function cannotEnforce({ state, isEscaped }: NodeEnforcement): boolean {
+  return state === "older-release" || state === "dcos-mode" || (state === "failed" && !isEscaped);
+}
+
+export function formatNodeProblems(nodes: readonly NodeEnforcement[]): string[] {
+  return [...Map.groupBy(nodes, ({ problem }) => problem?.cause).values()].flatMap((group) => {
     const names = truncateList(
       group.map(({ name }) => name),
       MAX_NAMES_SHOWN,
@@ -36,9 +40,13 @@ export function formatEnforcement({ revision, nodes }: EnforcementBody): string[
     const { cause, remedy } = group[0]?.problem ?? {};
     return [`  not enforced on ${names.join(", ")}: ${cause}`, `    suggested fix: ${remedy}`];
   });
+}
+
+export function formatEnforcement({ revision, nodes }: EnforcementBody): string[] {
+  const others = nodes.filter((node) => (revision === "" ? shouldEnforce(node) : node.state !== "enforcing"));
   const share = `${nodes.length - others.length} of ${formatCount(nodes.length, "node")}`;
   return [
     revision === "" ? "the cluster has no policies" : `revision ${revision} is enforced on ${share}`,
-    ...problems,
+    ...formatNodeProblems(others),
   ];
 }

@@ -22,7 +22,7 @@ export function addPolicy(program: Command, app: App): Command {
     .option("--json", "print JSON")
     .action(async ({ json = false }: { json?: boolean }) => (await loadRead()).printExample(app, json));
   withWriteOptions(policy.command("apply"))
-    .description("create or replace policies in one change; exits 1 if a test fails or a node cannot apply the change")
+    .description("create or replace policies in one change; exits 1 if a test fails or a policy cannot be enforced")
     .argument("<path...>", PATH_HELP)
     .option("--prune", "also remove all other policies")
     .addHelpText("after", `\n${EXAMPLE_HINT}.`)
@@ -45,7 +45,9 @@ export function addPolicy(program: Command, app: App): Command {
       (await loadWrite()).writePolicies(app, options, new Map(), names),
     );
   withApi(policy.command("test"))
-    .description("run the tests of the cluster's policies, with the given files applied; exits 1 if a test fails")
+    .description(
+      "run the tests of the cluster's policies, with the given files applied; exits 1 if one fails or a workload escapes",
+    )
     .argument("[path...]", PATH_HELP)
     .option("--offline", "test only the files, without an agent")
     .action(async (paths: string[], options: TestOptions) => (await loadRead()).testPolicies(app, options, paths));
@@ -62,7 +64,7 @@ export function addPolicy(program: Command, app: App): Command {
 
 function withWriteOptions(command: Command): Command {
   return withForce(withApi(command))
-    .option("--dry-run", "show the changes and run the tests, but change nothing")
+    .option("--dry-run", "show the changes and predict the exit status, but change nothing")
     .addOption(
       new Option("--wait <duration>", "how long to wait for the nodes; 0 does not wait")
         .argParser(durationInRange(0, HOUR_MS, "s"))

@@ -20,7 +20,7 @@ import { findWarnings } from "../warnings.ts";
 import { EXAMPLE_HINT, EXAMPLE_POLICY } from "./example.ts";
 import { readPolicyFiles, type SourcePolicy } from "./files.ts";
 import { formatEnforcement } from "./nodes.ts";
-import { formatTestResults, formatWarnings, hasFailedTest, locateReview } from "./review.ts";
+import { formatEscapes, formatTestResults, formatWarnings, hasFailedTest, locateReview } from "./review.ts";
 import { requestChange } from "./write.ts";
 
 export interface TestOptions extends ApiOptions {
@@ -78,10 +78,11 @@ export async function testPolicies(app: App, options: TestOptions, paths: readon
   const sources = readPolicyFiles(paths, app.out.note);
   const review = locateReview(await fetchReview(app, options, sources), sources);
   if (options.json !== true) for (const line of formatWarnings(review)) app.out.note(line);
-  show(app.out, options.json === true, review, () =>
-    review.tests.length === 0 ? ["the policies have no tests"] : formatTestResults(review),
-  );
-  if (hasFailedTest(review)) app.exitCode = EXIT.bad;
+  show(app.out, options.json === true, review, () => [
+    ...(review.tests.length === 0 ? ["the policies have no tests"] : formatTestResults(review)),
+    ...formatEscapes(review),
+  ]);
+  if (hasFailedTest(review) || review.escapes.length > 0) app.exitCode = EXIT.bad;
 }
 
 function fetchReview(

@@ -1,6 +1,7 @@
 import { truncateList } from "../../lib/log.ts";
 import { formatCount } from "../../lib/text/count.ts";
 import type { PolicyReview } from "../api/policies.ts";
+import { ESCAPE_REMEDY, type Escape, formatEscape } from "../escapes.ts";
 import { formatPath, type Path } from "../fields.ts";
 import type { TestResult } from "../tests.ts";
 import type { PolicyWarning } from "../warnings.ts";
@@ -12,6 +13,7 @@ const MAX_SHOWN = 30;
 export interface LocatedReview {
   readonly tests: readonly (TestResult & { readonly location: string })[];
   readonly warnings: readonly (PolicyWarning & { readonly location: string })[];
+  readonly escapes: readonly (Escape & { readonly location: string })[];
 }
 
 export function locateReview(review: PolicyReview, sources: ReadonlyMap<string, SourcePolicy>): LocatedReview {
@@ -20,6 +22,7 @@ export function locateReview(review: PolicyReview, sources: ReadonlyMap<string, 
   return {
     tests: review.tests.map((test) => ({ ...test, location: locate(test.policy, ["tests", test.index]) })),
     warnings: review.warnings.map((warning) => ({ ...warning, location: locate(warning.policy, warning.path) })),
+    escapes: (review.escapes ?? []).map((each) => ({ ...each, location: locate(each.policy, ["tasks"]) })),
   };
 }
 
@@ -32,6 +35,12 @@ export function formatWarnings({ warnings }: LocatedReview): string[] {
     warnings.map(({ location, message }) => `warning: ${location}: ${message}`),
     MAX_SHOWN,
   );
+}
+
+export function formatEscapes({ escapes }: LocatedReview): string[] {
+  if (escapes.length === 0) return [];
+  const lines = escapes.map((each) => `FAILED ${each.location}: ${formatEscape(each)}`);
+  return [...truncateList(lines, MAX_SHOWN), `  suggested fix: ${ESCAPE_REMEDY}`];
 }
 
 export function formatTestResults({ tests }: LocatedReview): string[] {

@@ -5,8 +5,8 @@ import type { App } from "../../agent/feature.ts";
 import type { ChangedPolicy, PolicyChangeBody, PolicyRequest } from "../api/policies.ts";
 import { toDocument } from "../format.ts";
 import type { SourcePolicy } from "./files.ts";
-import { awaitEnforcement, formatEnforcement, shouldEnforce } from "./nodes.ts";
-import { formatTestResults, formatWarnings, hasFailedTest, locateReview } from "./review.ts";
+import { awaitEnforcement, cannotEnforce, formatEnforcement, formatNodeProblems, shouldEnforce } from "./nodes.ts";
+import { formatEscapes, formatTestResults, formatWarnings, hasFailedTest, locateReview } from "./review.ts";
 
 export interface WriteOptions extends ApiOptions {
   readonly dryRun?: boolean;
@@ -46,22 +46,25 @@ export async function writePolicies(
     });
   // A dry run returns all failed tests, whereas a rejected change names only the first.
   const preview = await send(true);
-  const isRejected = hasFailedTest(preview);
+  const isRejected = hasFailedTest(preview) || preview.escapes?.some(({ policy }) => sources.has(policy)) === true;
   const applied = !options.dryRun && !isRejected;
   const body = applied ? await send(false) : preview;
   const review = locateReview(body, sources);
-  const enforcement = applied ? await awaitEnforcement(app, options, options.wait) : undefined;
-  const { revision, changes, receipt } = body;
-  const result = { applied, revision, changes, ...review, ...enforcement, receipt };
+  const enforcement = await awaitEnforcement(app, options, applied ? options.wait : 0);
+  // Such a node does not prevent the change, because the other nodes can still be protected.
+  const unable = sources.size === 0 ? [] : enforcement.nodes.filter(cannotEnforce);
+  const { changes, receipt } = body;
+  const result = { applied, changes, ...review, ...enforcement, receipt };
   if (!isJson) for (const line of formatWarnings(review)) app.out.note(line);
   show(app.out, isJson, result, () => [
     ...(applied ? body.changes.map(formatChange) : []),
     ...(options.dryRun ? body.changes.flatMap(formatPreview) : []),
     ...formatTestResults(review),
-    ...(enforcement === undefined ? ["nothing was changed"] : formatEnforcement(enforcement)),
+    ...formatEscapes(review),
+    ...(applied ? formatEnforcement(enforcement) : [...formatNodeProblems(unable), "nothing was changed"]),
   ]);
-  const isLate = enforcement?.nodes.some(shouldEnforce) === true && options.wait > 0;
-  if (isRejected || isLate) app.exitCode = EXIT.bad;
+  const isLate = applied && options.wait > 0 && enforcement.nodes.some(shouldEnforce);
+  if (isRejected || isLate || unable.length > 0 || review.escapes.length > 0) app.exitCode = EXIT.bad;
 }
 
 function formatChange({ name, action }: ChangedPolicy): string {

@@ -96,16 +96,6 @@ export class TableCompiler {
     return this.#contents.takeChange(isComplete);
   }
 
-  /** Lists the local workloads that an enforced policy selects, but that are not on an overlay. */
-  listUnenforced(): Subject[] {
-    const unenforced: Subject[] = [];
-    for (const { member, selections } of this.#workloads.values()) {
-      if (!member.isLocal || member.network !== undefined) continue;
-      if (selections.some(({ policy }) => policy.mode === "enforce")) unenforced.push(member.workload);
-    }
-    return unenforced;
-  }
-
   #updateFixedChains(): void {
     const site = this.#site;
     const verdicts = buildVerdicts(site);

@@ -402,16 +402,19 @@ describeLab("network policy with real agents", function () {
     }
   });
 
-  it("reports a selected task on a local network as not enforced", async () => {
+  it("reports a selected task that starts on a local network as not enforced", async () => {
+    const request = { apply: [{ name: "local", tasks: { framework: "local" }, ingress: [] }] };
+    await lab.api(1, "/v1/policies", request);
     lab.setTasks(1, "local", [{ name: "legacy", addresses: ["172.17.0.2"], ports: [{ container: 80, host: 8080 }] }]);
-    await lab.api(1, "/v1/policies", { apply: [{ name: "local", tasks: { framework: "local" }, ingress: [] }] });
     await retry(async () => {
       const { nodes } = await lab.api<EnforcementBody>(2, "/v1/policy/nodes");
       expect(nodes.map(({ problem }) => problem?.cause)).to.deep.equal([
-        "policies are enforced only on overlays, and these selected tasks are on another network: legacy.local",
+        "policy local cannot restrict workloads in host mode or outside the overlays: legacy.local",
         undefined,
       ]);
     });
+    const refusal = await lab.api(2, "/v1/policies", request).catch((error: unknown) => error);
+    expect(String(refusal)).to.include("legacy.local");
   });
 
   it("removes the table with the last policy, also on a node that was stopped at that time", async () => {

@@ -53,8 +53,10 @@ for (const release of RELEASES_BEFORE_0_3) {
     });
 
     it("reports the older node as not enforcing in apply, ls, check and status", async () => {
+      const preview = await applyPolicyFile(lab, 1, POLICY, "--dry-run");
+      expect(preview.stdout).to.include("not enforced on n2");
       const { status, stdout } = await applyPolicyFile(lab, 1, POLICY);
-      expect(status).to.equal(0);
+      expect([preview.status, status]).to.deep.equal([1, 1]);
       expect(stdout).to.include(
         "on 1 of 2 nodes\n  not enforced on n2: the node runs a release without network policies",
       );

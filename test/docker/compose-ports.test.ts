@@ -156,7 +156,7 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
     it("stay under a policy beside a bridge that Docker would not prefer", async () => {
       await lab.host.must(`docker network create z_outside; docker network connect z_outside ${lab.idOf("web")}`);
       await retry(async () => expect(await readRoute("web")).to.match(/^default [^\n]* metric 100 *\n.* metric 200/));
-      await applyPolicy({ ingress: [], egress: [] });
+      await applyPolicy({ tasks: { labels: { role: "web" }, network: { not: "z_outside" } }, ingress: [], egress: [] });
       for (const address of [HOST[4], HOST[6]]) await expectRefusal(`${address}:8080`);
       expect(await lab.inService("web", CALL_VISITOR)).to.equal("failed");
       await lab.host.must("dcos-net policy delete web");

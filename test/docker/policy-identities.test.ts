@@ -1,5 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
+import type { Finding } from "../../agent/health/finding.ts";
 import type { HostPortsFact } from "../../facts/fact.ts";
 import type { DenialsBody } from "../../policy/api/policy-audit.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -136,6 +137,33 @@ atFullLevel(() => {
         await run(1, "shop-web-2", COMPOSE);
         await retry(async () => expect(await connects("shop-web-2")).to.equal(true));
         expect(await connects("bare")).to.equal(false);
+      });
+
+      it("cannot escape a policy unnoticed through another network", async () => {
+        const closed = { ingress: [] };
+        const tryApply = (...options: string[]) =>
+          lab.tryCommand(1, "policy", "apply", lab.path(1, "policy.json"), ...options);
+        const listFailures = async (host: number): Promise<string[]> => {
+          const { findings }: { findings: Finding[] } = JSON.parse(
+            (await lab.tryCommand(host, "status", "--json")).stdout,
+          );
+          return findings.flatMap(({ kind, severity }) => (severity === "failing" ? kind : []));
+        };
+        await apply(closed);
+        await docker(2, "network", "connect", "bridge", "db");
+        for (const host of [1, 2]) {
+          await retry(async () => expect(await listFailures(host)).to.deep.equal(["policy-escaped"]));
+          expect((await lab.tryCommand(host, "status")).status).to.equal(1);
+        }
+        for (const { status, stdout } of [await tryApply("--dry-run"), await tryApply()]) {
+          expect(stdout).to.match(/db\.docker on bridge\n.*add `network`.*\nnothing was changed/);
+          expect(status).to.equal(1);
+        }
+        await apply({ ...closed, tasks: { labels: { role: "db" }, network: "dcos" } });
+        await retry(async () => expect(await listFailures(1)).to.deep.equal([]));
+        expect(await connects("bare")).to.equal(false);
+        await docker(2, "network", "disconnect", "bridge", "db");
+        await retry(() => apply(closed));
       });
 
       it("include the ports that the driver publishes", async () => {

@@ -1,4 +1,4 @@
-import type { ContainerLink, ContainerNetwork, ContainerReport } from "../../container.ts";
+import type { ContainerLink, ContainerNetwork, ContainerReport, OtherNetwork } from "../../container.ts";
 import { LIMIT } from "../../limit.ts";
 import { comparePorts, tryParsePortName } from "../../port-labels.ts";
 import type { Task } from "../../task.ts";
@@ -32,6 +32,7 @@ export function reportContainer(
   const networks = listNetworks(container, overlays, reportsLocalNetworks);
   if (networks.length === 0) return undefined;
   const identity = identifyContainer(container);
+  const otherNetworks = listOtherNetworks(container, overlays);
   const health = containerHealth(container);
   const exposed = Object.keys(container.Config.ExposedPorts ?? {}).flatMap((name) => tryParsePortName(name) ?? []);
   const ports = exposed.sort(comparePorts).slice(0, LIMIT.declaredPorts);
@@ -42,7 +43,7 @@ export function reportContainer(
     ...(isMesosTask && { runtime: "mesos" }),
     ...(identity !== undefined && { identity }),
     ...(ports.length > 0 && { ports }),
-    ...(hasOtherGateway(container, overlays) && { hasOtherGateway: true }),
+    ...(otherNetworks.length > 0 && { otherNetworks }),
     ...(health !== "unknown" && { health }),
   };
 }
@@ -59,10 +60,11 @@ export function reportName(container: ContainerInspection, task: Task | undefine
   return { id: container.Id.slice(0, SHORT_ID_LENGTH), name, networks: [], ...(identity && { identity }) };
 }
 
-function hasOtherGateway(container: ContainerInspection, overlays: Pick<LocalOverlays, "find">): boolean {
-  return containerAddresses(container).some(({ address, network }) => {
+function listOtherNetworks(container: ContainerInspection, overlays: Pick<LocalOverlays, "find">): OtherNetwork[] {
+  const outside = containerAddresses(container).filter(({ address }) => overlays.find(address) === undefined);
+  return [...new Set(outside.map(({ network }) => network))].map((network) => {
     const { Gateway, IPv6Gateway } = container.NetworkSettings.Networks?.[network] ?? {};
-    return Boolean(Gateway || IPv6Gateway) && overlays.find(address) === undefined;
+    return { network, hasGateway: Boolean(Gateway || IPv6Gateway) };
   });
 }
 

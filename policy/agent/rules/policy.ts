@@ -19,21 +19,36 @@ export interface ObservedEnforcement {
   readonly problem?: { readonly cause: string; readonly remedy: string };
   /** Set if the node fell behind so recently that the change may still be in transit. */
   readonly isRecent?: boolean;
+  readonly isEscaped?: boolean;
 }
 
 export const POLICY_RULES: readonly DiagnosisRule<PolicyObservations>[] = [
-  reportNodes("policy-failed", ["failed"]),
-  reportNodes("policy-behind", ["behind"]),
-  reportNodes("policy-unsupported", ["older-release", "dcos-mode"]),
+  // The cause is a workload, which must not make every node of the cluster unhealthy.
+  {
+    ...reportNodes(
+      "policy-escaped",
+      ({ isEscaped }) => isEscaped === true,
+      "connections that the policy forbids can succeed",
+    ),
+    severity: "failing",
+    area: "application",
+  },
+  reportNodes("policy-failed", ({ state, isEscaped }) => state === "failed" && !isEscaped),
+  reportNodes("policy-behind", ({ state, isRecent }) => state === "behind" && !isRecent),
+  reportNodes("policy-unsupported", ({ state }) => state === "older-release" || state === "dcos-mode"),
 ];
 
 /** Returns a rule that yields one finding for all nodes that have the same problem. */
-function reportNodes(kind: string, states: readonly string[]): DiagnosisRule<PolicyObservations> {
+function reportNodes(
+  kind: string,
+  isAffected: (node: ObservedEnforcement) => boolean,
+  impact?: string,
+): DiagnosisRule<PolicyObservations> {
   return {
     kind,
     severity: "degraded",
     *find({ policy }) {
-      const affected = policy?.nodes.filter(({ state, isRecent }) => states.includes(state) && !isRecent) ?? [];
+      const affected = policy?.nodes.filter(isAffected) ?? [];
       const groups = [...Map.groupBy(affected, ({ problem }) => problem?.cause).values()];
       for (const nodes of groups.slice(0, MAX_SHOWN)) {
         const problem = nodes[0]?.problem;
@@ -46,6 +61,7 @@ function reportNodes(kind: string, states: readonly string[]): DiagnosisRule<Pol
           object: `network policy on ${nodes.length === 1 ? "node" : "nodes"} ${names.join(", ")}`,
           cause: `not enforced: ${problem.cause}`,
           remedy: problem.remedy,
+          ...(impact !== undefined && { impact }),
         };
       }
     },

@@ -257,7 +257,7 @@ export function isolationVipSuite(harness: IsolationHarness): void {
       announce({ balance: { shared: "true" } });
       await expectAccess("passes");
       announce({});
-      reportContainer(network, client, "blue", { hasOtherGateway: true });
+      reportContainer(network, client, "blue", { otherNetworks: [{ network: "bridge", hasGateway: true }] });
       await expectAccess("passes");
       reportContainer(network, client, "blue");
       await expectAccess("prohibited");

@@ -164,7 +164,7 @@ export function reportContainer(
   lab: NamespaceLab,
   { addresses }: Container,
   overlay: string,
-  overrides: Pick<ContainerReport, "hasOtherGateway"> = {},
+  overrides: Pick<ContainerReport, "otherNetworks"> = {},
 ): void {
   const body = { id: "client", name: "client", networks: [{ overlay, network: overlay, addresses, aliases: [] }] };
   const head = { owner: "n1", key: "n1~client", version: ++tenants.get(lab).version, observedAt: 0 };

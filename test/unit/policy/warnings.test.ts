@@ -29,7 +29,7 @@ const RUNNING = {
     task("cache", 7, { origin: { runtime: "docker", name: "redis", imageLabels: { role: "cache" } } }),
   ],
   hostMode: [task("proxy", 5)],
-  singleHost: [task("lonely", 6, { network: "back" })],
+  exposures: [task("legacy", 4, { network: "bridge" }), task("lonely", 6, { network: "back" })],
   overlays: new Set(["dcos"]),
 };
 
@@ -69,16 +69,17 @@ describe("policy warnings", () => {
     ["a subject without tasks", { tasks: { name: "dbb" } }, "tasks: { name: dbb } matches no running task"],
     ["a name with other delimiters", { tasks: { name: "/db" } }, "no running task; did you mean the name db?"],
     ["a misspelled service", { tasks: { service: "db.shpo" } }, "no running task; did you mean the service db.shop?"],
-    ["a service in host mode", { tasks: { service: "proxy" } }, "in host mode: proxy.shop"],
     ["a peer without tasks", { egress: [{ to: [{ name: "x" }] }] }, "egress[0].to[0]: { name: x } matches no"],
     ["a peer chosen by labels", { ingress: [{ from: [{ labels: { role: "web" } }] }] }, "any task can give itself"],
     ["a subject that only its image labels", { tasks: { labels: { role: "cache" } } }, "only a fallback"],
     ["a subject that has left its runtime", { tasks: { framework: "docker" } }, "replace, for: cache.shop"],
     ["a peer by a replaced name", { egress: [{ to: [{ name: "redis" }] }] }, "{ name: redis } matches no"],
-    ["a subject in host mode", { tasks: { name: "proxy" } }, "no effect on tasks in host mode: proxy.shop"],
     ["a peer in host mode", { ingress: [{ from: [{ name: "proxy" }] }] }, "count as their node"],
-    ["a subject outside the overlays", { tasks: { name: "legacy" } }, "outside overlay networks: legacy.shop"],
-    ["a container on a local network", { tasks: { service: "lonely" } }, "outside overlay networks: lonely.shop"],
+    [
+      "an audited container on a local network",
+      { mode: "audit", tasks: { service: "lonely" } },
+      "outside the overlays: lonely.shop on back",
+    ],
     ["an unknown port name", { ingress: [{ ports: ["tcp/http"] }] }, "ingress[0].ports[0]: no selected task has"],
     [
       "a running task that contradicts a test",

@@ -23,6 +23,7 @@ import type { NetworkObservations } from "../../../../overlay/agent/networks/rul
 import type { EncryptionObservations } from "../../../../overlay/encryption/agent/rules.ts";
 import type { PolicyObservations } from "../../../../policy/agent/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../../../policy/agent/rules/policy-labels.ts";
+import { ESCAPE_REMEDY } from "../../../../policy/escapes.ts";
 import type { PathObservation } from "../../../../reachability/observation.ts";
 import { CANARY_EXAMPLES } from "./canary.ts";
 import { CLAIM_EXAMPLES } from "./claims.ts";
@@ -125,8 +126,13 @@ const EXPIRED = {
   remedy: "renew the certificate; the agent loads the new file automatically",
 };
 
-function policyExample(state: string, cause: string, remedy: string): PolicyObservations {
-  return { policy: { policies: { enforce: 1, audit: 0 }, nodes: [{ name: "n2", state, problem: { cause, remedy } }] } };
+function policyExample(state: string, cause: string, remedy: string, isEscaped = false): PolicyObservations {
+  return {
+    policy: {
+      policies: { enforce: 1, audit: 0 },
+      nodes: [{ name: "n2", state, problem: { cause, remedy }, isEscaped }],
+    },
+  };
 }
 
 /** A healthy node. */
@@ -500,6 +506,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "policy-labels": [{ truncatedLabels: ["web.shop"] }],
   "policy-failed": [
     policyExample("failed", "the kernel module br_netfilter is not loaded", "run `modprobe br_netfilter`"),
+  ],
+  "policy-escaped": [
+    policyExample(
+      "failed",
+      "policy db cannot restrict workloads in host mode or outside the overlays: db.shop on bridge",
+      ESCAPE_REMEDY,
+      true,
+    ),
   ],
   "policy-behind": [
     policyExample("behind", "the node has not applied the current policies", "run `dcos-net status` on the node"),
