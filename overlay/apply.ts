@@ -74,6 +74,8 @@ export interface OverlayOptions {
   readonly guards?: () => readonly GuardRequest[];
   /** Returns true if other programs must not be able to change the isolation table. False by default. */
   readonly protectsTable?: () => boolean;
+  /** Returns true if the virtual IPs keep working after a ruleset flush. */
+  readonly vipsSurviveFlush?: () => boolean;
 }
 
 /** The result of one reconciliation pass. */
@@ -140,7 +142,9 @@ export class OverlayReconciler {
     // A protected table makes a saved ruleset fail to load, which the LAN filter alone does not justify.
     const hasRestrictions = (): boolean =>
       this.#desiredCache === undefined || listRestrictedOverlays(this.#desiredCache.cluster.overlays).length > 0;
-    const protects = (): boolean => options.protectsTable?.() === true && hasRestrictions();
+    const preventsPlaintext = (): boolean =>
+      options.encryption?.()?.mode === "required" && options.vipsSurviveFlush?.() === true;
+    const protects = (): boolean => options.protectsTable?.() === true && (hasRestrictions() || preventsPlaintext());
     this.#table = new ManagedTable(options.kernel.nftables, ISOLATION_TABLE, { protects, ignoredSets: SERVICE_SETS });
   }
 
@@ -388,7 +392,10 @@ export class OverlayReconciler {
 
   #isolate(plan: Plan, desired: DesiredState): void {
     if (desired.isolation.length === 0) this.#options.serviceSets?.clear();
-    if (!plan.isolation) return;
+    if (!plan.isolation) {
+      this.#options.serviceSets?.follow(this.#desiredCache?.cluster.overlays ?? []);
+      return;
+    }
     // The table cannot tell whether the service sets differ.
     this.#table.invalidate();
     this.#table.put(desired.isolation, this.#fillServiceSets);

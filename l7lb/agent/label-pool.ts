@@ -102,6 +102,7 @@ export class RunningLabelPool {
       ...this.#dependencies,
       name: labelPoolName(config),
       keepsForwardedProto: standalone !== undefined,
+      cluster: source,
       source: {
         pool: () => ({ ...this.#buildPool(), challenges: collectChallenges(view.snapshot()) }),
         backend: (backend) => this.#table.backend(backend),
@@ -219,6 +220,7 @@ function buildSharedPorts(config: Config, certificateStore: CertificateStore): S
     https: config.l7_https_port,
     application: config.l7_application_port,
     reservedPorts: listManagementListeners(config).map(({ port }) => port),
+    listCertified: (hosts) => certificateStore.listCovered(hosts),
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
   };
 }

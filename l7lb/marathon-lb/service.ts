@@ -10,6 +10,7 @@ import {
 } from "./audit.ts";
 import { type PortPlan, planPorts } from "./edge-labels.ts";
 import { addDefaultGroup, listHostnameIndexes, reviewHostnamePorts, usesHostnameLabel } from "./hostname-label.ts";
+import { preferHttps } from "./https.ts";
 import {
   isExposed,
   type LabelProblem,
@@ -19,7 +20,7 @@ import {
   readPort,
   readTaskLabels,
 } from "./port.ts";
-import { buildServers, type Instance } from "./servers.ts";
+import { buildServers, findUnprotected, type Instance } from "./servers.ts";
 import { resolveCertificates } from "./service-tls.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
 import { applyTemplates, type TemplateRules } from "./templates/apply.ts";
@@ -201,6 +202,9 @@ function buildPlannedService(
   const check = findCheck(appState.definition?.checks ?? [], checkIndex);
   const service = buildService(appState, plan, { portLabels, check, checkIndex }, options, report);
   if (service === undefined) return undefined;
+  const unprotected = findUnprotected(appState.instances, index);
+  const entrance = `HAPROXY_${index}_${service.routes.length > 0 ? "VHOST" : "PORT"}`;
+  if (unprotected !== undefined) report({ label: entrance, ...unprotected, closes: false });
   const isStandalone = options.standalone !== undefined;
   // Auto pool labels have their own reports.
   const own = { ...portLabels, hosts: `HAPROXY_${index}_VHOST` in appState.labels ? portLabels.hosts : [] };
@@ -224,7 +228,10 @@ function buildPlannedService(
     isStandalone,
     report,
   });
-  if (templated === undefined || options.standalone === undefined) return templated;
+  if (templated === undefined) return undefined;
+  if (!appState.application.isMesos && !isStandalone)
+    return preferHttps(templated, portLabels, isExposed(appState.labels), report);
+  if (options.standalone === undefined) return templated;
   return { ...templated, backend: redirectRootOfHosts(templated.backend, portLabels.hosts) };
 }
 

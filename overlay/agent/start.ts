@@ -149,6 +149,7 @@ export class RunningOverlay implements RunningFeature {
       lan: () => readLanSettings(config),
       defersForwarding: () => this.#dockerWait !== undefined,
       enableForwarding: dependencies.enableForwarding,
+      vipsSurviveFlush: () => config.l4lb === "ipvs" || config.l4lb === "socket",
       protectsTable: () => config.protect_tables === "on" && !isDcosMode(config),
     });
     this.#reconciler.reclaimTable(dependencies.log);
