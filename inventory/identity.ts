@@ -42,10 +42,6 @@ const BULK = [
   /^DCOS_PACKAGE_(?!NAME$|FRAMEWORK_NAME$)/,
   /^(?:maintainer|build-date|vcs-ref|vcs-type|dcos\.labels)$/,
 ];
-const CREDENTIAL_KEY =
-  /pass(?:word|wd|phrase)|secret|token|credential|authorization|(?:api|access|private)key|[._-](?:key|auth|pass|pwd)$/i;
-/** A user and password before a host, a JSON web token, and the prefixes of common access keys. */
-const CREDENTIAL_VALUE = /:[^/@]+@|^eyJ[\w-]+\.|^(?:AKIA[A-Z\d]{16}$|gh[opsu]_\w{30}|glpat-|xox[abp]-|sk_live_)/;
 
 /** Returns true if a selector can contain the text as a group, a label name or a label value. */
 export function isSelectableWord(word: string): boolean {
@@ -57,8 +53,6 @@ export function explainUnselectable(key: string, value = ""): string | undefined
   if (key === "" || !isSelectableWord(key)) return `a label name consists of ${WORD_RULE}`;
   if (BULK.some((pattern) => pattern.test(key))) return "load balancer, image and package labels are not replicated";
   if (!isSelectableWord(value)) return `a label value consists of ${WORD_RULE}`;
-  if (CREDENTIAL_KEY.test(key) || CREDENTIAL_VALUE.test(value))
-    return "labels that look like credentials are not replicated";
   return undefined;
 }
 

@@ -18,10 +18,6 @@ export const DEFAULT_GROUP = "external";
 
 /** Includes misspelled names, so that the load balancer can report them. */
 const NAME = /^(?:HAPROXY_[!-~]+|edgelb\.[\w.-]+)$/;
-/** Labels that hold credentials (`realm:user:hash`). */
-const SECRET = /^HAPROXY_.*(?:AUTH|PASSW)/i;
-/** Password hashes, and template lines that contain passwords or tokens. */
-const SECRET_TEXT = /\$\w{1,2}\$|password|secret|token|authorization|api-?key|stats\s+auth/i;
 
 /** marathon-lb templates, which can span multiple lines. */
 const TEMPLATE = /^HAPROXY_.*(?:_HEAD$|(?<!BIND)_OPTIONS$|_GLUE$|FRONTEND_|BACKEND_REDIRECT_|P_BACKEND_NETWORK_)/;
@@ -88,14 +84,4 @@ function escapeLineBreaks(text: string): string {
 
 function isPlain(value: string): boolean {
   return value.length <= LIMIT.l7Value && !/\p{Cc}/u.test(value) && value.isWellFormed();
-}
-
-/** Returns the labels with credentials redacted. */
-export function withoutSecrets({ values, ...rest }: L7Labels): L7Labels {
-  const isSecret = (key: string, value: string): boolean =>
-    TEMPLATE.test(key)
-      ? /USERLIST/.test(key) || SECRET_TEXT.test(value)
-      : SECRET.test(key) || /\$\w{1,2}\$/.test(value);
-  const redacted = Object.entries(values).map(([key, value]) => [key, isSecret(key, value) ? "(hidden)" : value]);
-  return { values: Object.fromEntries(redacted), ...rest };
 }

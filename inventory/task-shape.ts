@@ -13,7 +13,7 @@ import {
   textSet,
 } from "../lib/formats/shape.ts";
 import { identityShape } from "./identity.ts";
-import { l7Labels, withoutSecrets } from "./l7-labels.ts";
+import { l7Labels } from "./l7-labels.ts";
 import { LIMIT } from "./limit.ts";
 import type {
   Discovery,
@@ -101,8 +101,3 @@ const taskFields = object<Omit<Task, "unprotected">>({
 
 /** Validates an untrusted task and returns its canonical form: fixed field order, canonical addresses, sorted sets. */
 export const taskShape: Parser<Task> = (value, at) => shareTaskFields(taskFields(value, at));
-
-/** Returns the task without the passwords in its labels. */
-export function redactTask(task: Task): Task {
-  return task.l7 === undefined ? task : { ...task, l7: withoutSecrets(task.l7) };
-}

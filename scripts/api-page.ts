@@ -19,7 +19,8 @@ listed, and routes that need a master are unavailable.
 
 ## Access control
 
-- **Reads are not authenticated**, so every local process has read access. Keep the API on loopback.
+- **Reads are not authenticated**, so every local process has read access. Keep the API on loopback. Without write
+  access, the value of every label is \`(hidden)\`.
 - **Writes require root or a user in \`api_users\`**, identified by the client's socket. Writes from a proxy or another
   host also require \`api_remote_changes\`. The agent logs the address, user and status of every write.
 - The \`Host\` header must be an IP address, \`localhost\` or a name in \`api_names\`, which prevents DNS rebinding.

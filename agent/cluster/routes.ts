@@ -3,6 +3,7 @@ import { buildFactPage } from "../http/facts.ts";
 import { forgetNodes } from "../http/forget.ts";
 import { changeNode, moveStore, renumberNode, showStore } from "../http/masters.ts";
 import { listClusterHosts } from "../http/nodes.ts";
+import { withPrivateLabels } from "../http/private-labels.ts";
 import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
 import { get, getJson, ok, post, watchable, watchJson } from "../http/route-builders.ts";
@@ -28,9 +29,21 @@ export function clusterRoutes(state: ApiState): Route[] {
     ...secretRoutes(state),
     watchJson("/v1/drains", () => listDrainEntries(state)),
     post("/v1/drains", (body) => changeDrain(state, body)),
-    watchable("/v1/tasks", ({ query }) => ok(buildTaskPage(state, query))),
-    get("/v1/workloads", ({ query }) => ok(buildWorkloadPage(state, query))),
-    get("/v1/workloads/find", ({ query }) => ok(buildServicePage(state, query, (found) => found))),
-    watchable("/v1/facts", ({ query, caller }) => ok(buildFactPage(state, query, caller.hasWriteAccess()))),
+    watchable(
+      "/v1/tasks",
+      withPrivateLabels(({ query }) => ok(buildTaskPage(state, query))),
+    ),
+    get(
+      "/v1/workloads",
+      withPrivateLabels(({ query }) => ok(buildWorkloadPage(state, query))),
+    ),
+    get(
+      "/v1/workloads/find",
+      withPrivateLabels(({ query }) => ok(buildServicePage(state, query, (found) => found))),
+    ),
+    watchable(
+      "/v1/facts",
+      withPrivateLabels(({ query, caller }) => ok(buildFactPage(state, query, caller.hasWriteAccess()))),
+    ),
   ];
 }

@@ -57,9 +57,13 @@ export function hasWriteAccess(request: HttpRequest, peer: Peer | undefined, acc
 
 /** For a response that would be useless without the raw configuration of a pool. */
 export function rawConfigurationError(tried: string, pool: string): HttpError {
+  return privateDataError(tried, `pool ${pool} has raw HAProxy configuration, which can contain credentials`);
+}
+
+export function privateDataError(tried: string, reason: string): HttpError {
   return new HttpError(403, "permission", {
     tried,
-    said: `pool ${pool} has raw HAProxy configuration, which can contain credentials and requires write access`,
+    said: `write access is required, because ${reason}`,
     remedy: "run the command on the node as root, or add the user to api_users",
   });
 }

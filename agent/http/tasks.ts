@@ -1,7 +1,6 @@
 import type { Snapshot } from "../../facts/view.ts";
 import { type Flagged, isReachable } from "../../inventory/reachable.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
-import { redactTask } from "../../inventory/task-shape.ts";
 import { formatService, type Inventory } from "../../inventory/workload.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
@@ -64,5 +63,5 @@ function isOnNode(owner: string, { agent, observer }: Task, node: string, { node
 
 function toTaskEntry({ owner, observedAt, body, reachable, group, service }: RegisteredTask): TaskEntry {
   const flag = reachable === undefined ? {} : { reachable };
-  return { ...redactTask(body), group, service, owner, observedAt: new Date(observedAt).toISOString(), ...flag };
+  return { ...body, group, service, owner, observedAt: new Date(observedAt).toISOString(), ...flag };
 }

@@ -4,7 +4,6 @@ import { listWorkloadNames } from "../../dns/workload-names.ts";
 import { indexDrains } from "../../facts/drained.ts";
 import { listIgnoredNames } from "../../inventory/identity.ts";
 import type { Task } from "../../inventory/task.ts";
-import { redactTask } from "../../inventory/task-shape.ts";
 import type { Workload } from "../../inventory/workload.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { vipName } from "../../l4lb/api/vips.ts";
@@ -20,7 +19,7 @@ export interface WorkloadDetails extends FoundWorkload {
   readonly vips: readonly WorkloadVip[];
   /** The routes of the responding node's layer 7 load balancers. */
   readonly routes: readonly WorkloadRoute[];
-  /** The labels from which any node's layer 7 load balancer derives routes. Credentials are hidden. */
+  /** The labels from which any node's layer 7 load balancer derives routes. */
   readonly l7Labels: Readonly<Record<string, string>>;
   readonly networkGroups: readonly string[];
   /** The number of labels and network groups that exceeded the limits. */
@@ -65,7 +64,7 @@ export function inspectService(state: ApiState, query: URLSearchParams): Workloa
       dnsNames: listWorkloadNames(workload),
       vips: findVips(workload),
       routes: tasks.flatMap(({ body }) => findRoutes(body)),
-      l7Labels: Object.fromEntries(tasks.flatMap(({ body }) => Object.entries(redactTask(body).l7?.values ?? {}))),
+      l7Labels: Object.fromEntries(tasks.flatMap(({ body }) => Object.entries(body.l7?.values ?? {}))),
       networkGroups,
       omittedLabels,
       ignoredLabels: listIgnoredNames(ignored),

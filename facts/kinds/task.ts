@@ -1,6 +1,5 @@
 import { fromWire, toWire } from "../../inventory/adapters/nomad/wire.ts";
 import { keyOfTask } from "../../inventory/task.ts";
-import { redactTask } from "../../inventory/task-shape.ts";
 import { chooseTask, type TaskFact } from "../choose.ts";
 import type { KindDefinition } from "../kind.ts";
 
@@ -13,5 +12,4 @@ export const tasks: KindDefinition<TaskFact> = {
   toWire,
   keyOf: keyOfTask,
   choose: chooseTask,
-  redact: redactTask,
 };

@@ -35,9 +35,9 @@ export function pageRoutes(state: ApiState): Route[] {
       method: "GET",
       path: "/ui/data/{name}",
       isWatchable: true,
-      answer: async ({ name, query }) => ({
+      answer: async (request) => ({
         status: 200,
-        body: await (await import("./views.ts")).buildViewBody(state, name, query),
+        body: await (await import("./views.ts")).buildViewBody(state, request),
       }),
     },
     {

@@ -256,7 +256,7 @@ export interface WorkloadView {
   readonly task?: WorkloadRow & {
     readonly id: string;
     readonly mode: string;
-    /** The replicated labels, as `NAME=VALUE`, with credentials redacted. */
+    /** The replicated labels, as `NAME=VALUE`. Only a caller with write access gets the values. */
     readonly labels: readonly string[];
     readonly names: readonly string[];
     /** The container's names, qualified by their network. */

@@ -1,4 +1,5 @@
 import { readNumber, readQuery } from "../../agent/http/query.ts";
+import type { Caller, RouteRequest } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
@@ -19,7 +20,7 @@ import { workloadView } from "./workload.ts";
 import { releaseUnusedWorkloadIndex } from "./workload-index.ts";
 import { workloadsView } from "./workloads.ts";
 
-type View<T> = (state: ApiState, query: URLSearchParams) => T | Promise<T>;
+type View<T> = (state: ApiState, query: URLSearchParams, caller: Caller) => T | Promise<T>;
 
 /** The handler for each `/ui/data/<name>` route. */
 const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
@@ -46,9 +47,9 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
 };
 
 /** Rejects with a NetError `not-found` if the view does not exist. */
-export async function buildViewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
+export async function buildViewBody(state: ApiState, { name, query, caller }: RouteRequest): Promise<object> {
   releaseUnusedWorkloadIndex(state);
-  if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query);
+  if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query, caller);
   const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
   throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });
 }

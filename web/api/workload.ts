@@ -1,9 +1,10 @@
+import { showLabels } from "../../agent/http/private-labels.ts";
 import { readQuery } from "../../agent/http/query.ts";
+import type { Caller } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import { TYPE } from "../../dns/codes.ts";
 import { listWorkloadNames } from "../../dns/workload-names.ts";
-import { withoutSecrets } from "../../inventory/l7-labels.ts";
 import { formatService, type Workload } from "../../inventory/workload.ts";
 import { listSelectingPolicies } from "../../policy/api/selecting.ts";
 import { HISTORY_STATE } from "../agent/history.ts";
@@ -21,7 +22,7 @@ import { assessIndexedWorkload, toWorkloadRow } from "./workloads.ts";
 const CHANGES_SHOWN = 20;
 
 /** Returns the details of the workload whose ID or task key is `key`, or its last known state if it has ended. */
-export async function workloadView(state: ApiState, query: URLSearchParams): Promise<WorkloadView> {
+export async function workloadView(state: ApiState, query: URLSearchParams, caller: Caller): Promise<WorkloadView> {
   const { key = "" } = readQuery(query, ["key"]);
   const history = HISTORY_STATE.get(state);
   const snapshot = state.facts();
@@ -36,8 +37,7 @@ export async function workloadView(state: ApiState, query: URLSearchParams): Pro
   }
   const verdicts = new Verdicts(state);
   const { runtimeId, tasks } = workload;
-  const l7 = tasks[0]?.body.l7;
-  const labels = { ...workload.labels, ...(l7 && withoutSecrets(l7).values) };
+  const labels = showLabels({ ...workload.labels, ...tasks[0]?.body.l7?.values }, caller);
   const [{ applications }, denials] = await Promise.all([
     listApplications(state, verdicts),
     listPolicies(state).length === 0 ? undefined : toDenialList(state, { task: formatService(workload) }),

@@ -49,11 +49,6 @@ describe("the identity of a task", () => {
     ["description", "a web shop", "value consists"],
     ["long", "x".repeat(LIMIT.identityWord + 1), "value consists"],
     ["two words", "x", "name consists"],
-    ["DB_PASSWORD", "x", "credentials"],
-    ["apiKey", "x", "credentials"],
-    ["aws.access_key", "x", "credentials"],
-    ["database", "postgres://shop:x@db/shop", "credentials"],
-    ["session", "eyJhbGciOiJIUzI1NiJ9.e30.x", "credentials"],
   ] as const)
     it(`does not replicate ${key}`, () => {
       expect(extractIdentity([[key, value]])).to.equal(undefined);

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
 import { LIMIT } from "../../../facts/limit.ts";
-import { extractL7Labels, MORE_LABELS, withoutSecrets } from "../../../inventory/l7-labels.ts";
+import { extractL7Labels, MORE_LABELS } from "../../../inventory/l7-labels.ts";
 import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
 
 const SHOP = { HAPROXY_0_VHOST: "shop.example", HAPROXY_GROUP: "external", "edgelb.expose": "true" };
@@ -41,23 +41,5 @@ describe("layer 7 labels", () => {
     const l7 = extractL7Labels([...many, ["HAPROXY_GROUP", "external"]]);
     expect(l7?.values["HAPROXY_GROUP"]).to.equal("external");
     expect(l7?.omitted).to.include(MORE_LABELS);
-  });
-
-  it("have the secrets in their templates redacted", () => {
-    const values = {
-      HAPROXY_0_USERLIST_HEAD: "user ann password abJnggxhB/yWI",
-      HAPROXY_0_BACKEND_HTTP_OPTIONS: "http-request set-header Authorization 'Basic YTpi'",
-      HAPROXY_0_AUHT: "realm:ann:$6$salt$hash",
-      HAPROXY_0_HTTP_FRONTEND_ACL_WITH_AUTH: "use_backend {backend}",
-    };
-    const shown = Object.values(withoutSecrets({ values }).values);
-    expect(shown).to.deep.equal(["(hidden)", "(hidden)", "(hidden)", "use_backend {backend}"]);
-  });
-
-  it("have their credentials redacted for display", () => {
-    const l7 = { values: { HAPROXY_0_AUTH: "realm:user:$1$hash", HAPROXY_0_VHOST: "shop.example" } };
-    expect(withoutSecrets(l7)).to.deep.equal({
-      values: { HAPROXY_0_AUTH: "(hidden)", HAPROXY_0_VHOST: "shop.example" },
-    });
   });
 });

@@ -26,7 +26,7 @@ describe("drain routes", () => {
       service: "app.marathon",
       instance: "app.1@m1.example",
     };
-    expect(await changeDrain(state, { target: "task", id: "F-0000/app.1", drain: true })).to.deep.equal({
+    expect(await changeDrain(state, { target: "task", id: "F-0000/app.1", drain: true, force: true })).to.deep.equal({
       ...one,
       drains: [one],
       receipt: { storedOn: ["m1"], nodes: 1, hasMajority: true },

@@ -136,7 +136,7 @@ describe("the HTTP API on a loopback port", () => {
         .replace(/workloads\/\w+/, "$&?name=app")
         .replace("drains/connections", "drains/connections?node=m1")
         .replace("query", "query?name=ready.spartan");
-      const drain = '{"target": "node", "id": "m1", "drain": true}';
+      const drain = '{"target": "node", "id": "m1", "drain": true, "force": true}';
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';
       const bodies = {
         "/v1/nodes/forget": '{"nodes": ["n9"]}',

@@ -9,6 +9,7 @@ import { searchView } from "../../../../web/api/search.ts";
 import { servicesView } from "../../../../web/api/services.ts";
 import { workloadView } from "../../../../web/api/workload.ts";
 import { workloadsView } from "../../../../web/api/workloads.ts";
+import { ROOT } from "../../../support/agent/api-state.ts";
 import { denial, party } from "../../../support/policy/denials.ts";
 import { SAMPLE_POLICY_STATE } from "../../../support/policy/state.ts";
 import { retry } from "../../../support/wait.ts";
@@ -106,7 +107,7 @@ describe("policies in the web UI", () => {
     ]);
     const inspect = async (service: string) => {
       const [row] = (await workloadsView(state, query({ service }))).rows;
-      const { task } = await workloadView(state, query({ key: row?.key ?? "" }));
+      const { task } = await workloadView(state, query({ key: row?.key ?? "" }), ROOT);
       return [task?.policies.map(({ effect }) => effect), task?.denials?.total];
     };
     expect(await inspect("cart")).to.deep.equal([["restricts ingress and egress"], 1]);

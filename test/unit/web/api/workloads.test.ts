@@ -6,6 +6,7 @@ import { searchView } from "../../../../web/api/search.ts";
 import { servicesView } from "../../../../web/api/services.ts";
 import { workloadView } from "../../../../web/api/workload.ts";
 import { workloadsView } from "../../../../web/api/workloads.ts";
+import { ROOT } from "../../../support/agent/api-state.ts";
 import { endpointFact } from "../../../support/cluster/endpoints.ts";
 import { PageCluster } from "../../../support/web/page-cluster.ts";
 
@@ -58,7 +59,7 @@ describe("an unlabeled container in the web UI", () => {
   });
 
   it("has a detail view", async () => {
-    const { task } = await workloadView(cluster.state, query({ key: KEY }));
+    const { task } = await workloadView(cluster.state, query({ key: KEY }), ROOT);
     expect(task?.shortNames).to.include.members(["hello-db-1.dcos", "db.dcos"]);
     expect(task).to.deep.include({
       name: "db",
