@@ -41,7 +41,7 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   const next = { ...readConfigFromEnv(schema, {}), [key]: value };
   requireChangeable(context, check, tried);
   const change = definition.changes.open({ tried, force });
-  if (!dryRun) await change.admit();
+  await change.admit();
   check.validate?.(source, next, tried);
   const checks = [...(await queryLiveNodes(source, CHECK_SETTING, { key, value }))];
   const problems = [

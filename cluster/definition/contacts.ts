@@ -6,15 +6,22 @@ import type { DefinitionReader } from "./record-set.ts";
 
 /**
  * Stores this node's gossip endpoint and deletes the endpoints of nodes that have left. Gossip forgets an unreachable
- * member after 72 hours. The stored endpoints let gossip contact that member again.
+ * member after 72 hours. The stored endpoints let gossip contact that member again. An endpoint also gives its node a
+ * vote, so the first one is stored only if `isAdmitted` is set.
  */
-export function updateContacts(definition: ClusterDefinition, members: Iterable<KnownMember>, { live }: Peers): void {
+export function updateContacts(
+  definition: ClusterDefinition,
+  members: Iterable<KnownMember>,
+  { live }: Peers,
+  isAdmitted: boolean,
+): void {
   // Only the live node with the lowest ID deletes endpoints. Otherwise, every node would write its own tombstone, and a
   // large cluster would have to merge all of them.
   const isLowestId = [...live.keys()].every((peer) => peer > definition.self);
   for (const { id, address, status } of members) {
-    if (id === definition.self) definition.put(contactKind, id, address);
-    else if (status === "left" && isLowestId) definition.delete(contactKind, id);
+    if (id === definition.self) {
+      if (isAdmitted || definition.get(contactKind, id) !== undefined) definition.put(contactKind, id, address);
+    } else if (status === "left" && isLowestId) definition.delete(contactKind, id);
   }
 }
 

@@ -6,9 +6,11 @@ import type { Services } from "../../lib/services.ts";
 import type { KnownMember } from "../membership/member.ts";
 import type { NatPaths } from "../nat/paths.ts";
 import type { Rpc } from "../rpc/rpc.ts";
+import { mayVote } from "./changes/majority.ts";
 import { updateContacts } from "./contacts.ts";
 import type { ClusterDefinition, Replication, ReplicationResult } from "./definition.ts";
 import { type ExchangeRequest, exchange, serveExchanges } from "./exchange.ts";
+import { contactKind } from "./kinds/contact.ts";
 import { classifyPeers, type Peers } from "./peers.ts";
 import type { EncodedRecord } from "./record.ts";
 
@@ -59,6 +61,7 @@ export class Replicator implements Replication {
   readonly #consulted = new Set<string>();
   readonly #failures = new Map<string, { readonly since: number; readonly problem: string }>();
   #nextRound: { readonly at: number; readonly cancel: Cancel } | undefined;
+  #isSeekingAdmission = false;
   #isStopped = false;
 
   constructor(options: ReplicatorOptions) {
@@ -74,6 +77,7 @@ export class Replicator implements Replication {
     if (this.#isStopped) return;
     this.#refreshPeers();
     this.#updateSyncState();
+    void this.#seekAdmission();
   }
 
   spread(entries: readonly EncodedRecord[], sender: string | undefined): void {
@@ -143,13 +147,23 @@ export class Replicator implements Replication {
     this.#updateContacts();
   }
 
-  #updateContacts(): void {
+  #updateContacts(isAdmitted = false): void {
     const { definition, member, log } = this.#options;
     try {
-      updateContacts(definition, member.members(), this.#peers);
+      updateContacts(definition, member.members(), this.#peers, isAdmitted);
     } catch (error) {
       log.warn("gossip endpoint not stored", { problem: messageOf(error) });
     }
+  }
+
+  async #seekAdmission(): Promise<void> {
+    const { definition } = this.#options;
+    const isVoter = definition.get(contactKind, definition.self) !== undefined;
+    if (isVoter || this.#isSeekingAdmission || definition.syncState === "pending") return;
+    this.#isSeekingAdmission = true;
+    const isAdmitted = await mayVote(definition);
+    this.#isSeekingAdmission = false;
+    if (isAdmitted && !this.#isStopped) this.#updateContacts(true);
   }
 
   /** Calls to a masqueraded node need the tunnel, which a new master can set up only after its initial sync. */

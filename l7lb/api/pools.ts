@@ -95,7 +95,7 @@ export async function writePool(state: WriteState, body: unknown): Promise<Writt
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun, force: isForced } = request;
   const change = state.openChange({ tried: `${action} the pool`, force: isForced });
-  if (!dryRun) await change.admit();
+  await change.admit();
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
   if (request.action === "delete") {
     const name = wrapShapeErrors("delete a pool", "see `dcos-net pool list`", () => poolName(request.name, "name"));

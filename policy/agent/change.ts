@@ -44,7 +44,7 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
   const applied = await runSliced(parseAll(request.apply), clock);
   requireAllPolicies(source);
   const operation = source.definition.changes.open({ tried: TRIED, force: request.force });
-  if (!request.dryRun) await operation.admit();
+  await operation.admit();
   for (;;) {
     const before = store.current();
     const { change, changes, after } = planChange(store, applied, request);

@@ -91,7 +91,8 @@ function fetchReview(
   sources: ReadonlyMap<string, SourcePolicy>,
 ): Promise<PolicyReview> {
   if (options.offline) return reviewOffline([...sources.values()].map(({ policy }) => policy));
-  if (sources.size > 0) return requestChange(app, options, sources, { dryRun: true });
+  // A test needs no majority.
+  if (sources.size > 0) return requestChange(app, options, sources, { dryRun: true, force: true });
   return queryAgent(app, options, "/v1/policy/tests") as Promise<PolicyReview>;
 }
 

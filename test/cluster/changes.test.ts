@@ -30,11 +30,7 @@ describeLab("operators' changes in a partition", function () {
       await until(async () => (await lab.node(node)).cluster?.unreachable === (node === 1 ? 1 : 2), "the partition");
   }
 
-  before(async () => {
-    await lab.upAndAgree(3);
-    await lab.restart(3, { change_majority: "required" });
-    await lab.agree();
-  });
+  before(() => lab.upAndAgree(3));
 
   it("say how many nodes have stored them", async () => {
     const commands = ["binding add shop.example.com old", "config set log_level info", "network create blue"];
@@ -50,6 +46,8 @@ describeLab("operators' changes in a partition", function () {
     await retry(async () => expect(await forgetting()).to.include("reaches only 1 of 3 nodes"));
     expect((await attempt(3, "pool delete web")).stderr).to.include("reaches only 1 of 3 nodes");
     expect((await attempt(3, "encryption set preferred")).stderr).to.include("reaches only 1 of 3 nodes");
+    for (const command of [allow("guest"), "config set log_level debug"])
+      expect((await attempt(3, `${command} --dry-run`)).stderr, command).to.include("reaches only 1 of 3 nodes");
     for (const command of [allow("guest"), "binding add shop.example.com guest", "config set log_level debug"]) {
       const refused = await attempt(3, command);
       expect(refused.stderr, command).to.include("reaches only 1 of 3 nodes");

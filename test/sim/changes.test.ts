@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { serializeNetwork } from "../../cluster/allocation/stored.ts";
 import { listConflicts } from "../../cluster/definition/changes/history.ts";
+import { listVoters } from "../../cluster/definition/changes/majority.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../../cluster/definition/kinds/allocation.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -83,6 +84,18 @@ describe("operators' changes", () => {
       expect(readAll()).to.deep.equal(["leader", "leader", undefined, undefined]);
       divide(0, 1, 1, 1);
       expect(await set(nodes[0], "alone")).to.include("reaches only 1 of 4 nodes");
+    });
+
+    it("are still refused in a minority that new hosts join, and these vote once the partition has ended", async () => {
+      divide(0, 1, 1, 1);
+      for (let count = 0; count < 3; count++)
+        await startReplica(network, Object.assign(network.addHost(), { clockSkewMs: 0 }), { seeds: [nodes[0].host] });
+      await network.time.run(30_000);
+      expect(await set(nodes[0], "grown")).to.include("reaches only 1 of 4 nodes");
+      expect(await set(nodes[1], "majority")).to.include({ hasMajority: true });
+      divide();
+      await network.time.run(180_000);
+      expect(listVoters(nodes[3].definition, "n4").size).to.equal(7);
     });
 
     it("are not confirmed if the majority is lost before it has stored them", async () => {

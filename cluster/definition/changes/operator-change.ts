@@ -1,10 +1,9 @@
 import { NetError } from "../../../lib/error.ts";
 import type { Change } from "../kinds/change.ts";
 import type { DefinitionRecord } from "../record.ts";
-import type { DefinitionReader } from "../record-set.ts";
 import { type ChangeEngine, computeBasis, type EngineRequest } from "./engine.ts";
 import { isDiscarded } from "./history.ts";
-import { isMajority, listVoters } from "./majority.ts";
+import { type Electorate, isMajority, listVoters } from "./majority.ts";
 import type { SubjectName } from "./subjects.ts";
 
 /** Each failed attempt means that another change of the same object has succeeded. */
@@ -29,13 +28,10 @@ export interface ChangeRequest {
   readonly needsLeader?: boolean;
 }
 
-export interface ReplicatedRecords extends DefinitionReader {
-  readonly self: string;
+export interface ReplicatedRecords extends Electorate {
   merge(records: readonly DefinitionRecord[]): void;
   stage(write: () => void): DefinitionRecord[];
   replicate(): Promise<{ readonly stored: readonly string[] }>;
-  consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>>;
-  listLivePeers(): { readonly direct: readonly string[]; readonly separated: readonly string[] };
 }
 
 interface ChangeContext {
@@ -68,7 +64,10 @@ export class OperatorChange {
     return this.#request.tried;
   }
 
-  /** Fetches the changes that the engine or a majority has confirmed. Throws a NetError if they are out of reach. */
+  /**
+   * Fetches the changes that the engine or a majority has confirmed. Throws a NetError if they are out of reach. A dry
+   * run calls this too, in order to predict that refusal.
+   */
   async admit(): Promise<void> {
     const { definition } = this.#context;
     const { tried, force } = this.#request;
@@ -79,9 +78,10 @@ export class OperatorChange {
     const reached = await definition.consult((side) => isMajority(definition, voters, side));
     if (isMajority(definition, voters, reached)) return;
     const override = force === undefined ? "forget the nodes that are lost" : "pass --force";
+    const own = voters.has(definition.self) ? "including itself" : "and has no vote until it reaches a majority";
     throw new NetError("unavailable", {
       tried,
-      said: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, including itself`,
+      said: `this node reaches only ${reached.intersection(voters).size} of ${voters.size} nodes, ${own}`,
       remedy: `nothing was changed; start the other nodes, use a node that reaches them, or ${override}`,
     });
   }
@@ -102,9 +102,10 @@ export class OperatorChange {
     const { definition } = this.#context;
     const { tried, force } = this.#request;
     const { stored } = await definition.replicate();
-    const voters = listVoters(definition, definition.self).union(new Set(stored));
+    const voters = listVoters(definition, definition.self);
     const side = new Set([...stored, ...definition.listLivePeers().separated]);
-    const receipt = { storedOn: stored, nodes: voters.size, hasMajority: isMajority(definition, voters, side) };
+    const nodes = voters.union(new Set(stored)).size;
+    const receipt = { storedOn: stored, nodes, hasMajority: isMajority(definition, voters, side) };
     if (this.#isOrdered && this.#engine !== undefined) return { ...receipt, engine: this.#engine.name };
     if (!receipt.hasMajority && force !== true) {
       throw new NetError("unavailable", {

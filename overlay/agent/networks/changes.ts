@@ -83,7 +83,7 @@ export class NetworkChanges {
     const { action, name, dryRun = false } = request;
     const tried = describeRequest(request);
     const change = source.definition.changes.open({ tried, force: request.force ?? false, needsLeader: true });
-    if (!dryRun) await change.admit();
+    await change.admit();
     const hostRanges = action === "delete" ? [] : await this.#listHostRanges();
     const spec = await this.#enqueue(tried, () =>
       request.action === "delete" ? this.#remove(request, change) : this.#write(request, hostRanges, change),
@@ -123,7 +123,7 @@ export class NetworkChanges {
     const tried = describeRequest(request);
     const isNew = source.definition.get(overlayKind, name)?.spec === undefined;
     const change = source.definition.changes.open({ tried, force: undefined });
-    if (isNew && !dryRun) await change.admit();
+    if (isNew) await change.admit();
     const hostRanges = await this.#listHostRanges();
     return this.#enqueue(tried, async () => {
       const { network: inEffect } = this.#registry(tried);
