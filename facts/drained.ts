@@ -15,9 +15,9 @@ export class DrainIndex {
     for (const { value } of drains.removed) this.#drop(value);
     for (const { before, after } of drains.changed) {
       this.#drop(before);
-      this.#put(after);
+      this.put(after.owner, after.body);
     }
-    for (const { value } of drains.added) this.#put(value);
+    for (const { value } of drains.added) this.put(value.owner, value.body);
     const changed = drains.removed.length + drains.changed.length + drains.added.length > 0;
     return this.#updateAddresses(nodes) || changed;
   }
@@ -41,9 +41,10 @@ export class DrainIndex {
     return owners && Math.min(...owners.values());
   }
 
-  #put({ owner, key, body }: DrainFact): void {
+  put(owner: string, { target, id, since }: DrainFact["body"]): void {
+    const key = `${target}/${id}`;
     const owners = this.#targets.get(key) ?? new Map<string, number>();
-    this.#targets.set(key, owners.set(owner, body.since));
+    this.#targets.set(key, owners.set(owner, since));
   }
 
   #drop({ owner, key }: DrainFact): void {

@@ -1,14 +1,11 @@
 import { createBackup } from "../../cluster/backup/create.ts";
 import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../cluster/backup/format.ts";
 import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
+import { listPoolsWithSecrets } from "../../cluster/backup/secrets.ts";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
-import { poolKind } from "../../cluster/definition/kinds/pool.ts";
-import type { DefinitionRecord } from "../../cluster/definition/record.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { hasRawText } from "../../facts/pool-raw-text.ts";
 import { NetError } from "../../lib/error.ts";
-import { readString } from "../../lib/formats/lenient-json.ts";
 import type { AgentEnvironment, FeatureContext } from "../feature.ts";
 import { rawConfigurationError } from "../http/access.ts";
 import { RESTORE_CHECKS } from "./state.ts";
@@ -29,13 +26,9 @@ export function exportBackup(
     definition.storage.unrecoveredFile() !== undefined;
   const backup = isIncomplete ? undefined : createBackup(definition, facts.view.snapshot());
   if (backup === undefined) throw notSyncedError(tried);
-  const secret = hasWriteAccess ? undefined : backup.definition.find(isPoolWithRawText);
-  if (secret !== undefined) throw rawConfigurationError(tried, secret.key);
+  const [pool] = hasWriteAccess ? [] : listPoolsWithSecrets(backup);
+  if (pool !== undefined) throw rawConfigurationError(tried, pool);
   return JSON.parse(formatClusterBackup({ ...backup, joinDefaults: config.join_defaults || undefined }));
-}
-
-function isPoolWithRawText({ kind, value }: DefinitionRecord): boolean {
-  return kind === poolKind.name && hasRawText(readString(value, "document") ?? "");
 }
 
 export interface LiveRestoreSummary extends RestoreSummary {

@@ -1,3 +1,4 @@
+import { fchmodSync, fstatSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { queryAgent } from "../../agent/cli/api-option.ts";
@@ -12,12 +13,16 @@ import {
 } from "../../cluster/backup/format.ts";
 import { loadSavedBackup, restoreOffline } from "../../cluster/backup/offline.ts";
 import type { RestoreSummary } from "../../cluster/backup/restore.ts";
+import { listPoolsWithSecrets } from "../../cluster/backup/secrets.ts";
 import { lockStateDir } from "../../cluster/prepare.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
+import { formatList } from "../../lib/log.ts";
 import type { FileLock } from "../../lib/storage/files.ts";
 import { findEncryptionProblem } from "../../overlay/encryption/agent/wireguard/support.ts";
 import { createCleanupLog } from "./cleanup.ts";
+
+const STDOUT = 1;
 
 interface Options {
   readonly json?: boolean;
@@ -38,7 +43,14 @@ async function backUp(app: App, file: string, { json = false }: Options): Promis
   const { config } = app.settings();
   const backup = (await fetchBackup(app)) ?? loadSavedBackup(app.files, config.state_dir);
   const text = formatClusterBackup({ ...backup, joinDefaults: config.join_defaults || backup.joinDefaults });
+  const poolsWithSecrets = listPoolsWithSecrets(backup);
+  if (poolsWithSecrets.length > 0 && !json)
+    app.out.note(
+      `keep this backup secret, because these pools can contain credentials: ${formatList(poolsWithSecrets)}`,
+    );
   if (file === "-") {
+    // A shell creates the target of a redirection readable by everyone.
+    if (poolsWithSecrets.length > 0 && fstatSync(STDOUT).isFile()) fchmodSync(STDOUT, 0o600);
     app.out.line(text.trimEnd());
     return;
   }
@@ -48,7 +60,12 @@ async function backUp(app: App, file: string, { json = false }: Options): Promis
     throw new NetError("already-exists", { tried: `write ${path}`, said: "the file already exists", remedy });
   }
   await app.files.flush(path);
-  const result = { file: path, nodes: backup.allocations.records.length, records: backup.definition.length };
+  const result = {
+    file: path,
+    nodes: backup.allocations.records.length,
+    records: backup.definition.length,
+    poolsWithSecrets,
+  };
   show(app.out, json, result, () => [`saved ${describeContent(result)} to ${path}`]);
 }
 

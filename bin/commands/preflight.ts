@@ -75,7 +75,7 @@ function readRequiredPorts({ files, out }: App, config: Config): RequiredPorts {
   try {
     return {
       ...ports,
-      vxlan: readCluster(config.nodes_file, config.node || hostname(), config.state_dir).port,
+      vxlan: readCluster(config.nodes_file, config.node || hostname(), config).port,
       gossip: undefined,
     };
   } catch (error) {

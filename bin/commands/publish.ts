@@ -7,7 +7,8 @@ import type { PublishOptions } from "../publish/run.ts";
 const DETAILS = `
 Label a container with HAPROXY_0_VHOST=app.example.com, and point that name at
 this node. It leads to the container's lowest exposed port. HAProxy must be
-installed. Exits 1 if a hostname is not served or gets no certificate in time.
+installed. Exits 1 if a hostname is not served, gets no certificate in time, or
+is blocked by the host's firewall.
 
 Certificates come from Let's Encrypt unless you pass --acme or --no-acme. By
 running this command, you agree to the CA's terms of service. If the load

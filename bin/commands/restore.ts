@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { queryAgent } from "../../agent/cli/api-option.ts";
-import { createApp } from "../../agent/cli/app.ts";
+import { createApp, EXIT } from "../../agent/cli/app.ts";
 import { HOUR_MS } from "../../agent/cli/arguments.ts";
 import { show } from "../../agent/cli/output.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
@@ -29,6 +29,8 @@ const NO_CLUSTER =
   "this host has no cluster secret; copy the previous master's /etc/dcos-net before you start the agent, or run `dcos-net cleanup --state` and then `dcos-net init --restore FILE`";
 const NO_SUBNETS =
   "no node of the backup got its subnets back; to replace this cluster with the saved one, run `dcos-net leave` and then `dcos-net init --restore FILE`";
+const REAPPLY_HINT =
+  "to return to the saved policies, run `dcos-net restore FILE --json | jq '[.skipped[].document // empty]' | dcos-net policy apply -`";
 const NETWORKS_TIMEOUT_MS = 20_000;
 const NETWORKS_POLL_MS = 200;
 
@@ -43,6 +45,8 @@ export function addRestore(parent: Command, app: App): void {
     .addHelpText(
       "after",
       `
+Exits 1 if a part of the backup is skipped, for example because it was changed or removed later.
+
 If the backup has other address ranges and the cluster is unused since \`init\`, this command replaces
 the cluster, as \`leave\` and \`init --restore\` would.`,
     )
@@ -56,6 +60,8 @@ async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<
     if (config.cluster_secret_file === "" && !isDcosMode(config)) app.out.note(`warning: ${NO_CLUSTER}`);
     if ("addedNodes" in summary) await finishLiveRestore(app, summary);
     show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
+    if (summary.skipped.length > 0) app.exitCode = EXIT.bad;
+    if (!json && summary.skipped.some(({ document }) => document !== undefined)) app.out.note(REAPPLY_HINT);
   } catch (error) {
     const { code, tried, said, remedy } = asNetError(error);
     if (code !== "conflict" || remedy !== REBUILD_REMEDY) throw error;

@@ -1,23 +1,40 @@
 import type { Config } from "../../agent/config/config.ts";
 import { listClosedPorts } from "../../diagnosis/agent/closed-ports.ts";
 import { ForeignRules } from "../../diagnosis/agent/foreign-rules.ts";
+import type { ClosedPort } from "../../diagnosis/observations.ts";
 import { describeClosedPort } from "../../diagnosis/rules/firewall.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { PoolProblem } from "../../l7lb/report.ts";
 import { messageOf } from "../../lib/error.ts";
+import type { HostnameState } from "./hostnames.ts";
+import type { Outcome } from "./wait.ts";
 
-/** Returns a note for each closed port. The agent's findings cannot serve, because a dry run must also show them. */
-export function checkFirewall(kernel: Kernel, config: Config, nodeAddress: string): PoolProblem[] {
-  const note = (problem: string, remedy: string): PoolProblem => ({
-    object: "firewall",
-    problem,
-    remedy,
-    isNote: true,
-  });
+/** Adds the host's firewall to an outcome. The agent's findings cannot serve, because a dry run must also show them. */
+export function checkFirewall(outcome: Outcome, kernel: Kernel, config: Config, nodeAddress: string): Outcome {
   try {
-    const closed = listClosedPorts(kernel, new ForeignRules(kernel), config, nodeAddress);
-    return closed.map(describeClosedPort).map(({ cause, remedy }) => note(cause, remedy));
+    return addClosedPorts(outcome, listClosedPorts(kernel, new ForeignRules(kernel), config, nodeAddress), config);
   } catch (error) {
-    return [note(`cannot check the rules: ${messageOf(error)}`, "make sure that the load balancer's ports are open")];
+    const problem = `cannot check the rules: ${messageOf(error)}`;
+    const remedy = "make sure that the load balancer's ports are open";
+    return { ...outcome, problems: [{ object: "firewall", problem, remedy, isNote: true }, ...outcome.problems] };
   }
+}
+
+/** A closed port is only a note if the other one is open, and no hostname's URL needs it. */
+export function addClosedPorts(
+  { hostnames, problems }: Outcome,
+  closed: readonly ClosedPort[],
+  { l7_http_port, l7_https_port }: Pick<Config, "l7_http_port" | "l7_https_port">,
+): Outcome {
+  const portOf = ({ url }: HostnameState): number => (url.startsWith("https:") ? l7_https_port : l7_http_port);
+  const isClosed = (port: number): boolean => closed.some((each) => each.port === port);
+  const isAllClosed = [l7_http_port, l7_https_port].every((port) => port === 0 || isClosed(port));
+  const blocked = closed.map((each) => {
+    const { cause, remedy } = describeClosedPort(each);
+    const isNeeded = isAllClosed || hostnames.some((hostname) => portOf(hostname) === each.port);
+    return { object: "firewall", problem: cause, remedy, ...(!isNeeded && { isNote: true }) } as const;
+  });
+  return {
+    hostnames: hostnames.map((each) => (isClosed(portOf(each)) ? { ...each, state: "failed" } : each)),
+    problems: [...blocked, ...problems],
+  };
 }

@@ -54,20 +54,17 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
   // The file can have `l7` on although the agent has not been restarted since.
   const change = await changeNodeSettings(app, { l7: "on", ...changes }, options);
   requireApplied(change);
-  const outcome = options.dryRun
+  const local = options.dryRun
     ? { hostnames: await planHostnames(app, config), problems: [] }
     : await waitForHostnames(app, config, self.id, options.timeout ?? DEFAULT_TIMEOUT_MS);
+  const outcome = checkFirewall(local, app.kernel, config, self.private_ip);
   const result: Publication = {
     enabled: true,
     ...describeChange(change),
     ...(acme !== undefined && { acme }),
     address: self.public_ips[0] ?? self.private_ip,
     hostnames: outcome.hostnames,
-    problems: [
-      ...checkFirewall(app.kernel, config, self.private_ip),
-      ...outcome.problems,
-      ...(await listClaimProblems(app, config, outcome)),
-    ],
+    problems: [...outcome.problems, ...(await listClaimProblems(app, config, outcome))],
   };
   show(app.out, options.json === true, result, (value) => formatPublication(value, config));
   const hasFailed = result.hostnames.some(({ state }) => state === "failed" || state === "pending");

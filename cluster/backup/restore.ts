@@ -29,7 +29,14 @@ export interface RestoreSummary {
   /** Number of other records that the restore added or replaced. */
   readonly records: number;
   /** The parts of the backup that were not restored. */
-  readonly skipped: readonly { readonly object: string; readonly reason: string }[];
+  readonly skipped: readonly Skipped[];
+}
+
+interface Skipped {
+  readonly object: string;
+  readonly reason: string;
+  /** The saved version of a policy. */
+  readonly document?: unknown;
 }
 
 export interface RestorePlan {
@@ -53,7 +60,8 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   const isRebuilt = current !== undefined && !backup.allocations.records.some(({ id }) => isKnown(id));
   const merged = RecordSet.from(definition.records());
   const records: DefinitionRecord[] = [];
-  const { kept, skipped } = omitWeakerEncryption(savedRecords(backup), definition);
+  const { kept, skipped: weaker } = omitWeakerEncryption(savedRecords(backup), definition);
+  const skipped: Skipped[] = [...weaker];
   // Later changes must also exceed the backup's versions, or a second restore would undo them.
   const version = backup.definition.reduce((max, saved) => Math.max(max, saved.version), merged.maxVersion) + 1;
   for (const saved of kept) {
@@ -65,8 +73,7 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
       skipped.push({ object: `${record.kind} ${record.key}`, reason: SUPERSEDED });
   }
   // A policy record holds all policies as one node last wrote them, and another node's record can override them.
-  const policies = listSupersededPolicies(RecordSet.from(kept), merged);
-  skipped.push(...policies.map((name) => ({ object: `policy ${name}`, reason: SUPERSEDED })));
+  skipped.push(...listSupersededPolicies(RecordSet.from(kept), merged).map(describeSkippedPolicy));
   const restoredRecords = records.length;
   const draft = current
     ? applyOverlays(current, definition, merged)
@@ -83,6 +90,10 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   const epoch = Math.max(backup.allocations.epoch, current?.epoch ?? 0);
   const allocations = { epoch, network: draft.network, records: [...draft.records.values()] };
   return { records, allocations, summary: { nodes, records: restoredRecords, skipped } };
+}
+
+function describeSkippedPolicy([name, document]: readonly [string, string]): Skipped {
+  return { object: `policy ${name}`, reason: SUPERSEDED, document: JSON.parse(document) };
 }
 
 /** Returns the backup's records, and derives records for the overlays and the tunnel if the backup has none. */

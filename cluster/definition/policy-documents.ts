@@ -22,10 +22,10 @@ export interface DecodedRecord {
   readonly problem?: string;
 }
 
-/** Returns the names of the policies in `saved` that `current` has changed or removed. */
-export function listSupersededPolicies(saved: DefinitionReader, current: DefinitionReader): string[] {
+/** Returns the name and JSON text of each policy in `saved` that `current` has changed or removed. */
+export function listSupersededPolicies(saved: DefinitionReader, current: DefinitionReader): [string, string][] {
   const latest = readPolicyDocuments(current);
-  return [...readPolicyDocuments(saved)].flatMap(([name, document]) => (document === latest.get(name) ? [] : name));
+  return [...readPolicyDocuments(saved)].filter(([name, document]) => document !== latest.get(name));
 }
 
 /** Returns the JSON text of each stored policy by name. */

@@ -6,10 +6,13 @@ import type { Cancel } from "../../lib/clock.ts";
 import { hasNoChanges } from "../../lib/collections/delta.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import type { ChangeRequest, Receipt } from "../definition/changes/operator-change.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { DRAIN_FEATURE, drainKind } from "../definition/kinds/drain.ts";
+import { poolKind } from "../definition/kinds/pool.ts";
 import { MAX_RECORD_BYTES } from "../definition/record.ts";
+import { listCutOffServices } from "./last-backends.ts";
 import type { NodeFacts } from "./node-facts.ts";
 
 /** Leaves room for the history in the record of a change. */
@@ -78,9 +81,12 @@ export class Drains {
     this.#publish();
   }
 
-  /** Drains all targets in one change, or none. Rejects with a NetError `not-found` if one of them does not exist. */
+  /**
+   * Drains all targets in one change, or none. Rejects with a NetError: `not-found` if one of them does not exist, or
+   * `conflict` if a service would lose its last backend and the request is not forced.
+   */
   async add({ target, ids }: Targets, request: ChangeRequest): Promise<DrainChange> {
-    const { facts, now } = this.#options;
+    const { definition, facts, now } = this.#options;
     const { tried } = request;
     const since = now();
     let drains: DrainBody[] = [];
@@ -94,6 +100,7 @@ export class Drains {
       const own = indexDrains(this.#listOf(facts.id));
       drains = [...new Set(ids)].map((id) => own.get(keyOf({ target, id })) ?? describe(view, { target, id, since }));
       for (const drain of drains) facts.publisher.check("drain", drain);
+      if (!request.force) requireBackends(listCutOffServices(view, drains, definition.list(poolKind).size > 0), tried);
       return new Map([[facts.id, makeRoom([...new Set([...own.values(), ...drains])], view, tried)]]);
     });
     return { drains: drains.map((body) => ({ owner: facts.id, body })), receipt };
@@ -224,4 +231,13 @@ function notOwnedError(
   }
   const remedy = `cancel the drain on ${[...new Set(owners)].join(", ")}, or first forget a node that is lost`;
   return new NetError("conflict", { tried, said: "the drain was created on another node", remedy });
+}
+
+function requireBackends(cutOff: readonly string[], tried: string): void {
+  if (cutOff.length === 0) return;
+  throw new NetError("conflict", {
+    tried,
+    said: `the load balancers would have no backend for ${formatList(cutOff)}`,
+    remedy: "start another replica first, or pass --force to take the service offline; nothing was changed",
+  });
 }

@@ -213,8 +213,10 @@ function canReject(type: unknown, flow: Flow): boolean {
 }
 
 /** The JSON output omits the options of iptables extensions, so parse them from the rule text. */
-function evaluateExtension(name: string, text: string, { hook, state }: Flow): MatchResult {
+function evaluateExtension(name: string, text: string, flow: Flow): MatchResult {
+  const { hook, state } = flow;
   if (name === "comment") return true;
+  if (["multiport", "tcp", "udp"].includes(name)) return matchesPorts(text, flow);
   if (name === "addrtype") return hook === "input" ? matchesLocalDestination(text) : undefined;
   const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=?) )?([\w,]+)/.exec(text) : undefined;
   if (states === undefined || states === null) return undefined;
@@ -228,4 +230,15 @@ function matchesLocalDestination(text: string): MatchResult {
   const [, negation, type] = /\bfib daddr type (!= )?(local|broadcast|multicast)\b/.exec(text) ?? [];
   if (type === undefined || text.match(/\b(?:fib|addrtype)\b/g)?.length !== 1) return undefined;
   return (type === "local") === (negation === undefined);
+}
+
+/** Evaluates a translation such as `tcp dport != { 80, 8000-9000 }`, unless the rule tests more of that header. */
+function matchesPorts(text: string, { port }: Flow): MatchResult {
+  const unquoted = text.replace(/"[^"]*"/g, "");
+  const [, negation, list] = /\bdport (!= )?(\{[\d\s,-]+\}|[\d-]+)/.exec(unquoted) ?? [];
+  if (list === undefined || port === undefined) return undefined;
+  const ranges = [...list.matchAll(/(\d+)(?:-(\d+))?/g)];
+  const isListed = ranges.some(([, first, last = first]) => port >= Number(first) && port <= Number(last));
+  if (isListed !== (negation === undefined)) return false;
+  return unquoted.match(/\b(?:[ds]port|flags|option)\b/g)?.length === 1 ? true : undefined;
 }

@@ -1,17 +1,13 @@
 import { type Command, Option } from "commander";
-import { type ApiOptions, queryAgent, withApi, withForce } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { parseDuration } from "../../agent/cli/arguments.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { loadNodeNames } from "../../agent/cli/node-names.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
-import { fetchWorkloads } from "../../agent/cli/workloads.ts";
 import type { App, Examples } from "../../agent/feature.ts";
 import type { ChangedDrains } from "../../agent/http/drains.ts";
-import { POOL_SOURCE } from "../../inventory/task.ts";
-import { formatService } from "../../inventory/workload.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { ignoreNetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { escapeControls } from "../../lib/text/controls.ts";
 import type { DrainProgress } from "../api/progress.ts";
@@ -34,7 +30,7 @@ export const EXAMPLES: Examples = {
   ],
   "drain task": [
     "dcos-net drain task shop-web-1 --wait",
-    "dcos-net drain task web.shop",
+    "dcos-net drain task web.shop --force",
     "dcos-net drain task web.shop@node-b --off",
   ],
   "drain ls": ["dcos-net drain ls", "dcos-net drain ls --json"],
@@ -47,12 +43,15 @@ export function addCommands(program: Command, app: App): void {
     .addHelpText(
       "after",
       `
+A drain that would leave a virtual IP or a route without backends is refused, unless you pass --force.
 Established connections continue: to virtual IPs for up to l4lb_drain_ms, and through HAProxy
 until they close. UDP traffic moves to other backends immediately. A drain survives agent
 restarts. To cancel it, repeat the command with --off on the node where you requested the drain.`,
     );
   const addTarget = (target: Selection["target"], description: string, select: typeof selectNode) =>
-    withForce(withApi(drain.command(`${target} <${target}>`)).option("--off", "cancel the drain"))
+    withApi(drain.command(`${target} <${target}>`))
+      .option("--off", "cancel the drain")
+      .option("--force", "drain even a service's last backend, or without a majority or engine")
       .description(description)
       .addOption(new Option("--wait", "wait until no load balancer has a connection to the tasks").conflicts("off"))
       .option("--timeout <duration>", "how long to wait (default: 10m)", parseDuration)
@@ -83,7 +82,6 @@ async function start(app: App, selection: Selection, options: Options): Promise<
   const { wait = false, json = false, timeout } = options;
   const title = escapeControls(selection.title);
   const changed = await requestChange(app, selection, options);
-  await warnOfLastReplicas(app, options);
   if (!wait) return show(app.out, json, changed, () => [`${title} is drained`]);
   const path = `/v1/drains/connections?${new URLSearchParams({ [selection.target]: selection.name })}`;
   const progress = await waitForDrain({
@@ -135,24 +133,6 @@ async function requestChange(app: App, { target, ids }: Selection, options: Opti
     ...(options.force && { force: true }),
   };
   return (await queryAgent(app, options, "/v1/drains", body)) as ChangedDrains;
-}
-
-/** Standard error of a `--json` command is reserved for an error document. */
-async function warnOfLastReplicas(app: App, options: Options): Promise<void> {
-  if (options.json) return;
-  // The drain is already stored, so a failed query must not fail the command.
-  const workloads = (await fetchWorkloads(app, options, "/v1/workloads", {}).catch(ignoreNetError)) ?? [];
-  const running = workloads.filter(
-    ({ state, runtime, ports, unregistered }) =>
-      state === "running" && runtime !== POOL_SOURCE && ports.length > 0 && !unregistered,
-  );
-  const services = [...Map.groupBy(running, formatService)].flatMap(([name, replicas]) =>
-    replicas.every(({ drained }) => drained) ? name : [],
-  );
-  if (services.length > 0)
-    app.out.note(
-      `warning: every replica of ${formatList(services)} is drained, so load balancers have no backend for it`,
-    );
 }
 
 async function list(app: App, options: ApiOptions): Promise<void> {

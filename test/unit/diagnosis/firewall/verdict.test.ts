@@ -63,6 +63,20 @@ describe("firewall ruleset evaluation", () => {
     expect(droppedBy([chain("FORWARD", [established, own], drops)], OUT)).to.equal(undefined);
   });
 
+  for (const [text, drops] of [
+    ["udp dport { 80, 64000 } drop", true],
+    ["udp dport { 80, 63000-65000 } drop", true],
+    ["udp dport != 22 drop", true],
+    ["udp dport { 80, 6400 } drop", false],
+    ["udp dport != { 22, 64000 } drop", false],
+    ["udp sport 5 udp dport 64000 drop", undefined],
+    ['xt match "multiport" drop comment "dport 64000"', undefined],
+  ] as const)
+    it(`reads the ports of an iptables extension from ${text}`, () => {
+      const chains = [chain("input", [rule(text, { xt: { type: "match", name: "multiport" } }, DROP)], INPUT)];
+      expect(isUndecided(chains, TUNNEL) ? undefined : droppedBy(chains, TUNNEL) !== undefined).to.equal(drops);
+    });
+
   it("continues with the next base chain after accept", () => {
     const first = chain("early", [rule("accept", ACCEPT)], { ...INPUT, priority: -10 });
     const second = chain("late", [rule("drop", DROP)], { ...INPUT, table: "other" });
