@@ -56,8 +56,9 @@ parse_arguments() {
   done
   case $base_url in
     '') fail_usage "--base-url is required" ;;
-    https://?* | http://?* | file:///?*) base_url=${base_url%/} ;;
-    *) fail_usage "--base-url must start with https://, http:// or file:///, but is: $base_url" ;;
+    https://?* | file:///?*) base_url=${base_url%/} ;;
+    http://*) fail_usage "plain HTTP cannot protect the checksums; use https://, or copy the files and use file:///" ;;
+    *) fail_usage "--base-url must start with https:// or file:///, but is: $base_url" ;;
   esac
 }
 
@@ -96,7 +97,7 @@ download() {
     *)
       if has curl; then
         # A redirect must not lead from HTTPS to HTTP.
-        curl --fail --silent --show-error --location --proto-redir "=https,${url%%:*}" --globoff --retry 2 \
+        curl --fail --silent --show-error --location --proto-redir =https --globoff --retry 2 \
           --connect-timeout 30 --speed-limit 1 --speed-time 60 --output "$work/$1" "$url"
       else
         # Debian's BusyBox crashes on the timeout option, so the default timeout applies.

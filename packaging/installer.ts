@@ -3,13 +3,13 @@ import { join } from "node:path";
 
 export const CHECKSUMS = "SHA256SUMS";
 /** These characters need no quoting in a shell script. */
-const PLAIN_URL = /^https?:\/\/[\w.:/+%@~-]+$/;
+const PLAIN_URL = /^https:\/\/[\w.:/+%@~-]+$/;
 
 /** Returns the install script. `baseUrl` becomes the default of its `--base-url`. */
 export function formatInstaller(baseUrl?: string): string {
   const script = readFileSync(join(import.meta.dir, "install.sh"), "utf8");
   if (baseUrl === undefined) return script;
-  if (!PLAIN_URL.test(baseUrl)) throw new Error(`${JSON.stringify(baseUrl)} is not a plain HTTP or HTTPS URL`);
+  if (!PLAIN_URL.test(baseUrl)) throw new Error(`${JSON.stringify(baseUrl)} is not a plain HTTPS URL`);
   return script.replace(/^base_url=''$/m, `base_url='${baseUrl}'`);
 }
 

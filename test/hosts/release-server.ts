@@ -2,6 +2,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { addInstaller } from "../../packaging/installer.ts";
+import { TestAuthority } from "../support/l7lb/certificates.ts";
 import { BareRoot } from "../support/machine/bare-root.ts";
 import { buildDeb } from "./deb.ts";
 import type { Host } from "./host.ts";
@@ -9,15 +10,25 @@ import { EXTERNAL_RECORD, type SystemdLan } from "./systemd-lan.ts";
 
 const PORT = 8000;
 const ORIGIN = `http://${EXTERNAL_RECORD.name}:${PORT}`;
+const TLS_PORT = 8443;
+const TLS_ORIGIN = `https://${EXTERNAL_RECORD.name}:${TLS_PORT}`;
 const WEB_ROOT = "/srv/www";
+const TLS_SERVER = `
+  const fetch = async ({ url }) => {
+    const file = Bun.file("${WEB_ROOT}" + new URL(url).pathname);
+    return (await file.exists()) ? new Response(file) : new Response("", { status: 404 });
+  };
+  Bun.serve({ port: ${TLS_PORT}, tls: { cert: Bun.file("/srv/tls.pem"), key: Bun.file("/srv/tls.key") }, fetch });
+  console.log("started");`;
 /** The Debian packages that the install script may add. */
 const PACKAGES = ["haproxy", "wireguard-go", "libnftables1"];
 
 /** A web server on the gateway, with dcos-net releases and a Debian repository. It stops with the network. */
 export class ReleaseServer {
   /** The base URL of this tree's release: a .deb, install.sh and SHA256SUMS. */
-  readonly url = `${ORIGIN}/release`;
+  readonly url = `${TLS_ORIGIN}/release`;
   readonly #lan: SystemdLan;
+  #rootCertificate = "";
 
   private constructor(lan: SystemdLan) {
     this.#lan = lan;
@@ -28,7 +39,20 @@ export class ReleaseServer {
     cpSync(await ensureRepository(), lan.gateway.path(`${WEB_ROOT}/debian`), { recursive: true });
     await server.publish("release", buildDeb);
     await lan.gateway.script(`busybox httpd -p ${PORT} -h ${WEB_ROOT} >/dev/null 2>&1`);
+    await server.#startTls();
     return server;
+  }
+
+  async #startTls(): Promise<void> {
+    const { gateway } = this.#lan;
+    const authority = new TestAuthority();
+    // BusyBox's wget supports only RSA.
+    const { certificate, key } = authority.issue([EXTERNAL_RECORD.name], { algorithm: "rsa:2048" });
+    authority.remove();
+    this.#rootCertificate = authority.root;
+    await gateway.write("/srv/tls.pem", certificate + authority.intermediate);
+    await gateway.write("/srv/tls.key", key);
+    await gateway.start([process.execPath, "--eval", TLS_SERVER]);
   }
 
   /** Serves the files that `build` writes, with install.sh and SHA256SUMS. Returns their base URL. */
@@ -41,7 +65,7 @@ export class ReleaseServer {
     } finally {
       rmSync(directory, { recursive: true });
     }
-    return `${ORIGIN}/${name}`;
+    return `${TLS_ORIGIN}/${name}`;
   }
 
   /** Returns the path of a published directory or file on the test machine. */
@@ -54,6 +78,7 @@ export class ReleaseServer {
     await host.must(`
       systemctl unmask haproxy
       apt-get purge --yes haproxy podman containernetworking-plugins libnftables1
+      mkdir -p /etc/ssl/certs; echo '${this.#rootCertificate}' >>/etc/ssl/certs/ca-certificates.crt
       echo 'deb [trusted=yes] ${ORIGIN}/debian ./' >/etc/apt/sources.list`);
   }
 }

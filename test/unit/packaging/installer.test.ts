@@ -77,7 +77,13 @@ describe("install.sh", () => {
   }
 
   it("rejects wrong arguments, and has no default URL", () => {
-    for (const args of [[], ["--base-url"], ["--base-url=-o"], [...fromRelease(), "--haprox"]])
+    for (const args of [
+      [],
+      ["--base-url"],
+      ["--base-url=-o"],
+      ["--base-url=http://127.0.0.1:1"],
+      [...fromRelease(), "--haprox"],
+    ])
       expect(runScript(args), args.join(" ")).to.include({ exitCode: 2, stdout: "" });
   });
 
