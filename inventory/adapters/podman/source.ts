@@ -260,7 +260,9 @@ export class PodmanSource implements Source, PodmanLabels {
     const close = await engine.listen({
       event: ({ id, action }) => {
         const entry = this.#entries.get(shortenId(id));
-        if (entry !== undefined && !IRRELEVANT_EVENT.test(action)) this.#request(shortenId(id), entry);
+        if (entry === undefined || IRRELEVANT_EVENT.test(action)) return;
+        if (action === "kill" || action === "die") this.#drainIfExited(shortenId(id), entry);
+        this.#request(shortenId(id), entry);
       },
       // The next pass reconnects. An immediate one would spin if every stream ended at once.
       end: () => this.#disconnect(),
@@ -268,6 +270,15 @@ export class PodmanSource implements Source, PodmanLabels {
     if (controller === this.#controller && !this.isIdle) this.#close = close;
     else close();
     return true;
+  }
+
+  /** The event does not name the signal, and Podman delays the inspection until it has cleaned up the container. */
+  #drainIfExited(id: string, entry: Entry): void {
+    const { inspection } = entry;
+    if (!inspection?.State.Pid || this.#options.files.stat(`/proc/${inspection.State.Pid}`) !== undefined) return;
+    entry.inspection = { ...inspection, State: { ...inspection.State, Status: "stopping" } };
+    this.#label(id, entry);
+    this.#report();
   }
 
   #request(id: string, entry: Entry): void {

@@ -29,6 +29,7 @@ const VIP = { VIP_0: "/web:80", tier: "front" };
 /** One Podman 5 container `web` with the alias `www`, and the three sources that report it. */
 class Host implements PodmanEngine {
   readonly clock = fakeClock();
+  readonly files = new FakeDisk().files();
   readonly sinks = { podman: new RecordingSink(), file: new RecordingSink(), cni: new RecordingSink() };
   readonly source: PodmanSource;
   readonly #inputs = new Map<string, SourceSink>();
@@ -54,7 +55,7 @@ class Host implements PodmanEngine {
     };
     const overlays = new FakeOverlays({ "9.0.1.": "dcos" });
     const { clock } = this;
-    const files = new FakeDisk().files();
+    const { files } = this;
     files.makeDirectory("/storage");
     files.write("/storage/db.sql", "");
     this.source = new PodmanSource({
@@ -96,7 +97,7 @@ class Host implements PodmanEngine {
     return {
       Id: ID,
       Name: this.name,
-      State: { Status: this.status },
+      State: { Status: this.status, Pid: 70 },
       Config: { Labels: this.#labels },
       HostConfig: { NetworkMode: "bridge", PortBindings: Ports },
       NetworkSettings: { Ports, Networks: { dcos: { IPAddress: ADDRESS } } },
@@ -148,6 +149,18 @@ class Host implements PodmanEngine {
 }
 
 describe("the Podman source", () => {
+  for (const [effect, state] of [
+    ["ends the process", "killing"],
+    ["only reloads it", "running"],
+  ])
+    it(`reports ${state} before Podman responds, if a signal ${effect}`, async () => {
+      const host = await new Host(VIP).attach();
+      if (state === "running") host.files.makeDirectory("/proc/70");
+      host.beforeResponse = () => new Promise(() => {});
+      host.listener?.event({ id: ID, action: "kill" });
+      expect(host.reports.tasks[0]?.state).to.equal(state);
+    });
+
   const cases: [Record<string, string>, service: string, selector: string, tasks: string[]][] = [
     [{ tier: "front" }, "web.podman", "web.podman", ["web", "www"]],
     [VIP, "web.podman", "web.podman", ["web", "www"]],
@@ -179,7 +192,7 @@ describe("the Podman source", () => {
 
   it("serves a virtual IP at the overlay address, and follows events", async () => {
     const host = await new Host(VIP).attach();
-    const ports = [{ protocol: "tcp", container: 80, vips: ["/web:80"], balance: { shared: "true" } }];
+    const ports = [{ protocol: "tcp", container: 80, vips: ["/web:80"], balance: { shared: "true", isImplied: true } }];
     expect(host.sinks.podman.named("web")).to.deep.include({ id: `${SHORT_ID}.0`, mode: "container", ports });
     host.status = "paused";
     host.listener?.event({ id: ID, action: "pause" });
