@@ -26,7 +26,7 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly dataDir: string;
   readonly bootId: string;
   /** Returns the DNS addresses and virtual IP pools, which containers on internal networks need routes to. */
-  readonly serviceRanges?: (overlay: DockerOverlay) => readonly Prefix[];
+  readonly serviceRanges?: () => readonly Prefix[];
   /** Reads the `docker_reported_ports` setting. */
   readonly reportedPorts?: NetworkDependencies["reportedPorts"];
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */

@@ -49,7 +49,7 @@ export function listEndpointRoutes(
   network: NetworkRecord,
   endpoint: EndpointRecord,
   overlays: readonly DockerOverlay[],
-  serviceRanges: (overlay: DockerOverlay) => readonly Prefix[],
+  serviceRanges: () => readonly Prefix[],
 ): EndpointRoute[] {
   const overlay = overlays.find(({ name }) => name === network.overlay);
   if (overlay === undefined || network.isLocal === true) return [];
@@ -72,7 +72,7 @@ export function listEndpointRoutes(
       : [{ destination: local }, ...remote.filter(({ destination }) => destination !== local)];
   });
   const needsServiceRoutes = overlay.internal === true || (isBoundIpv6Only(network) && overlay.closed !== true);
-  return [...ownRoutes, ...(needsServiceRoutes ? serviceRanges(overlay).flatMap(viaGateway) : [])];
+  return [...ownRoutes, ...(needsServiceRoutes ? serviceRanges().flatMap(viaGateway) : [])];
 }
 
 /** Returns the routing fields of the response to Join. */

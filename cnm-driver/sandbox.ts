@@ -25,7 +25,7 @@ export interface SandboxDependencies extends Pick<Services, "log" | "clock"> {
   /** Returns the node's current overlays. */
   readonly overlays: () => readonly DockerOverlay[];
   /** Returns the DNS addresses and virtual IP pools. */
-  readonly serviceRanges: (overlay: DockerOverlay) => readonly Prefix[];
+  readonly serviceRanges: () => readonly Prefix[];
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
   readonly findEngineRoot: () => string | undefined;
 }

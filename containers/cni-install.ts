@@ -148,19 +148,6 @@ export function listProvidedPlugins(dir: string): string[] {
   );
 }
 
-/** Converts `dir` for a release before 0.5.0, which has no `firewall` plugin and maintains only the manifest's names. */
-export function restoreEarlierLayout(files: Files, dir: string): void {
-  moveBackupsIn(dir);
-  const manifest = readManifest(dir);
-  for (const name of listProvidedPlugins(dir)) {
-    if (name !== "loopback") rmSync(join(dir, name));
-    else if (existsSync(join(dir, "dcos"))) {
-      if (manifest) writeManifest(files, dir, { ...manifest, entries: [...manifest.entries, { name, saved: false }] });
-      replaceWithLink(join(dir, "dcos"), join(dir, name));
-    }
-  }
-}
-
 /** Returns the names at which another program's plugin is installed. */
 export function listForeignPlugins(dir: string, names: readonly string[]): string[] {
   const ownInode = readManifest(dir)?.inode;

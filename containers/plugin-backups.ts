@@ -4,7 +4,7 @@ import { PLUGIN_NAMES } from "../cni/names.ts";
 import { tryOr } from "../lib/error.ts";
 
 // Nomad runs every file in the plugin directory, so backups rest in a directory beside it. They are inside only during
-// an installation or a removal, and for releases before 0.5.0, which look nowhere else.
+// an installation or a removal.
 
 export function innerBackupPath(dir: string, name: string): string {
   return join(dir, `.${name}.dcos-net-saved`);
@@ -19,7 +19,7 @@ export function listInnerBackups(dir: string): string[] {
   return PLUGIN_NAMES.filter((name) => lstatSync(innerBackupPath(dir, name), { throwIfNoEntry: false }) !== undefined);
 }
 
-export function hasOuterBackups(dir: string): boolean {
+function hasOuterBackups(dir: string): boolean {
   // In a parent such as /tmp, another user could have created the directory to supply a plugin.
   const found = existsSync(dir) ? lstatSync(backupDirectory(dir), { throwIfNoEntry: false }) : undefined;
   return found?.isDirectory() === true && [0, process.geteuid?.()].includes(found.uid);

@@ -73,7 +73,7 @@ export class Confinement {
     return networks.length > 0 && networks.every((name) => this.#networks.some(({ overlay }) => overlay === name));
   }
 
-  /** Returns undefined unless the container is confined. Only the agent knows whether its other networks are internal. */
+  /** Returns undefined unless the container is confined. Only the agent knows its other networks. */
   findByClient(client: DnsClient, hasOtherNetwork: () => boolean): ConfinedScope | undefined {
     if (!this.isCandidate(client)) return undefined;
     const isListed = (addresses: ReadonlySet<string>) => client.addresses.some((each) => addresses.has(each));

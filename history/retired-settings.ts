@@ -10,6 +10,11 @@ export const RETIRED_SETTINGS: RetiredSettings = {
     behavior: "on a host migrated from DC/OS, a proxy reaches only the daemon's routes",
     replacement: "add the proxy's hostname to api_names",
   },
+  blocked_services: {
+    harmless: ["ignore"],
+    behavior: "a connection that isolation refuses is not a finding",
+    replacement: "look for refusals with `dcos-net trace`",
+  },
   change_majority: {
     harmless: ["required"],
     behavior: "a cluster-wide change needs a majority of the nodes",
@@ -26,10 +31,20 @@ export const RETIRED_SETTINGS: RetiredSettings = {
     behavior: "the dcos IPAM driver allocates from the top of a range",
     replacement: "keep static addresses out of the network's --ip-range",
   },
+  docker_internal_services: {
+    harmless: ["on"],
+    behavior: "containers on internal networks reach cluster names, and their own and shared virtual IPs",
+  },
   health_scope: {
     harmless: ["network"],
     behavior: "a failing application does not make its node unhealthy",
     replacement: "alert on dcos_net_application_findings",
+  },
+  isolation_reject: { harmless: ["reset"], behavior: "an isolated overlay refuses TCP connections with a reset" },
+  isolation_vips: {
+    harmless: ["all"],
+    behavior: "virtual IPs lead out of an isolated overlay with every data plane",
+    replacement: "restrict the containers with an egress policy",
   },
   keep_disabled: {
     harmless: [""],
@@ -92,6 +107,11 @@ export const RETIRED_SETTINGS: RetiredSettings = {
     harmless: ["on"],
     behavior: "containers on overlays resolve container and cluster names",
     replacement: "give a container --dns for other servers, or set mesos_task_dns to off",
+  },
+  tunnel_masquerade: {
+    harmless: ["off"],
+    behavior: "containers keep their address when they connect to another node through the tunnel",
+    replacement: "add the containers' ranges to the allow lists that have the tunnel's range",
   },
   vxlan_notrack: {
     harmless: ["auto"],

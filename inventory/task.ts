@@ -180,7 +180,7 @@ export interface Task {
   /** The Mesos executor whose container the task shares with the other tasks of a pod. Absent in host mode. */
   readonly executor?: string;
   /**
-   * The addresses of the task or its node that this node could reach only in plaintext, although encryption is required.
+   * The addresses of the task or its node that only plaintext could reach, although encryption is required.
    * Set by each node's view (facts/task-paths.ts), and never published.
    */
   readonly unprotected?: readonly string[];

@@ -37,8 +37,12 @@ export function renderTrustedProxies({ mode, port }: Frontend, forwarding: Forwa
 export function renderUntrustedHeaders(forwarding: Forwarding | undefined): Directive[] {
   if (forwarding === undefined) return [];
   const condition = trustsHeaders(forwarding) ? directive` unless ${IS_PROXIED}` : directive``;
+  const exception =
+    forwarding.keepsProto && !trustsHeaders(forwarding) ? directive`(?!x-forwarded-proto$)` : directive``;
   // CGI and its successors treat `_` in a header name as `-`.
-  return [directive`  http-request del-header '^(?:x[-_]forwarded|forwarded$|x[-_]real[-_]ip$)' -m reg${condition}`];
+  return [
+    directive`  http-request del-header '^${exception}(?:x[-_]forwarded|forwarded$|x[-_]real[-_]ip$)' -m reg${condition}`,
+  ];
 }
 
 /** Renders the `X-Forwarded-*` rules of a backend. */

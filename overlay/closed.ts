@@ -1,7 +1,8 @@
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
-import { INPUT_INDEX, SOURCE_TYPE, sourceNetwork } from "../kernel/packet-path/rules/agent-fields.ts";
+import { INPUT_INDEX, networkOf, SOURCE_TYPE } from "../kernel/packet-path/rules/agent-fields.ts";
 import { hasDirection, hasTcpFlags, rejectWith, translate } from "../kernel/packet-path/rules/agent-statements.ts";
 import { DESTINATION, INPUT_LINK, OUTPUT_LINK, SOURCE } from "../kernel/packet-path/rules/fields.ts";
+import { ADDRESS_TYPE, addSet } from "../kernel/packet-path/rules/sets.ts";
 import {
   accept,
   drop,
@@ -15,8 +16,8 @@ import {
   masquerade,
   notInSet,
 } from "../kernel/packet-path/rules/statements.ts";
-import type { Command } from "../kernel/packet-path/rules/syntax.ts";
-import { FAMILIES } from "../lib/address.ts";
+import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
+import { FAMILIES, type Family, firstAddress, formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
 import {
   ACCEPT_BRIDGED,
   ACCEPT_ICMP_ERRORS,
@@ -32,6 +33,7 @@ import {
   listRanges,
   MID_STREAM,
   matchVip,
+  OVERLAY_TABLE,
   REPLY,
   REQUEST,
   selectKey,
@@ -137,28 +139,47 @@ function buildMasqueradeChain(): Command[] {
 /** Returns only if a request from an internal network may reach the backend that a virtual IP has selected. */
 function buildInternalVipChain(internal: readonly FilteredOverlay[]): Command[] {
   const ranges = internal.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
-  const toOwnBackends = ranges.flatMap((range) => {
-    const { family } = range.ip;
-    const key = [sourceNetwork(range), ...selectKey(REQUEST.service, family)];
-    const isClient = is(SOURCE[family], range);
-    return [
-      [isClient, is(DESTINATION[family], range), leaveChain],
-      [isClient, inSet(key, `related${family}`), leaveChain],
-    ];
-  });
+  const perFamily = FAMILIES.map((family) =>
+    buildOwnBackendCheck(
+      family,
+      ranges.filter(({ ip }) => ip.family === family),
+    ),
+  );
   return [
     ...FAMILIES.map((family) => addRangeSet("internal", family, listRanges(family, internal))),
+    ...perFamily.flatMap(({ sets }) => sets),
     ...defineChain("internal_vip", [
       ACCEPT_ICMP_ERRORS,
       // Docker routes the virtual IPs through a container's internal network, even if it has another one.
       ...ifInSet([SOURCE], "routed", leaveChain),
       ...ifInSet(REQUEST.service, "offered", leaveChain),
-      ...toOwnBackends,
+      ...perFamily.flatMap(({ rules }) => rules),
       ...ifInSet([SOURCE], "confined", goto("prohibit")),
       // The agent does not know the networks of a container that has just started. Its client repeats the packet.
       [drop],
     ]),
   ];
+}
+
+/** A mask turns an address into its network, so there is one pair of rules for each prefix length, not each network. */
+function buildOwnBackendCheck(family: Family, ranges: readonly Prefix[]): { sets: Command[]; rules: Rule[] } {
+  const byLength = [...Map.groupBy(ranges, ({ length }) => length)].sort(([a], [b]) => a - b);
+  const sameNetwork = { name: `same_internal${family}`, key: [ADDRESS_TYPE[family], ADDRESS_TYPE[family]] };
+  const pairs = ranges.map((range) => formatIp(firstAddress(range))).map((first) => [first, first]);
+  return {
+    sets: [
+      addSet(OVERLAY_TABLE, sameNetwork, pairs),
+      ...byLength.map(([length, group]) => addRangeSet(`internal_${length}_v`, family, group.map(formatPrefix))),
+    ],
+    rules: byLength.flatMap(([length]) => {
+      const isClient = inSet([SOURCE[family]], `internal_${length}_v${family}`);
+      const client = networkOf(SOURCE, family, length);
+      return [
+        [isClient, inSet([client, networkOf(DESTINATION, family, length)], sameNetwork.name), leaveChain],
+        [isClient, inSet([client, ...selectKey(REQUEST.service, family)], `related${family}`), leaveChain],
+      ];
+    }),
+  };
 }
 
 function buildInternalChains(): Command[] {

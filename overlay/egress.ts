@@ -30,7 +30,6 @@ export const EGRESS_TABLE = "dcos_egress";
 const TABLE: Table = { family: "inet", name: EGRESS_TABLE };
 
 export interface EgressOptions {
-  readonly keepsSource: boolean;
   readonly hasShortcut: boolean;
 }
 
@@ -43,12 +42,12 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  * This table masquerades the traffic to external addresses in those ranges. It exempts destinations that have their own
  * route, such as another cluster, and the tunnel, so that an outdated table cannot affect a new node.
  *
- * With `keepsSource`, containers also keep their address when they connect to another node through the tunnel. That
+ * Containers also keep their address when they connect to another node through the tunnel. That
  * node would otherwise take them for this node, which its policies may admit.
  */
 export function buildEgressCommands(
   { cluster, node, claimed, routes }: EgressInput,
-  { keepsSource, hasShortcut }: EgressOptions,
+  { hasShortcut }: EgressOptions,
 ): Command[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
   const self = cluster.nodes.find(({ name }) => name === node);
@@ -68,7 +67,7 @@ export function buildEgressCommands(
   // Translating the source to itself keeps later chains from masquerading the connection.
   const tunneled = FAMILIES.flatMap((family): Rule[] => {
     const from = mergeFamily(sources, family);
-    return keepsSource && from.length > 0 ? [[isAnyOf(SOURCE[family], from), translate("snat", family, SOURCE)]] : [];
+    return from.length > 0 ? [[isAnyOf(SOURCE[family], from), translate("snat", family, SOURCE)]] : [];
   });
   // The canary checks the containers' masquerading with a connection to another node.
   const canary = tunneled.length > 0 && self !== undefined ? placeCanary(cluster, self)?.v4 : undefined;

@@ -2,7 +2,7 @@ import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import { overlayRange } from "../cluster/networks/subnet.ts";
 import { HOOKS } from "../kernel/packet-path/hooks.ts";
 import { ADDRESS_FAMILY, INPUT_KIND, OUTPUT_KIND, SOURCE_TYPE } from "../kernel/packet-path/rules/agent-fields.ts";
-import { hasDirection, hasTcpFlags, rejectWith } from "../kernel/packet-path/rules/agent-statements.ts";
+import { hasDirection, rejectWith } from "../kernel/packet-path/rules/agent-statements.ts";
 import {
   DESTINATION,
   destinationService,
@@ -25,10 +25,9 @@ import {
   leaveChain,
   notInSet,
 } from "../kernel/packet-path/rules/statements.ts";
-import type { Command, Rule } from "../kernel/packet-path/rules/syntax.ts";
+import type { Command } from "../kernel/packet-path/rules/syntax.ts";
 import { FAMILIES, type Family, formatIp, formatPrefix, networkPrefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/dcos/mesos-agent-port.ts";
-import { recordBlocked } from "./blocked-services.ts";
 import {
   ACCEPT_BRIDGED,
   ACCEPT_ICMP_ERRORS,
@@ -51,12 +50,6 @@ import {
 } from "./filter-commands.ts";
 
 export interface IsolationOptions {
-  /** Refuses new TCP connections with an ICMP error instead of a reset. */
-  readonly rejectsWithIcmp?: boolean;
-  /** Keeps isolated containers from leaving their overlay through the `ipvs` and `socket` data planes. */
-  readonly needsDnat?: boolean;
-  /** Records the servers that refuse clients of virtual IPs, or clients outside the overlays. */
-  readonly recordsBlocked?: boolean;
   /** The name servers that containers are given. The default DNS addresses are always reachable. */
   readonly nameservers?: readonly string[];
   readonly mesosAgent?: MesosAgentPort | undefined;
@@ -74,31 +67,23 @@ const REFUSE = goto("refuse");
  * and whether the client used a virtual IP. The server's node refuses all sources that the client's node should have
  * refused, as far as it can recognize them.
  */
-export function buildIsolatedCommands(
-  overlays: readonly FilteredOverlay[],
-  nodes: readonly ClusterNode[],
-  options: IsolationOptions,
-): Command[] {
+export function buildIsolatedCommands(overlays: readonly FilteredOverlay[], nodes: readonly ClusterNode[]): Command[] {
   const isolated = overlays.filter((overlay) => overlay.isolated);
   if (isolated.length === 0) return [];
-  const needsReset = options.rejectsWithIcmp ? hasTcpFlags(["syn"], "==", []) : is(PROTOCOL, "tcp");
   return [
     addLinkSet("isolated_bridges", isolated.flatMap(listBridges)),
     ...FAMILIES.flatMap((family) => buildAddressSets(family, isolated, nodes)),
     // The kernel limits the rate of ICMP errors, but not that of resets. Only a reset ends an open connection.
-    ...defineChain("refuse", [[needsReset, goto("send_reset")], [rejectWith("admin-prohibited")]]),
-    ...[REQUEST, REPLY].flatMap(({ name, service }) =>
-      defineChain(`block_${name}`, [...(options.recordsBlocked ? recordBlocked(service) : []), [REFUSE]]),
-    ),
+    ...defineChain("refuse", [[is(PROTOCOL, "tcp"), goto("send_reset")], [rejectWith("admin-prohibited")]]),
     // After this chain, a source in an isolated range proves that the packet comes from that overlay.
     ...defineChain("check_source", [
       ...ifInSet([INPUT_LINK, SOURCE], "own", leaveChain),
       [inSet([INPUT_LINK], "isolated_bridges"), drop],
       ...onlyIf([notInSet([INPUT_LINK], "tunnels")], ifInSet([SOURCE], "isolated", drop)),
     ]),
-    ...buildForwardChains(options),
-    ...buildInputChains(options),
-    ...buildOutputChains(options),
+    ...buildForwardChains(),
+    ...buildInputChains(),
+    ...buildOutputChains(),
   ];
 }
 
@@ -129,9 +114,9 @@ function buildAddressSets(
   ];
 }
 
-function buildForwardChains(options: IsolationOptions): Command[] {
+function buildForwardChains(): Command[] {
   return [
-    ...[REQUEST, REPLY].flatMap((direction) => buildCrossingChains(direction, options)),
+    ...[REQUEST, REPLY].flatMap(buildCrossingChains),
     ...defineChain("crossing", [
       ACCEPT_ICMP_ERRORS,
       [...MID_STREAM, REFUSE],
@@ -155,7 +140,7 @@ function buildForwardChains(options: IsolationOptions): Command[] {
 }
 
 /** A connection between two isolated overlays must be allowed both to enter one and to leave the other. */
-function buildCrossingChains(direction: Direction, options: IsolationOptions): Command[] {
+function buildCrossingChains(direction: Direction): Command[] {
   const { name, clientLink, client, server, service } = direction;
   const isBehindTunnel = inSet([clientLink], "tunnels");
   const isOnBridge = is(direction === REQUEST ? INPUT_KIND : OUTPUT_KIND, "bridge");
@@ -167,7 +152,7 @@ function buildCrossingChains(direction: Direction, options: IsolationOptions): C
       ...onlyIf([isOnBridge], ifInSet(service, "direct", leaveChain)),
       [REFUSE],
     ]),
-    ...defineChain(`enter_vip_${name}`, [...ifInSet(service, "shared", leaveChain), [goto(`block_${name}`)]]),
+    ...defineChain(`enter_vip_${name}`, [...ifInSet(service, "shared", leaveChain), [REFUSE]]),
     ...defineChain(`enter_${name}`, [
       ...onlyIf([isBehindTunnel], ifInSet([client], "endpoints", leaveChain)),
       ...onlyIf([isBehindTunnel], ifInSet([client], "nodes", leaveChain)),
@@ -175,7 +160,6 @@ function buildCrossingChains(direction: Direction, options: IsolationOptions): C
       // Any other translation is a published port.
       [hasStatus("dnat"), leaveChain],
       ...ifInSet(service, "shared", goto(`enter_shared_${name}`)),
-      [notInSet([clientLink], "bridges"), goto(`block_${name}`)],
       [REFUSE],
     ]),
     ...defineChain(`crossing_${name}`, [
@@ -184,25 +168,19 @@ function buildCrossingChains(direction: Direction, options: IsolationOptions): C
       [hasStatus("dnat"), accept],
       // IPVS sets no status, and only its replies use this hook.
       ...(direction === REPLY ? matchVip(accept) : []),
-      ...acceptSocketBackends(direction, options),
+      ...ifInSet(service, "direct", accept),
       [REFUSE],
     ]),
   ];
 }
 
-function acceptSocketBackends({ service }: Direction, { needsDnat }: IsolationOptions): Rule[] {
-  return needsDnat ? [] : ifInSet(service, "direct", accept);
-}
-
-function buildInputChains(options: IsolationOptions): Command[] {
+function buildInputChains(): Command[] {
   return [
     ...defineChain("from_isolated", [
       ACCEPT_ICMP_ERRORS,
       [hasDirection("reply"), accept],
-      // Only with IPVS does a packet still have the virtual IP as its destination.
-      ...(options.needsDnat ? ifInSet(REQUEST.service, "vips", REFUSE) : []),
       [jump("host_request")],
-      ...acceptSocketBackends(REQUEST, options),
+      ...ifInSet(REQUEST.service, "direct", accept),
       [REFUSE],
     ]),
     // IPVS forwards from this hook to the output hook, which knows only the source address.
@@ -222,12 +200,12 @@ function buildInputChains(options: IsolationOptions): Command[] {
 }
 
 /** The output hook sees the packets of host processes, and the requests that IPVS forwards. */
-function buildOutputChains(options: IsolationOptions): Command[] {
+function buildOutputChains(): Command[] {
   return [
     ...defineChain("reply_to_isolated", [
       [notInSet([OUTPUT_LINK], "isolated_bridges"), accept],
       [jump("host_reply")],
-      ...acceptSocketBackends(REPLY, options),
+      ...ifInSet(REPLY.service, "direct", accept),
       [REFUSE],
     ]),
     ...defineChain("to_isolated", [
@@ -243,7 +221,7 @@ function buildOutputChains(options: IsolationOptions): Command[] {
       ]),
       [is(SOURCE_TYPE, "local"), accept],
       ...ifInSet(REQUEST.service, "shared", accept),
-      [goto("block_request")],
+      [REFUSE],
     ]),
     ...defineChain("output", ifInSet([DESTINATION], "isolated", goto("to_isolated")), HOOKS.isolation.output),
   ];

@@ -107,11 +107,11 @@ export function buildIsolationCommands(
     ...(lan === undefined ? [] : buildLanCommands(lan, claimed)),
     ...(options.isEncrypted ? buildBackendCommands(overlays) : []),
   ];
-  const specific = [...buildIsolatedCommands(overlays, nodes, options), ...buildClosedCommands(overlays)];
+  const specific = [...buildIsolatedCommands(overlays, nodes), ...buildClosedCommands(overlays)];
   if (specific.length === 0) return general.length === 0 ? [] : [table, ...buildServiceSets(), ...general];
   const restricted = overlays.filter(({ isolated, closed }) => isolated || closed === true);
   const loops = restricted.flatMap(listBridges).map((bridge) => [bridge, bridge]);
-  const { nameservers = [], mesosAgent, recordsBlocked } = options;
+  const { nameservers = [], mesosAgent } = options;
   const executors = buildMesosAgentRules(mesosAgent);
   return [
     table,
@@ -120,7 +120,7 @@ export function buildIsolationCommands(
     addSet(OVERLAY_TABLE, { name: "same_bridge", key: ["ifname", "ifname"] }, loops),
     ...FAMILIES.flatMap((family) => buildAddressSets(family, overlays, nameservers)),
     ...buildServiceSets(),
-    ...(recordsBlocked || mesosAgent?.isOpen === false ? buildBlockedSets() : []),
+    ...(mesosAgent?.isOpen === false ? buildBlockedSets() : []),
     ...(mesosAgent?.isOpen === false ? defineChain("record_executor", RECORD_EXECUTOR_RULES) : []),
     ...defineChain("host_request", [...HOST_REQUEST_RULES, ...executors.request]),
     ...defineChain("host_reply", [...HOST_REPLY_RULES, ...executors.reply]),

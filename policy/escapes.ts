@@ -12,7 +12,7 @@ export interface Escape {
 }
 
 export const ESCAPE_REMEDY =
-  "keep these workloads only on overlays, or add `network` to the policy's `tasks` to leave their other networks unrestricted";
+  "keep these workloads only on overlays, or add 'network' to the policy's 'tasks' to leave their other networks unrestricted";
 
 const MAX_NAMES_SHOWN = 3;
 

@@ -53,7 +53,7 @@ function checkNodesFile({ config, files, log }: CheckContext): void {
       remedy: `run \`dcos-net init\` or \`dcos-net join\`; for a static cluster, create ${path}`,
     });
   }
-  readCluster(path, config.node || hostname(), config.state_dir, log);
+  readCluster(path, config.node || hostname(), config, log);
 }
 
 /** A promoted node is a master regardless of its `role` setting. */

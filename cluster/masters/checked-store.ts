@@ -65,7 +65,8 @@ async function prepareTerm(context: MastersContext, appointments: Appointments, 
   recordAssignments(context);
   const allocations = allocationsFromDefinition(context.definition);
   // The other hosts of a migrated cluster may not be able to encrypt.
-  await recordFirstMode(context, isEmpty && allocations === undefined && context.dcos === undefined);
+  // A DC/OS cluster existed before its first migrated master, and its hosts may be unable to encrypt.
+  await recordFirstMode(context, isEmpty && allocations === undefined && context.config.migration_mode === "none");
   if (allocations === undefined) {
     if (isEmpty && isFile) watchForExistingCluster(context, term);
     return term;

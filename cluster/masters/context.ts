@@ -29,7 +29,7 @@ interface DcosContext {
 export interface MastersContext extends Pick<Services, "files" | "log" | "clock" | "random"> {
   readonly config: Pick<
     MemberSettings,
-    "role" | "overlay_store" | "overlay_subnets" | "state_dir" | "vxlan_vni" | "vxlan_port"
+    "role" | "migration_mode" | "overlay_store" | "overlay_subnets" | "state_dir" | "vxlan_vni" | "vxlan_port"
   >;
   /** The configuration for a new cluster. Undefined unless the `role` setting is `master`. */
   readonly initialNetwork: OverlayNetwork | undefined;

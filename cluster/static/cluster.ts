@@ -70,7 +70,7 @@ export class StaticCluster implements ClusterSource {
     const { config, name, linux, bootId, files, log, clock, random, retries } = options;
     const { nodes_file: path, state_dir: stateDir } = config;
     this.#options = options;
-    this.#file = new NodesFile({ path, node: name, stateDir, files, log, clock });
+    this.#file = new NodesFile({ path, node: name, config, files, log, clock });
     this.origin = path;
     const addresses = nodeAddresses(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };

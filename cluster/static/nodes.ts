@@ -6,19 +6,23 @@ import { startTimer } from "../../lib/scheduling/controller.ts";
 import type { Services } from "../../lib/services.ts";
 import { fileSignature } from "../../lib/storage/files.ts";
 import { readTextFile } from "../../lib/storage/text-file.ts";
-import { DCOS_NETWORK } from "../allocation/network.ts";
+import { DCOS_NETWORK, DEFAULT_NETWORK } from "../allocation/network.ts";
 import type { Cluster, ClusterNode } from "../networks/cluster.ts";
 import { parseNodesFile } from "../networks/nodes-file.ts";
+import type { MemberSettings } from "../settings.ts";
 import type { KnownCluster } from "../source.ts";
 import { dcosRangesPath } from "../state-paths.ts";
 
 const POLL_MS = 1000;
 
+/** The settings that decide which ranges a nodes file implies. */
+type RangeSettings = Pick<MemberSettings, "state_dir" | "migration_mode">;
+
 /**
  * Reads a nodes file and logs any duplicate keys. Throws a NetError if the file is missing, is invalid or does not list
  * `node`.
  */
-export function readCluster(path: string, node: string, stateDir: string, log?: Log): Cluster {
+export function readCluster(path: string, node: string, host: RangeSettings, log?: Log): Cluster {
   const content = readTextFile(path);
   if (content === undefined) {
     throw new NetError("not-found", {
@@ -27,7 +31,8 @@ export function readCluster(path: string, node: string, stateDir: string, log?: 
       remedy: "create the file, select another with --nodes FILE, or set cluster_secret_file to use gossip instead",
     });
   }
-  const cluster = parseNodesFile(content, path, readTextFile(dcosRangesPath(stateDir)) && DCOS_NETWORK);
+  const hasDcosRanges = host.migration_mode !== "none" || readTextFile(dcosRangesPath(host.state_dir)) !== undefined;
+  const cluster = parseNodesFile(content, path, hasDcosRanges ? DCOS_NETWORK : DEFAULT_NETWORK);
   if (log !== undefined)
     for (const problem of findDuplicateKeys(content, path)) log.warn("odd nodes file", { problem });
   if (cluster.nodes.some(({ name }) => name === node)) return cluster;
@@ -42,7 +47,7 @@ export interface NodesFileOptions extends Pick<Services, "files" | "log" | "cloc
   readonly path: string;
   /** Name of this node in the file. */
   readonly node: string;
-  readonly stateDir: string;
+  readonly config: RangeSettings;
 }
 
 /**
@@ -62,7 +67,7 @@ export class NodesFile {
     const { path, node, files, log } = options;
     this.#options = options;
     this.#signature = fileSignature(files.stat(path));
-    this.#known = { cluster: readCluster(path, node, this.#options.stateDir, log), isComplete: true };
+    this.#known = { cluster: readCluster(path, node, this.#options.config, log), isComplete: true };
   }
 
   current(): KnownCluster {
@@ -105,7 +110,7 @@ export class NodesFile {
     try {
       // Stat before reading, so that the next poll detects a concurrent change.
       this.#signature = fileSignature(files.stat(path));
-      const cluster = readCluster(path, node, this.#options.stateDir, log);
+      const cluster = readCluster(path, node, this.#options.config, log);
       this.#known = { cluster, isComplete: true };
       this.#problem = undefined;
       log.info("nodes file taken", { nodes: cluster.nodes.length, overlays: cluster.overlays.length });

@@ -15,9 +15,6 @@ export const DOCKER_SETTINGS = {
     doc: "Directory for Docker network and endpoint records.",
     hazard: "loses the records of Docker's networks and containers",
   }),
-  docker_internal_services: choice(["on", "off"], "on", {
-    doc: "Let containers on Docker networks that were created with `--internal` reach the DNS addresses and virtual IPs.",
-  }),
   docker_reported_ports: choice(["projects", "closed", "all"], "closed", {
     doc: "The cluster networks on which `docker ps` and Traefik see ports. An existing Docker network does not change.",
     scope: "cluster-default",

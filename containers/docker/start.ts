@@ -90,9 +90,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     listeners: () => listHostListeners(kernel, config),
     portHolder: describePortHolder,
     findEngineRoot: createEngineRootFinder(config.docker_socket, clock),
-    // An internal cluster network behaves the same on all nodes, so the node's setting does not apply to it.
-    serviceRanges: ({ internal }) =>
-      internal === true || config.docker_internal_services === "on" ? listServiceRanges(config) : [],
+    serviceRanges: () => listServiceRanges(config),
     reportedPorts: () => config.docker_reported_ports,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,

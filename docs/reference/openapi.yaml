@@ -267,7 +267,7 @@ paths:
     get: { operationId: drains, tags: [Tasks and drains], summary: List drained nodes and tasks,
       responses: { "200": { description: Active drains, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Drain" } } } } }, default: { $ref: "#/components/responses/Error" } } }
     post: { operationId: drain, tags: [Tasks and drains], summary: Create or cancel a drain,
-      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Instead of `id`, `ids` lists several targets, which are drained completely or not at all. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
+      description: "A task's `id` is `FRAMEWORK_ID/TASK_ID`, with both parts percent-encoded. Instead of `id`, `ids` lists several targets, which are drained completely or not at all. Without `force`, returns 409 if a service would lose its last backend. Send `drain: false` to the node that created the drain (its `owner`); other nodes return 409.",
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, drain], properties: { target: { enum: [node, task] }, id: { type: string }, ids: { $ref: "#/components/schemas/Texts" }, drain: { type: boolean }, force: { type: boolean } } } } } },
       responses: { "200": { description: "The first created or canceled drain, with a `receipt` and all of them in `drains`. A cancellation omits the IDs that this node has not drained.", content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/compose/projects:
@@ -313,7 +313,7 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Workloads", description: "Each workload also has `isLocal`, `usesHostNetwork`, the keys of its `tasks`, its `NAME.FRAMEWORK` as `selectorName`, and the `namespaces` of its named virtual IPs." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/workloads/inspect:
     get: { operationId: inspectWorkloads, tags: [Tasks and drains], summary: Describe the replicas of one service,
-      description: "Virtual IPs and routes are those of this node's load balancers. Credentials are hidden.",
+      description: "Virtual IPs and routes are those of this node's load balancers.",
       parameters: [{ name: name, in: query, required: true, schema: { type: string }, example: web }, { $ref: "#/components/parameters/limit" }, { $ref: "#/components/parameters/after" }],
       responses: { "200": { $ref: "#/components/responses/Workloads", description: "The fields of GET /v1/workloads/find, and `dnsNames`, `vips`, `routes`, `l7Labels`, `networkGroups`, `omittedLabels`, `ignoredLabels` (the names of the labels that only the image supplies), `policies` and any `moreIgnoredLabels` and `drainedSince`." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policies:
@@ -350,7 +350,7 @@ paths:
       responses: { "200": { $ref: "#/components/responses/Object", description: "`denials`, latest first, each with its `client`, `server`, `protocol`, `port`, `count`, `lastSeen`, responsible `policies`, and outcome under the `current` policies. `total` counts the matches and `responded` the nodes. `incomplete` lists the nodes whose traffic is missing (no-response, not-enforcing or overflowed)." }, default: { $ref: "#/components/responses/Error" } } }
   /v1/policy/suggestions:
     get: { operationId: policySuggestions, tags: [Network policies], summary: Generate policies from audited traffic,
-      description: "With `mode=enforce`, the result includes all audit policies in the mode `enforce`. Returns 404 without an audit policy.",
+      description: "With `mode=enforce`, the result includes all audit policies in the mode `enforce`. Requires write access. Returns 404 without an audit policy.",
       parameters: [
         { name: policy, in: query, schema: { type: string } },
         { name: since, in: query, schema: { type: integer, minimum: 1, maximum: 2592000 } },
@@ -370,7 +370,7 @@ paths:
       responses: { "200": { description: "The sum of the nodes' traffic over `seconds`. `pairs` lists those with problems first, `other` is the rest of `total`, and `history` has each minute of the last hour. `incomplete` lists the nodes whose traffic is missing.", content: { application/json: { schema: { type: object, required: [seconds, total, pairs, other, history, nodes, incomplete], properties: { seconds: { type: integer }, total: { $ref: "#/components/schemas/TrafficCounts" }, pairs: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [client, server, protocol, port], properties: { client: { $ref: "#/components/schemas/TrafficParty" }, server: { $ref: "#/components/schemas/TrafficParty" }, protocol: { type: string }, port: { type: integer }, vip: { type: string }, policies: { $ref: "#/components/schemas/Texts", description: The policies that refused the traffic } } } }, other: { $ref: "#/components/schemas/TrafficCounts" }, history: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [at], properties: { at: { type: string } } } }, nodes: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [id, name, since] } }, incomplete: { type: array, items: { type: object, required: [id, name, state, cause], properties: { state: { enum: [no-response, not-counting, overflowed] } } } }, services: { type: array, items: { type: object, required: [name, service, group], properties: { name: { type: string }, service: { type: string }, group: { type: string }, pool: { type: string } } } } } } } } }, default: { $ref: "#/components/responses/Error" } } }
   /v1/facts:
     get: { operationId: facts, tags: [Health and diagnosis], summary: List this node's copy of the replicated cluster state,
-      description: "Password hashes are redacted, and unreachable tasks are omitted. Pages work as in `GET /v1/tasks`.",
+      description: "Unreachable tasks are omitted. Pages work as in `GET /v1/tasks`.",
       parameters: [
         { name: kind, in: query, schema: { type: string } },
         { name: owner, in: query, schema: { type: string } },

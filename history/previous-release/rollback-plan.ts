@@ -37,6 +37,7 @@ const LOSSES: readonly string[] = [
   "one owner for each hostname, service port, virtual IP and task name, and the balancing of Compose replicas",
   "the host's protection: containers reach all its ports, it routes for other machines, and Mesos-DNS answers anyone",
   "Docker's default address for published ports, and the firewall plugin's restriction to published ports",
+  "the tunnel for host ports, the redirect to HTTPS, the confinement of internal networks, and private label values",
 ];
 
 /** Changes nothing. */

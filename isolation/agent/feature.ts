@@ -14,8 +14,8 @@ import { memoLast } from "../../lib/collections/memo.ts";
 import { findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
 import { Deferred } from "../../lib/scheduling/deferred.ts";
 import { SERVICE_SETS_STATE } from "../../overlay/agent/inputs.ts";
-import type { BlockedMonitor } from "./blocked.ts";
 import { MESOS_EXECUTOR_RULES } from "./executor-rules.ts";
+import type { ExecutorMonitor } from "./executors.ts";
 import { observeIsolation } from "./observe.ts";
 import { ISOLATION_RULES, type IsolationObservations } from "./rules.ts";
 import { IsolationServices } from "./services.ts";
@@ -49,16 +49,13 @@ export const isolationFeature: Feature = {
     if (!isDcosMode(config)) services.internal.follow(source.current()?.cluster.overlays ?? []);
     let isolated: readonly Overlay[] = [];
     let hasInternal = false;
-    let monitor: BlockedMonitor | undefined;
+    let monitor: ExecutorMonitor | undefined;
     const restartMonitor = (): void => {
       monitor?.stop();
       monitor = undefined;
-      const mesosAgent = findMesosAgentPort(config);
-      const reportsServices = isolated.length > 0 && config.blocked_services === "fail";
-      const refusesExecutors = (isolated.length > 0 || hasInternal) && mesosAgent?.isOpen === false;
-      if (!(reportsServices || refusesExecutors) || isDcosMode(config)) return;
-      const blocked = require("./blocked.ts") as typeof import("./blocked.ts");
-      monitor = new blocked.BlockedMonitor({ ...context, sets: services.sets, mesosAgent, reportsServices }, isolated);
+      const isRestricted = isolated.length > 0 || hasInternal;
+      if (!isRestricted || findMesosAgentPort(config)?.isOpen !== false || isDcosMode(config)) return;
+      monitor = new (require("./executors.ts") as typeof import("./executors.ts")).ExecutorMonitor(context);
     };
     // The revision is an argument only to invalidate the cache.
     // A static cluster has no facts about other nodes.
@@ -73,8 +70,7 @@ export const isolationFeature: Feature = {
     const isolation = () => {
       if (isolated.length === 0) return undefined;
       const vips = VIP_STATE.read(state)?.current();
-      const gaps = observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.revision);
-      return monitor?.observation === undefined ? gaps : { ...gaps, blocked: monitor.observation };
+      return observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.revision);
     };
     return {
       state: {

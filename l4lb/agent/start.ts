@@ -137,11 +137,10 @@ export class RunningVips implements VipState {
   }
 
   stopped(): ReadonlyMap<string, string> {
-    const countsReserved = this.#dependencies.config.blocked_services === "fail";
     const stopped = new Map<string, string>();
     for (const claim of this.#vips?.labels.listDoubtfulClaims() ?? []) {
       const refusal = this.#rules.checkAddress(claim.ip);
-      if (refusal?.kind === "displaced" || (countsReserved && refusal?.kind === "reserved"))
+      if (refusal?.kind === "displaced" || refusal?.kind === "reserved")
         stopped.set(backendName(claim), refusal.reason);
     }
     return stopped;

@@ -15,22 +15,6 @@ export const OVERLAY_SETTINGS = {
     doc: "With `open`, containers reach the port of mesos_agent despite isolation, internal networks and policies.",
     reload: "live",
   }),
-  tunnel_masquerade: choice(["off", "on"], "off", {
-    doc: "Without policies, show containers with their node's tunnel address when they connect to another node.",
-    reload: "live",
-  }),
-  isolation_reject: choice(["reset", "icmp"], "reset", {
-    doc: "How isolated overlays refuse new TCP connections: with a reset or with an ICMP error.",
-    reload: "live",
-  }),
-  isolation_vips: choice(["all", "nftables"], "all", {
-    doc: "Data planes whose virtual IPs lead out of an isolated overlay: all or nftables.",
-    reload: "live",
-  }),
-  blocked_services: choice(["ignore", "fail"], "ignore", {
-    doc: "With `fail`, `status` exits with status 1 if isolation or a reserved address blocks a service.",
-    reload: "live",
-  }),
   shortcut: choice(["on", "off"], "on", {
     doc: "Forward the traffic within a network with eBPF, past netfilter, while no policy or firewall rule concerns it.",
     scope: "cluster-default",

@@ -140,9 +140,6 @@ export class RunningOverlay implements RunningFeature {
       guards: () => dependencies.guards?.() ?? [],
       allocated: this.#savedAllocated,
       isolation: () => ({
-        rejectsWithIcmp: config.isolation_reject === "icmp",
-        needsDnat: config.isolation_vips === "nftables",
-        recordsBlocked: config.blocked_services === "fail",
         nameservers: services().nameservers,
         mesosAgent: services().mesosAgent,
       }),

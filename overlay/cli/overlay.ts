@@ -85,7 +85,7 @@ async function compareKernel(app: App, options: Options): Promise<TraceInput> {
   }
   const nodesFile = options.nodes === undefined ? config.nodes_file : resolve(options.nodes);
   const node = options.node ?? (config.node === "" ? hostname() : config.node);
-  return buildOverlayView(app.kernel, readCluster(nodesFile, node, config.state_dir), node, scope, allocated);
+  return buildOverlayView(app.kernel, readCluster(nodesFile, node, config), node, scope, allocated);
 }
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */

@@ -57,7 +57,6 @@ async function measure(engine: EngineName, runs: number): Promise<Measurement[]>
   try {
     await lab.upAndAgree(CLIENT);
     const ensemble = await moveToEngine(lab, engine);
-    await lab.run(CLIENT, "config set change_majority required");
     const results: Measurement[] = [];
     for (const [name, inject] of Object.entries(FAULTS)) {
       const samples: number[] = [];

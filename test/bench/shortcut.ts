@@ -26,7 +26,7 @@ import { attachPair, describePath, FIRST_PORT, openDockerOverlay, type TunnelPat
 
 const SLICE_SECONDS = 0.02;
 const VIP = "11.9.9.9";
-const SETTINGS = { shortcut: "on", lan_access: "closed" };
+const SETTINGS = { shortcut: "on" };
 const FIREWALL = "table inet user { chain forward { type filter hook forward priority 0; tcp dport 23 drop; }; }";
 const POLICY = { name: "all", tasks: {}, ingress: [{ from: [{ network: "dcos" }] }] };
 /** A step of this load takes ten times as long as a slice of the others. */

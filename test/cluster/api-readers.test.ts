@@ -73,6 +73,12 @@ describeLab("a user with read-only access to the API", () => {
     }
   });
 
+  it("cannot read a backup that root has redirected to a file", async () => {
+    const { stderr } = await host.type("umask 022; dcos-net backup - >/tmp/backup.json");
+    expect(stderr).to.include("these pools can contain credentials: web");
+    expect(await host.must(`stat -c %a /tmp/backup.json; grep -c ${SECRET} /tmp/backup.json`)).to.match(/^600\n[1-9]/);
+  });
+
   it("exports a definition that cannot replace the complete one", async () => {
     const stdin = await host.must(`${NOBODY} curl -sf --retry 5 ${API}/v2/pools/web`);
     expect(await host.refused("dcos-net pool update -", { stdin })).to.include("exported with read-only access");

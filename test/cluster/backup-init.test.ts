@@ -37,7 +37,7 @@ for (const options of ["--private-ranges", "--preset docker --encrypt"]) {
       return {
         nodes: nodes.map(({ hostname, subnets, vtep }) => ({ hostname, subnets, vtep })),
         encryption: JSON.parse(await host.must("curl -s http://127.0.0.1:62080/v1/encryption")).mode,
-        settings: ["lan_access", "join_defaults", "l4lb_pool"].map((key) => settings[key]),
+        settings: ["join_defaults", "l4lb_pool"].map((key) => settings[key]),
       };
     }
 

@@ -24,13 +24,13 @@ describeLab("a cluster without isolation, encryption or policy", function () {
     await retry(async () => expect(await readFilter()).to.include("10.77.0.2"));
   });
 
-  it("has only the VXLAN filter, which uses no connection tracking", async () => {
+  it("has only the filters that protect the host, and tracks no VXLAN packet", async () => {
     const tables = await listLines("nft list tables | cut -d ' ' -f 3");
     const others = tables.filter(
       (name) =>
         !["dcos_dns", "dcos_egress", "dcos_host_ports", "dcos_l4lb", "dcos_masquerade", "dcos_traffic"].includes(name),
     );
-    expect(others).to.deep.equal(["dcos_tunnel"]);
+    expect([...new Set(others)]).to.have.members(["dcos_tunnel", "dcos_overlay", "dcos_transit", "dcos_nat_anchor"]);
     expect(await readFilter()).not.to.match(/\bct |\bnat\b|\bflags owner/);
   });
 

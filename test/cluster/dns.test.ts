@@ -66,7 +66,10 @@ describeLab("DNS names in a three-host cluster", function () {
   });
 
   it("have reverse records", async () => {
-    expect(await digIn("client", "198.51.100.1", "-x", await cluster.addressOf("web"))).to.equal(`${web}.\n`);
+    const address = await cluster.addressOf("web");
+    const name = (await digIn("client", "198.51.100.1", "-x", address)).trim();
+    expect(name).to.match(/^web-[\w-]+\.lab\.containerip\./);
+    expect(await lookUp("client", name)).to.equal(`${address}\n`);
   });
 
   it("have one address per instance as instances start and stop", async () => {

@@ -55,7 +55,6 @@ function declareTests(engine: EngineName) {
       expect(first.stderr).to.include(
         engine === "etcd" ? "stored in etcd and on 5 of 5 nodes" : "stored on 5 of 5 nodes",
       );
-      if (engine === "ZooKeeper") await lab.run(5, "config set change_majority required");
       const commands = [
         "config set log_level debug",
         "config unset log_level",

@@ -54,24 +54,21 @@ describeLab("init and join", () => {
       await a.must("ip address delete 10.5.0.1/24 dev eth0");
     });
 
-    it("chooses free ranges if the defaults are in use, and explains the choice", async () => {
-      await a.must(
-        "ip route add 9.1.0.0/16 dev eth0; ip route add 11.0.0.0/24 dev eth0; ip address add 10.240.0.1/16 dev lo",
-      );
+    it("chooses free ranges if the defaults are in use", async () => {
+      await a.must("ip address add 10.240.0.1/16 dev lo");
       const { stdout, stderr } = await a.type(
-        `dcos-net init --dry-run --advertise-addr ${a.address} --avoid 44.0.0.0/8`,
+        `dcos-net init --dry-run --advertise-addr ${a.address} --avoid 10.254.0.0/16`,
       );
-      await a.must("ip route delete 9.1.0.0/16; ip route delete 11.0.0.0/24; ip address delete 10.240.0.1/16 dev lo");
+      await a.must("ip address delete 10.240.0.1/16 dev lo");
       expect(stdout).to.contain('"subnet": "10.224.0.0/12"').and.contain('"l4lb_pool": "10.255.0.0-10.255.255.255"');
-      expect(stderr).to.contain("10.224.0.0/12, because 9.0.0.0/8 is used by the route 9.1.0.0/16 dev eth0");
-      expect(stderr).to.match(
-        /tunnel endpoints will use 10\.\S+\/20, because 44\.128\.0\.0\/20 is used by another host \(--avoid\)/,
-      );
+      expect(stderr).to.contain("containers will use 10.224.0.0/12");
+      expect(stderr).to.match(/tunnel endpoints will use 10\.(?!254\.|240\.)\S+\/20/);
     });
 
-    it("rejects --private-ranges if a setting already defines a range", async () => {
+    it("keeps a range that a setting defines, and warns if it is public", async () => {
       const env = { DCOS_NET_L4LB_POOL: "12.0.0.0-12.0.0.255" };
-      expect(await a.refused("dcos-net init --private-ranges", { env })).to.contain("l4lb_pool is already set");
+      const { stderr } = await a.type("dcos-net init --dry-run", { env });
+      expect(stderr).to.contain("which can hide Internet hosts: 12.0.0.0/24").and.not.contain("virtual IPs will use");
     });
 
     it("reports conflicting settings and leaves them unchanged", async () => {
@@ -203,15 +200,15 @@ describeLab("init and join", () => {
     });
 
     it("a conflict with the cluster's address ranges", async () => {
-      await b.must("ip route add 9.1.0.0/16 dev eth0");
+      await b.must("ip route add 10.241.0.0/16 dev eth0");
       const refusal = await b.refused(line());
       expect(refusal).to.contain(
-        "the cluster reserves 9.0.0.0/8 for overlay dcos, but this host uses the route 9.1.0.0/16",
+        "the cluster reserves 10.240.0.0/12 for overlay dcos, but this host uses the route 10.241.0.0/16",
       );
       const init = commandIn(refusal, /`(dcos-net init --avoid \S+)`$/);
       // Run the suggested command on host b, which is not in a cluster yet.
-      expect(await b.must(`${init} --dry-run`)).to.contain('"subnet": "10.240.0.0/12"');
-      await b.must("ip route delete 9.1.0.0/16");
+      expect(await b.must(`${init} --dry-run`)).to.match(/"subnet": "10\.(?!240\.)\d+\.0\.0\/12"/);
+      await b.must("ip route delete 10.241.0.0/16");
     });
 
     it("a secret from another cluster", async () => {

@@ -104,7 +104,10 @@ describeLab("layer 7 load balancers on three hosts", function () {
     // The drain of the task ends before that of its node begins, so that each count depends on its own drain.
     for (const target of ["task stream.lab", "node n3"]) {
       await retry(async () => {
-        const { status, stdout } = await lab.tryRun(3, `drain ${target} --wait --timeout ${PROBE_SECONDS}s --json`);
+        const { status, stdout } = await lab.tryRun(
+          3,
+          `drain ${target} --force --wait --timeout ${PROBE_SECONDS}s --json`,
+        );
         const { nodes, unknown }: DrainProgress = JSON.parse(stdout);
         expect(nodes.map(({ name, l4, l7 }) => [name, l4, l7])).to.deep.equal([
           ["n1", 0, 1],
@@ -114,7 +117,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
       });
       if (target !== "node n3") await lab.run(3, `drain ${target} --off`);
     }
-    const waiting = lab.run(3, "drain node n3 --wait");
+    const waiting = lab.run(3, "drain node n3 --force --wait");
     for (const connection of connections) await connection.close();
     expect(await waiting).to.include("no connections remain");
     await lab.run(3, "drain node n3 --off");

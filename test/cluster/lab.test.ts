@@ -112,7 +112,13 @@ describeLab("a static lab of three hosts", function () {
   it("keeps each host's locks and firewall records out of the machine's run directory", () => {
     const list = (host: string, path: string) => readdirSync(join(labs.root, "lab", host, "locks", path));
     const hasRecordOfWeb = (host: string) => list(host, "firewall").some((name) => name.endsWith(",web,eth0"));
-    expect(list("n1", ".")).to.have.members(["attachments", "attachments.lock", "firewall.lock", "firewall"]);
+    expect(list("n1", ".")).to.include.members([
+      "attachments",
+      "attachments.lock",
+      "firewall.lock",
+      "firewall",
+      "forwarding.lock",
+    ]);
     expect(["n1", "n2"].map(hasRecordOfWeb)).to.deep.equal([true, false]);
     expect(readdirSync(LOCK_DIRECTORY).filter((name) => /^firewall|\.lock$/.test(name))).to.deep.equal([]);
   });

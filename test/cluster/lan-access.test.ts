@@ -11,7 +11,7 @@ import { PROBE_MS, retry } from "../support/wait.ts";
 
 const NEIGHBOR = "10.77.0.200";
 
-describeLab("lan_access", () => {
+describeLab("access from the LAN", () => {
   const lab = useClusterLab();
   const toContainer = (kernel: Kernel, address = "") => ({ kernel, address, resolver: "198.51.100.1" }) as Container;
   const probes = new Map<string, (client: Kernel) => Promise<unknown>>();
@@ -83,10 +83,7 @@ describeLab("lan_access", () => {
     addProbes("published port", nodeAddress, 8000);
   }
 
-  it("is open by default", () => expectAccess(lab.underlay));
-
-  it("leaves a neighbor only the published ports if it is closed, and does not affect the cluster", async () => {
-    await lab.run(1, "config set lan_access closed");
+  it("leaves a neighbor only the published ports, and does not affect the cluster", async () => {
     await retry(() => lab.shell(1, "nft list chain inet dcos_overlay from_lan"));
     await expectClosed();
     await expectAccess(lab.host(1));
@@ -112,6 +109,8 @@ describeLab("lan_access", () => {
   });
 
   it("lets a saved ruleset load, and closes again after a flush", async () => {
+    await lab.reload(1, { protect_tables: "off" });
+    await retry(async () => expect(await lab.shell(1, "nft list ruleset")).not.to.include("flags owner"));
     await lab.shell(1, '(echo "flush ruleset"; nft list ruleset) | nft -f -');
     await expectClosed();
     await lab.shell(1, "nft delete table inet dcos_overlay");
@@ -125,11 +124,5 @@ describeLab("lan_access", () => {
     await lab.run(1, "network create red --isolated");
     await expectClosed();
     await lab.run(1, "network rm red");
-  });
-
-  it("removes its rules if it is opened", async () => {
-    await lab.run(1, "config unset lan_access");
-    await expectAccess(lab.underlay);
-    await retry(async () => expect(await lab.shell(1, "nft list tables")).not.to.include("dcos_overlay"));
   });
 });

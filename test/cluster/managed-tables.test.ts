@@ -160,15 +160,6 @@ describeLab("the nftables tables of an agent", function () {
     expect(countRepairs()).to.equal(before);
   });
 
-  it("include only the NAT anchor as an owned table with protect_nat", async () => {
-    const hasAnchor = () => ruleset.save().includes("dcos_nat_anchor");
-    await lab.reload(1, { protect_nat: "on" });
-    await until(hasAnchor, "the anchor");
-    expect(ruleset.save().match(/\w+(?= +\{.*\n\tflags owner)/g)).to.deep.equal(["dcos_nat_anchor"]);
-    await lab.reload(1, { protect_nat: "off" });
-    await until(() => !hasAnchor(), "the removal of the anchor");
-  });
-
   describe("after a reload of an outdated ruleset", () => {
     let saved: string;
 

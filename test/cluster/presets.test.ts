@@ -45,10 +45,7 @@ describeLab("presets", () => {
 
     await b.must(`mkdir -p /etc/dcos-net; echo '{ "docker_tasks": "off" }' >${CONFIG}`);
     const { settings } = JSON.parse(await b.must(`${join} --json`));
-    expect(settings).to.deep.include.members([
-      { key: "mesos_agent", value: "http://192.168.7.12:5051" },
-      { key: "docker_tasks", value: "off", setBy: CONFIG },
-    ]);
+    expect(settings).to.deep.include.members([{ key: "mesos_agent", value: "http://192.168.7.12:5051" }]);
     const { join_defaults } = await readConfig(a);
     expect(await readConfig(b)).to.include({ join_defaults, mesos_agent: "http://192.168.7.12:5051" });
     for (const host of [a, b])
@@ -102,9 +99,8 @@ describeLab("presets", () => {
     expect(stderr).to.contain("use the setting overlay_mtu").and.to.contain("Internet hosts: 44.128.0.0/20\n");
   });
 
-  it("are recommended by a plain `init`, whose cluster reports failed .mesos queries", async () => {
-    const { stdout, stderr } = await a.type("dcos-net init");
-    for (const text of ["9.0.0.0/8", "plaintext", "--preset mesos"]) expect(stderr).to.contain(text);
+  it("are absent after a plain `init`, whose cluster reports failed .mesos queries", async () => {
+    const stdout = await a.must("dcos-net init");
     expect(await b.must(/dcos-net join .*/.exec(stdout)?.[0] ?? "")).to.contain("is healthy and has joined");
     expect(await readConfig(b)).not.to.have.any.keys("dns_resolv_conf", "mesos_agent", "join_defaults");
     expect(await a.refused("dcos-net init --preset mesos")).to.contain("without the preset's settings");

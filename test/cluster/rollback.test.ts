@@ -176,7 +176,7 @@ describeLab(`an upgrade from release ${PREVIOUS_RELEASE} and a rollback`, functi
         .and.have.length(2),
     );
     await awaitName(hosts, "web", true);
-    await retry(() => a.shell.must("dcos-net drain task db"));
+    await retry(() => a.shell.must("dcos-net drain task db --force"));
     await a.shell.must(APPLY_POLICY, { stdin: POLICY });
     const endHttp = await startHttpTraffic(a, b);
     const endTraffic = await startTraffic(client, remote, undo);

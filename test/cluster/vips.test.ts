@@ -252,7 +252,7 @@ describeLab("virtual IPs on three hosts", function () {
     it("an operator's drain", async () => {
       lab.setTask(1, "trial", { ...TRIAL, addresses: [await lab.addressOf("web1")] });
       await named(/^nothing$/, "trial.lab");
-      await lab.onHost(1, "dcos-net", "drain", "task", "trial");
+      await lab.onHost(1, "dcos-net", "drain", "task", "trial", "--force");
       await named(/^task: .*trial: an operator drained it or its node/, "trial.lab");
       await lab.onHost(1, "dcos-net", "drain", "task", "trial", "--off");
     });

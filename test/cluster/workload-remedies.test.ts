@@ -1,6 +1,5 @@
 import { existsSync, mkdirSync, rmdirSync } from "node:fs";
 import { expect } from "chai";
-import { readBlockedServices } from "../../overlay/blocked-services.ts";
 import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { bpfSandboxUnavailable, openBpfSandbox } from "../support/kernel/bpf-sandbox.ts";
 import { withdrawTask } from "../support/l4lb/vip-lab.ts";
@@ -45,15 +44,6 @@ describeLab("the suggested fix for a finding about workloads", function () {
     await lab.restart(1, settings);
   }
 
-  /** Makes refusals findings until the end of the test. */
-  async function reportBlocked(): Promise<void> {
-    await lab.reload(1, { blocked_services: "fail" });
-    lab.defer(async () => {
-      await lab.reload(1, { blocked_services: "ignore" });
-      await retry(() => expect(readBlockedServices(lab.host(1).nftables)).to.deep.equal([]));
-    });
-  }
-
   const awaitDataplane = (kind: string) => retry(() => expect(lab.agentStatus(1).vips?.dataplane?.kind).to.equal(kind));
 
   before(async () => {
@@ -66,8 +56,6 @@ describeLab("the suggested fix for a finding about workloads", function () {
   });
 
   describe("isolation", () => {
-    beforeEach(reportBlocked);
-
     async function declareMixedVip(): Promise<void> {
       for (const name of ["web", "db"]) await declare(name, [VIP]);
     }
@@ -88,46 +76,10 @@ describeLab("the suggested fix for a finding about workloads", function () {
       await awaitConnects("client", VIP);
       await awaitConnects("cache", OTHER_VIP);
     });
-
-    it("replaces a container's additional address with a virtual IP", async () => {
-      const change = (verb: string) => lab.inContainer("db", "ip", "address", verb, "9.2.0.100/32", "dev", "eth0");
-      await change("add");
-      await remedies.follow("isolation-blocked", /^replace the additional address with a virtual IP/, async () => {
-        await change("del");
-        await declare("db", [VIP]);
-      });
-      await awaitConnects("cache", VIP);
-    });
-
-    it("moves a gateway to a network that is not isolated", async () => {
-      const route = async (gateway: string) =>
-        lab.onHost(1, "ip", "route", "replace", "192.0.2.0/24", "via", await lab.addressOf(gateway));
-      await route("db");
-      lab.defer(() => lab.onHost(1, "ip", "route", "del", "192.0.2.0/24"));
-      await remedies.follow("isolation-blocked", /^move the gateway .* not isolated/, () => route("web"));
-    });
-
-    it("accepts the refusal of a client, or shares the service", async () => {
-      const refuseClient = () =>
-        retry(async () => {
-          expect(await connects("client", VIP)).to.equal(false);
-          expect(lab.findings(1).map(({ kind }) => kind)).to.include("isolation-blocked");
-        });
-      await declare("db", [VIP]);
-      await refuseClient();
-      await remedies.apply("isolation-blocked", "dcos-net config set");
-      await lab.reload(1, { blocked_services: "fail" });
-      await refuseClient();
-      await remedies.follow("isolation-blocked", /^use a virtual IP with .*"shared": true on the port/, () =>
-        declare("db", [VIP], SHARED),
-      );
-      await awaitConnects("client", VIP);
-    });
   });
 
   describe("virtual IPs", () => {
     it("moves or removes a label that has a node's address", async () => {
-      await reportBlocked();
       const taken = `${(await lab.node(2)).address}:80`;
       await declare("web", [taken]);
       await remedies.follow("vip-refused", /^move the virtual IP .* to an unused address/, () => declare("web", [VIP]));

@@ -359,7 +359,7 @@ describeDockers("two hosts with a Docker engine each", ["ping", "bridge"], funct
     const resolve = async (client: string, name: string) =>
       /^Name:.*\nAddress: (\S+)/m.exec(await run(client, "nslookup", "-type=a", name))?.[1] ?? expect.fail(name);
     const get = (client: string, address: string) =>
-      run(client, "wget", "-qO-", "-T", String(REPLY_SECONDS), `http://${address}/`);
+      run(client, "timeout", String(REPLY_SECONDS), "busybox", "wget", "-qO-", `http://${address}/`);
     for (const [client, server] of [
       ["inside", "peer"],
       ["inside", "offered"],

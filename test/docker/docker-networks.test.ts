@@ -51,14 +51,14 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
     expect(await listAddresses()).to.deep.equal(before);
     await node.until("the host port answers", async () => (await fetchHostPort()) === "app\n");
     const routes = await listRoutes("app");
-    for (const range of ["10.70.0.0/20", "10.71.0.0/20", "9.0.0.0/8", "11.0.0.0/8"]) {
+    for (const range of ["10.70.0.0/20", "10.71.0.0/20", "9.0.0.0/8", "10.239.0.0/16"]) {
       expect(routes).to.include(`${range} via`);
     }
     // A project's network is one subnet.
     expect(routes).to.match(/^10\.72\.0\.0\/20 dev eth\d scope link/m);
-    const [leaving, remaining] = routes.includes("11.0.0.0/8 via 10.71") ? ["back", "10.72"] : ["shop_db", "10.71"];
+    const [leaving, remaining] = routes.includes("10.239.0.0/16 via 10.71") ? ["back", "10.72"] : ["shop_db", "10.71"];
     await node.docker("network", "disconnect", leaving, "app");
-    expect(await listRoutes("app")).to.include(`11.0.0.0/8 via ${remaining}.0.129`);
+    expect(await listRoutes("app")).to.include(`10.239.0.0/16 via ${remaining}.0.129`);
     await node.clear();
     await node.docker("network", "rm", "shop_db");
   });

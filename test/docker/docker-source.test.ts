@@ -163,12 +163,13 @@ describeDocker("the Docker task source with a real engine", [], () => {
       const aliases = [id, "pg", "sql"];
       const networks = [{ overlay: "red", network: "shop_back", addresses: ["10.78.0.9"], aliases, links }];
       const identity = { labels: { "dcos.framework": "shop" } };
-      await published([{ id, name: "db_1", networks, identity }]);
+      const otherNetworks = [{ network: "bridge", hasGateway: true }];
+      await published([{ id, name: "db_1", networks, identity, otherNetworks }]);
       expect(sink.named("db_1")?.addresses).to.deep.equal([address]);
 
       await machine.docker("kill", "--signal", "SIGURG", "db_1");
       await machine.docker("rename", "db_1", "db_2");
-      await published([{ id, name: "db_2", networks, identity }]);
+      await published([{ id, name: "db_2", networks, identity, otherNetworks }]);
       expect(sink.named("db_2")?.state).to.equal("running");
       await machine.docker("kill", "--signal", "SIGWINCH", "db_2");
       await eventuallyTask("db_2", (task) => expect(task?.state).to.equal("killing"));
@@ -176,7 +177,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
       await machine.docker("network", "disconnect", "shop_back", "db_2");
       await published([]);
       await machine.docker("network", ...connect, "db_2");
-      await published([{ id, name: "db_2", networks, identity }]);
+      await published([{ id, name: "db_2", networks, identity, otherNetworks }]);
       await machine.docker("kill", "db_2");
       await published([]);
     } finally {

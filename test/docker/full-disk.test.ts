@@ -132,7 +132,7 @@ describeDocker("a master with every feature, whose state disk fails", ["wireguar
           "binding add shop.example lab",
           "encryption set preferred",
           "secret rotate",
-          "drain node n2",
+          "drain node n2 --force",
           "node promote n1",
           "token create",
         ])

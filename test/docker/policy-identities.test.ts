@@ -3,6 +3,7 @@ import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { HostPortsFact } from "../../facts/fact.ts";
 import type { DenialsBody } from "../../policy/api/policy-audit.ts";
+import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { atFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/machine/image.ts";
@@ -156,11 +157,14 @@ atFullLevel(() => {
           expect((await lab.tryCommand(host, "status")).status).to.equal(1);
         }
         for (const { status, stdout } of [await tryApply("--dry-run"), await tryApply()]) {
-          expect(stdout).to.match(/db\.docker on bridge\n.*add `network`.*\nnothing was changed/);
+          expect(stdout).to.match(/db\.docker on bridge\n.*add 'network'.*\nnothing was changed/);
           expect(status).to.equal(1);
         }
-        await apply({ ...closed, tasks: { labels: { role: "db" }, network: "dcos" } });
-        await retry(async () => expect(await listFailures(1)).to.deep.equal([]));
+        await new Remedies((script) => lab.onHost(1, "bash", "-c", script)).follow(
+          "policy-escaped",
+          /add 'network'/,
+          () => apply({ ...closed, tasks: { labels: { role: "db" }, network: "dcos" } }),
+        );
         expect(await connects("bare")).to.equal(false);
         await docker(2, "network", "disconnect", "bridge", "db");
         await retry(() => apply(closed));

@@ -98,9 +98,11 @@ describeComposePrograms("services of several projects", (program, engine) => {
       });
       await retry(async () => {
         const { pairs } = await query<TrafficReport>("traffic --service app --direction in");
-        expect([...new Set(pairs.map(({ server }) => server.name))]).to.have.members(["app.store", "app.trial"]);
+        // The last minutes also have the services of the earlier tests.
+        const servers = new Set(pairs.map(({ server }) => server.name).filter((name) => /store|trial/.test(name)));
+        expect([...servers]).to.have.members(["app.store", "app.trial"]);
       });
-      expect((await query<ChangedDrains>("drain task app.store --wait")).drains).to.have.length(2);
+      expect((await query<ChangedDrains>("drain task app.store --force --wait")).drains).to.have.length(2);
       await expectReceivers(0);
       await a.must("dcos-net drain task app.store --off");
       await expectReceivers(2);

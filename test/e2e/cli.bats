@@ -121,20 +121,16 @@ write_agent_config() {
   [[ "$(on_terminal NO_COLOR=)" == $'\e[1mKEY\e[0m'* ]]
 }
 
-@test "plain init asks for the preset only on a terminal" {
+@test "plain init asks nothing on a terminal, and selects private ranges" {
   as_root
   echo '{}' >config.json
   export DCOS_NET_CONFIG=$PWD/config.json DCOS_NET_STATE_DIR=$PWD/state DCOS_NET_RUN_DIR=$PWD/run
   on_new_host() {
     unshare --net sh -ec 'ip link add eth0 up type veth; ip address add 192.168.7.11/24 dev eth0; "$@"' sh "$@"
   }
-  run on_new_host script -qec "'$PROGRAM' init --dry-run" /dev/null <<<$'nomad\nno'
+  run on_new_host script -qec "'$PROGRAM' init --dry-run --no-encrypt" /dev/null </dev/null
   [ "$status" -eq 0 ]
-  [[ "$output" == *"Preset [docker]: "*"traffic between nodes is plaintext"*nomad_address* ]]
-  run on_new_host script -qec "'$PROGRAM' init --dry-run --no-prompt" /dev/null </dev/null
-  [[ "$output" == *"no preset was given"* && "$output" != *"Preset ["* ]]
-  run on_new_host "$PROGRAM" init --dry-run <<<nomad
-  [[ "$output" == *"no preset was given"* && "$output" != *"Preset ["* ]]
+  [[ "$output" == *"containers will use 10."* && "$output" != *"Preset ["* ]]
 }
 
 @test "a closed output pipe is tolerated and a full disk is reported" {
@@ -239,11 +235,11 @@ write_agent_config() {
     wait $!
     echo "ended with $?"
     ip -brief link show vtep1024
-    ip route show 9.0.1.0/24' sh "$PROGRAM"
+    ip route show table all' sh "$PROGRAM"
   [ "$status" -eq 0 ]
   [[ "$output" == *"ended with 0"* ]]
   [[ "$output" == *vtep1024* ]]
-  [[ "$output" == *"9.0.1.0/24 via 44.128.0.2"* ]]
+  [[ "$output" == *"10.240.1.0/24 via 10."* ]]
   jq -es 'map(.event) | index("agent started") != null and .[-1] == "agent stopped"' agent.log
   jq -e .plugins cni/dcos-net.conflist
   [ ! -e run/agent.pid ]

@@ -18,6 +18,8 @@ describe("features that require optional kernel modules", () => {
   it("connects containers in two VLANs to their gateways and removes them from the default VLAN", () => {
     const bench = new BridgeBench(openRealFixture());
     try {
+      // User-mode Linux cannot have the transit filter, without which the plugin does not enable forwarding.
+      bench.fixture.kernel.setSysctl("net/ipv4/ip_forward", "1");
       for (const [index, vlan] of [7, 8, 7].entries()) {
         const { kernel, path } = bench.fixture.another();
         const env = { CNI_CONTAINERID: `c${index}`, CNI_NETNS: path };

@@ -136,7 +136,7 @@ describe("the host's own network configuration", () => {
     const notes: string[] = [];
     ensureGateways(kernel, "cni0", [parsePrefix("fd88::1/64")], false, (note) => void notes.push(note));
     expect(ip("address show cni0")).to.include("fd88::1/64");
-    expect(notes).to.include("changed sysctl net/ipv6/conf/all/forwarding from 0 to 1");
+    expect(notes).to.include("changed sysctl net/ipv6/conf/cni0/disable_ipv6 from 1 to 0");
     expect(kernel.sysctl("net/ipv6/conf/lan0/disable_ipv6")).to.equal("1");
   });
 });

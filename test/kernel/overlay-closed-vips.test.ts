@@ -89,18 +89,24 @@ describe("virtual IPs and closed overlays", () => {
     return failures;
   }
 
-  it("connect all overlays with the nftables data plane", async () => {
-    expect(await listFailures(openNftablesDataplane(node, systemClock))).to.deep.equal([]);
+  const listCrossing = (clientOverlays: readonly string[]): string[] =>
+    clientOverlays.flatMap((client) =>
+      [...backends.keys()]
+        .filter((name) => !name.startsWith(client))
+        .flatMap((name) => VIPS.map((address) => `${client} to ${name} at ${address}`)),
+    );
+
+  it("connect all overlays with the nftables data plane, but an internal one only to itself", async () => {
+    // The agent lists the containers that have no other network, which are then refused without a timeout.
+    for (const [index, address] of ensureContainer(network, 1, "inner", 1).addresses.entries())
+      node.nftables.run([`add element inet dcos_overlay confined${index === 0 ? 4 : 6} { ${address} }`]);
+    expect(await listFailures(openNftablesDataplane(node, systemClock))).to.have.members(listCrossing(["inner"]));
   });
 
   it("connect only the host and the backend's own overlay with the socket data plane", async function () {
     const reason = bpfSandboxUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
-    const crossing = OVERLAYS.flatMap((client) =>
-      [...backends.keys()]
-        .filter((name) => !name.startsWith(client))
-        .flatMap((name) => VIPS.map((address) => `${client} to ${name} at ${address}`)),
-    );
+    const crossing = listCrossing(OVERLAYS);
     const sandbox = openBpfSandbox();
     try {
       expect(await listFailures(openSocketDataplane(sandbox), sandbox.cgroup)).to.have.members(crossing);

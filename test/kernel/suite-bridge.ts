@@ -38,6 +38,7 @@ export class BridgeBench {
     ...linuxFiles,
     read: (path, limit) => linuxFiles.read(this.#own(path), limit),
     write: (path, content, mode) => linuxFiles.write(this.#own(path), content, mode),
+    replace: (path, content, mode) => linuxFiles.replace(this.#own(path), content, mode),
     remove: (path) => linuxFiles.remove(this.#own(path)),
     list: (path) => linuxFiles.list(this.#own(path)),
     makeDirectory: (path, mode) => linuxFiles.makeDirectory(this.#own(path), mode),

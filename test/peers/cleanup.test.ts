@@ -110,6 +110,10 @@ describePeer("host cleanup", NEEDS, () => {
       `left CNI plugins in ${join(directory, "plugins")}`,
       "left route unreachable 9.0.0.0/24",
       "left route unreachable fd01:b::/80",
+      "left table inet dcos_overlay",
+      "left the record of IPv4 forwarding",
+      "left IPv6 forwarding",
+      "left table ip6 dcos_transit",
     ]);
     expect(done.filter(({ did }) => did === "left").every(({ reason }) => reason !== undefined)).to.equal(true);
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(true);
@@ -126,7 +130,10 @@ describePeer("host cleanup", NEEDS, () => {
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(false);
     expect(existsSync(lab.path(1, "run/status.json"))).to.equal(false);
     expect((await run(["--state"])).stdout).to.equal("no managed resources found\n");
-    expect(await kernel()).to.not.match(/vtep|m-dcos|d-dcos|spartan|minuteman|lookup 42|proto 17[12]|dcos_/);
+    expect(await kernel()).to.not.match(/vtep|m-dcos|d-dcos|spartan|minuteman|lookup 42|proto 17[12]/);
+    // In a lab, the agent enables forwarding before Docker does, and docker0 still needs it.
+    expect((await kernel()).match(/\S+ dcos_\w+/g)).to.deep.equal(["ip dcos_transit"]);
+    expect(stdout).to.include("IPv4 forwarding stays enabled for docker0");
     expect(await lab.onHost(1, "docker", "network", "ls", "--format", "{{.Name}}")).to.equal("bridge\nhost\nnone\n");
   });
 
@@ -146,6 +153,6 @@ describePeer("host cleanup", NEEDS, () => {
     expect(stdout).to.not.match(/^(left|failed)/m);
     expect(status).to.equal(0);
     expect(existsSync(sandbox.pins)).to.equal(false);
-    expect(await kernel()).to.not.match(/vtep|m-dcos|dcos_|veth/);
+    expect(await kernel()).to.not.match(/vtep|m-dcos|dcos_(?!transit)|veth/);
   });
 });

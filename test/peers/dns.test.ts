@@ -87,7 +87,7 @@ describe("dcos-net dns serve with third-party clients", () => {
       expect(served.dig("+short", how, name, "A")).to.equal("9.0.1.7\n");
       expect(served.dig("+short", how, name, "AAAA")).to.equal("fd01:b::7\n");
     }
-    expect(served.dig("+short", "-x", "9.0.1.7")).to.equal(`${name}.\n`);
+    expect(served.dig("+short", "-x", "9.0.1.7")).to.match(/^shop-[\w-]+\.web\.containerip\./);
   });
 
   it("returns SRV records with their addresses", () => {

@@ -112,7 +112,7 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
   for (const verb of ["status", "list"]) add(`lab ${verb}`, await labs.ok("lab", verb, "--json"));
   add("lab fetch", await awaitOutput(labs, 1, "lab fetch --json http://127.0.0.1:8088/"));
 
-  await addChange("drain task web");
+  await addChange("drain task web", "--force");
   for (const command of ["drain ls", "facts"]) await addCommand(command);
   add("GET /v1/drains", await get("/v1/drains"));
   for (const command of ["drain task web --off", "pool delete edge"]) await addChange(command);

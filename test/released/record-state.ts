@@ -41,7 +41,7 @@ export async function recordState(recording: Recording): Promise<void> {
     await enableAcme(lab);
     await startContainers(lab);
     await createPool(lab.labs);
-    await change("drain task idle3");
+    await change("drain task idle3 --force");
     await run("facts --kind certificate --json", "fingerprint");
 
     for (const command of DEFINITION_CHANGES) await change(command);

@@ -2,7 +2,6 @@ import { Labs } from "../support/lab/lab.ts";
 import { bareHosts } from "../support/machine/bare-hosts.ts";
 import { collectJoinShapes, collectLabShapes } from "./output.ts";
 import { recordMigration, recordState } from "./record-state.ts";
-import { recordUpgrade } from "./record-upgrade.ts";
 import { captureGossip } from "./record-wire.ts";
 import { Recording } from "./recording.ts";
 import { captureSeries } from "./series.ts";
@@ -18,7 +17,6 @@ const PARTS: Readonly<Record<string, (recording: Recording) => void | Promise<vo
   membership: recordMembership,
   state: recordState,
   migration: recordMigration,
-  upgrade: recordUpgrade,
 };
 
 async function recordOutput(recording: Recording): Promise<void> {

@@ -5,8 +5,8 @@ import { PREVIOUS_RELEASE } from "../support/released.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
-/** These events reported a failure that can no longer occur, so no reader of the log can miss them. */
-const IMPOSSIBLE_LOG_EVENTS = ["passphrase not stretched"];
+/** These log events and findings needed a setting that is retired, so no program can miss them. */
+const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked"];
 /** The changelog has an upgrade step for each. */
 const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
 
@@ -54,7 +54,7 @@ for (const recording of Recording.containing("surface.json").filter(({ release }
       ["logEvents", "log event name"],
       ["rpcMethods", "peer RPC method"],
     ] as const) {
-      const entries = released[list]?.filter((each) => list !== "logEvents" || !IMPOSSIBLE_LOG_EVENTS.includes(each));
+      const entries = released[list]?.filter((each) => !IMPOSSIBLE.includes(each));
       if (entries !== undefined) it(`keeps every ${title}`, () => expectNoneMissing(current[list], entries));
     }
   });

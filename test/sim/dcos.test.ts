@@ -47,7 +47,14 @@ describe("a cluster that is being migrated from DC/OS", () => {
     const tunnel = { vxlan_vni: 1024, vxlan_port: 64_000 };
     const masters = new Masters({
       ...context,
-      config: { role, overlay_store: "file", overlay_subnets: "by-role", state_dir: STATE_DIR, ...tunnel },
+      config: {
+        role,
+        overlay_store: "file",
+        overlay_subnets: "by-role",
+        migration_mode: "dcos",
+        state_dir: STATE_DIR,
+        ...tunnel,
+      },
       initialNetwork: role === "master" ? parseDcosState(overlayState(HOSTS), "state").network : undefined,
       files: host.disk.files(),
       dcos: {

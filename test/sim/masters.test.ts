@@ -35,6 +35,7 @@ const AGENT: Config = {
   role: "agent",
   overlay_store: "file",
   overlay_subnets: "by-role",
+  migration_mode: "none",
   state_dir: STATE_DIR,
   vxlan_vni: 1024,
   vxlan_port: 64_000,

@@ -29,11 +29,7 @@ export function openUpgradeContext(host: Host, release: string, retired: readonl
 
   async function loadView(): Promise<Snapshot> {
     if (!isStatic) return loadSavedView(files, config.state_dir);
-    return loadSavedStaticView(
-      files,
-      config.state_dir,
-      readCluster(status?.origin ?? config.nodes_file, node, config.state_dir),
-    );
+    return loadSavedStaticView(files, config.state_dir, readCluster(status?.origin ?? config.nodes_file, node, config));
   }
 
   async function fetchView(): Promise<Snapshot> {

@@ -1,7 +1,8 @@
-import { type Family, firstAddress, formatIp, type Ip, type Prefix } from "../../../lib/address.ts";
+import { type Family, firstAddress, formatIp, type Ip } from "../../../lib/address.ts";
 import { attributes, bitwise, hostU32, integerExpression, REG32_LAST } from "../../nft/expression.ts";
 import type { MARKS } from "../identifiers.ts";
 import {
+  type AddressField,
   addressType,
   DESTINATION_PORT,
   integerField,
@@ -111,10 +112,10 @@ export function originalService(family: Family): readonly DirectField[] {
   return [ORIGINAL_DESTINATION[family], PROTOCOL, ORIGINAL_DESTINATION_PORT];
 }
 
-/** Returns the packet's source address without the bits that follow the prefix length of a range. */
-export function sourceNetwork({ ip: { family }, length }: Prefix): Field {
+/** Returns an address of the packet without the bits that follow the prefix. */
+export function networkOf(address: AddressField, family: Family, length: number): Field {
   const mask = firstAddress({ ip: { family, value: (1n << (family === 4 ? 32n : 128n)) - 1n }, length });
-  return textField(`${SOURCE[family].text} & ${formatIp(mask)}`);
+  return textField(`${address[family].text} & ${formatIp(mask)}`);
 }
 
 /** Returns a fixed part of a key. */

@@ -23,14 +23,8 @@ export class EgressReconciler implements RunningFeature {
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
   #overlay: AppliedOverlay | undefined;
   readonly #buildCommands = memoLast(
-    (
-      cluster: Cluster,
-      node: string,
-      claimed: readonly Prefix[],
-      routes: readonly Route[],
-      keepsSource: boolean,
-      hasShortcut: boolean,
-    ) => buildEgressCommands({ cluster, node, claimed, routes }, { keepsSource, hasShortcut }),
+    (cluster: Cluster, node: string, claimed: readonly Prefix[], routes: readonly Route[], hasShortcut: boolean) =>
+      buildEgressCommands({ cluster, node, claimed, routes }, { hasShortcut }),
   );
 
   constructor(dependencies: Dependencies) {
@@ -53,8 +47,7 @@ export class EgressReconciler implements RunningFeature {
     if (this.#overlay === undefined) return;
     const { config, retries } = this.#dependencies;
     const { cluster, node, claimed, routes } = this.#overlay;
-    const keepsSource = config.tunnel_masquerade === "off";
-    const commands = this.#buildCommands(cluster, node, claimed, routes, keepsSource, lowersTranslatedPorts(config));
+    const commands = this.#buildCommands(cluster, node, claimed, routes, lowersTranslatedPorts(config));
     // NAT rules enable connection tracking, which this table must not be the first to do.
     retries.track(OPERATION, () => this.#table.put(commands.length > 0 && usesNat(this.#dependencies) ? commands : []));
   }

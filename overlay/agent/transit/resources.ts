@@ -24,7 +24,14 @@ export function transitResources(host: Host): ManagedResource[] {
     const users = listOtherUsers(host, family, owner).join(", ");
     if (users !== "") {
       const followUp = `IPv${family} forwarding stays enabled for ${users}, so ${table} filters it until the next boot`;
-      return [{ ...common, what: record.path, followUp, remove: () => void files.remove(record.path) }];
+      return [
+        {
+          ...common,
+          what: `the record of IPv${family} forwarding`,
+          followUp,
+          remove: () => void files.remove(record.path),
+        },
+      ];
     }
     const disable = (): void => {
       kernel.setSysctl(FORWARDING[family], "0");

@@ -44,6 +44,7 @@ export async function startAgent(
     role: seeds.length === 0 ? "master" : "agent",
     overlay_store: "file",
     overlay_subnets: "yes",
+    migration_mode: "none",
     state_dir: STATE_DIR,
     vxlan_vni: 1024,
     vxlan_port: 64_000,

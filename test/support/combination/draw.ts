@@ -24,7 +24,7 @@ const SWITCHES = {
   flow_cache: ["auto", "off"],
   shortcut: ["on", "off"],
   direct_routing: ["on", "off"],
-  protect_nat: ["on", "off"],
+  protect_tables: ["on", "off"],
   traffic_counters: ["on", "connections", "off"],
 } as const;
 const SHORTCUT_SWITCHES = { flow_cache: "auto", shortcut: "on", direct_routing: "off" };
@@ -162,7 +162,7 @@ function drawSwitches(random: Random): Switches {
     flow_cache: pick(random, SWITCHES.flow_cache),
     shortcut: pick(random, SWITCHES.shortcut),
     direct_routing: pick(random, SWITCHES.direct_routing),
-    protect_nat: pick(random, SWITCHES.protect_nat),
+    protect_tables: pick(random, SWITCHES.protect_tables),
     traffic_counters: pick(random, SWITCHES.traffic_counters),
   };
 }

@@ -81,7 +81,7 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
 async function reloadFirewall({ lab, combination }: Scene, node: NodeNumber, step: Step): Promise<void> {
   const masqueraded = countMasqueraded(lab, node);
   await lab.shell(node, buildFirewallScript(step.state.nodes[node].firewall));
-  if (suspendsRules(step.event)) await waitForRules(lab, node, step.state);
+  if (suspendsRules(step.event, step.state)) await waitForRules(lab, node, step.state);
   // Without the anchor, a connection that starts before masquerading returns is tracked too late, and may be reset.
   if (!hasNatAnchor(step.state, node) || combination.paths.some((path) => suspendsMasquerading(path, step)))
     await until(() => countMasqueraded(lab, node) >= masqueraded, `the masquerading of n${node}`);

@@ -60,8 +60,8 @@ export function mayEnd(path: Path, state: State, { event, state: next }: Step): 
   }
 }
 
-export function hasNatAnchor({ isIsolated, policy, nodes }: State, node: NodeNumber): boolean {
-  return nodes[node].switches.protect_nat === "on" || (hasProtectedTables() && (isIsolated || policy !== "none"));
+export function hasNatAnchor({ nodes }: State, node: NodeNumber): boolean {
+  return nodes[node].switches.protect_tables === "on";
 }
 
 /** See "Enable encryption" in the encryption guide: only the encrypted tunnel leads to a node's second address. */
@@ -91,11 +91,11 @@ function needsTracking(path: Path, node: number, state: State): boolean {
 }
 
 /**
- * See "Reboots and firewall reloads" in docs/reference/networks.md: older kernels are open until the agent restores its
- * rules.
+ * See "Reboots and firewall reloads" in docs/reference/networks.md: unprotected tables are absent until the agent
+ * restores them.
  */
-export function suspendsRules({ type }: Event): boolean {
-  return type === "reload firewall" && !hasProtectedTables();
+export function suspendsRules(event: Event, state: State): boolean {
+  return event.type === "reload firewall" && !(hasProtectedTables() && hasNatAnchor(state, event.node));
 }
 
 /**

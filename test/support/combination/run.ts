@@ -66,7 +66,7 @@ async function runStep(scene: Scene, before: State, step: Step): Promise<void> {
   const { flows } = scene;
   const { event, state } = step;
   if (state.encryption !== "required") flows.allowPlaintext();
-  flows.close((path, wasAllowed) => !wasAllowed && (isAllowed(path, state) || suspendsRules(event)));
+  flows.close((path, wasAllowed) => !wasAllowed && (isAllowed(path, state) || suspendsRules(event, state)));
   flows.close((path) => suspendsMasquerading(path, step));
   flows.close((path, wasAllowed) => wasAllowed && mayEnd(path, before, step));
   // A replaced container's own attempts end with it, but the forbidden attempts to its address continue.

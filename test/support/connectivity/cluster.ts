@@ -95,9 +95,7 @@ export class MatrixCluster {
       };
       const logged = lab.log(node).length;
       const isSwitch = lab.agentStatus(node).vips?.dataplane?.kind !== l4lb;
-      // The presets close the LAN, which must not affect any client in the cluster.
-      const lan_access = node === PROXYLESS_NODE ? "open" : "closed";
-      await lab.restart(node, { l4lb, lan_access, l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, ...sources });
+      await lab.restart(node, { l4lb, l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, ...sources });
       await retry(() => {
         expect(lab.agentStatus(node).vips?.dataplane?.kind).to.equal(l4lb);
         if (isSwitch) expect(lab.log(node).slice(logged)).to.include("former data plane of virtual IPs removed");

@@ -473,7 +473,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: async (lab) => {
       lab.setTask(2, "far", FAR);
-      await lab.onHost(2, "sh", "-c", "until dcos-net drain task far; do sleep 0.1; done");
+      await lab.onHost(2, "sh", "-c", "until dcos-net drain task far --force; do sleep 0.1; done");
     },
     cause: /the only task is drained by an operator/,
     fix: (lab) => lab.onHost(2, "sh", "-c", "dcos-net drain ls | grep far && dcos-net drain task far --off"),

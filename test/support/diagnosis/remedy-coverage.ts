@@ -56,7 +56,6 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["drop-predicted", "nft insert"],
   ],
   "test/cluster/workload-remedies.test.ts": [
-    ["isolation-blocked", "dcos-net config set"],
     ["vip-closed", "dcos-net config set"],
     ["vips-failing", "dcos-net config set"],
   ],

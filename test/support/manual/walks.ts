@@ -371,10 +371,12 @@ const OPERATIONS: readonly Walk[] = [
     page: "docs/operations/nodes.md",
     on: ["a"],
     until: "## Remove a node",
+    // The database has only one replica.
+    replace: { "node-b --wait": "node-b --wait --force" },
     steps: {
       "dcos-net token create": { prints: /dcos-net join 192\.168\.7\.11 --token/ },
       "dcos-net token revoke": { verify: `dcos-net token ls --json | jq -e 'map(.state) | unique == ["revoked"]'` },
-      "dcos-net drain node node-b --wait": { verify: not(REQUEST_HELLO) },
+      "dcos-net drain node node-b --wait": { before: not("dcos-net drain node node-b"), verify: not(REQUEST_HELLO) },
       "dcos-net drain node node-b --off": { verify: REQUEST_HELLO },
     },
   },

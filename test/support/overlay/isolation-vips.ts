@@ -6,8 +6,6 @@ import type { Dataplane, DataplaneKind } from "../../../l4lb/dataplane.ts";
 import { planServices } from "../../../l4lb/plan.ts";
 import type { Service } from "../../../l4lb/service.ts";
 import { parseIp } from "../../../lib/address.ts";
-import { readBlockedServices } from "../../../overlay/blocked-services.ts";
-import type { IsolationOptions } from "../../../overlay/isolated.ts";
 import { isEmpty } from "../../../overlay/plan.ts";
 import { NamespaceLab } from "../kernel/namespace-lab.ts";
 import { createNamespacePeers } from "../kernel/namespace-peers.ts";
@@ -54,7 +52,6 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   let opened: ReturnType<IsolationHarness["open"]> | undefined;
   let plane: Dataplane;
   let isComplete = true;
-  let options: IsolationOptions = {};
   let local: Container;
   let stranger: Container;
   const { peerIn, connectInCgroup, stopPeers } = createNamespacePeers(() => opened?.cgroup);
@@ -94,12 +91,7 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   before(async function () {
     harness.check?.(this);
     network = new NamespaceLab();
-    addTenantHosts(
-      network,
-      TENANTS,
-      () => isComplete,
-      () => options,
-    );
+    addTenantHosts(network, TENANTS, () => isComplete);
     [local, stranger] = [addServingBridgeContainer(network), addServingMachine(network)];
     const servers = [1, 2].flatMap((node) => [on(node, "red", 2), on(node, "red", 3), on(node, "open", 2)]);
     await waitForContainers(network, [...servers, on(1, "red"), on(1, "blue"), on(1, "open"), on(2, "blue")]);
@@ -157,30 +149,6 @@ export function isolationVipSuite(harness: IsolationHarness): void {
       await direct("refused");
     });
   }
-
-  it("follow the settings that a host inherits from 0.1.0", async () => {
-    options = { rejectsWithIcmp: true, needsDnat: true, recordsBlocked: true };
-    const backend = on(2, "red", 2);
-    const recorded = () => readBlockedServices(getNode(network, 1).kernel.nftables).map(({ ip }) => ip);
-    try {
-      getHosts(network).reconcile(1);
-      serve(build(1, [backend]), build(2, [on(2, "open", 2)]), build(3, [getNode(network, 1)]));
-      const outward = harness.kind === "nftables" ? "passes" : "prohibited";
-      await check({
-        "to an open overlay": [on(1, "red"), VIP, outward, 2],
-        "to a host service": [on(1, "red"), VIP, outward, 3],
-        "directly, which 0.1.0 refused too": [on(1, "open"), backend, "prohibited"],
-      });
-      expect(recorded()).to.deep.equal([]);
-      await expectOutcomes({ "from a local network": [local, backend, "prohibited"] });
-      expect(recorded()).to.deep.equal(backend.addresses.map(parseIp));
-      await check({ "through the virtual IP": [on(1, "open"), VIP, "prohibited", 1] });
-      expect(isEmpty(getHosts(network).reconcile(1).plan), "records are not drift").to.equal(true);
-    } finally {
-      options = {};
-      getHosts(network).reconcile(1);
-    }
-  });
 
   it("treat a backend with a host port as shared", async () => {
     for (const node of [1, 2]) {

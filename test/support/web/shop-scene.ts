@@ -39,7 +39,6 @@ interface Service {
  */
 export async function startShop(lab: ClusterLab): Promise<void> {
   await lab.up("--nodes", "3", "--docker", "--l7");
-  for (const host of [1, 2]) await lab.restart(host, { l7_group_label: "optional" });
   await lab.restart(3, { l7: "off" });
   const authority = new TestAuthority();
   lab.onClose(() => authority.remove());

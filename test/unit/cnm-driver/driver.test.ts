@@ -132,6 +132,7 @@ describe("the Docker drivers on their socket", () => {
   });
 
   it("add only routes to the overlay, DNS and virtual IPs for an internal network", async () => {
+    plugin.driver.overlays.set(OVERLAYS.map((overlay) => ({ ...overlay, internal: true })));
     await plugin.call("NetworkDriver.CreateNetwork", {
       ...CREATE_NETWORK,
       Options: { ...CREATE_NETWORK.Options, "com.docker.network.internal": true },

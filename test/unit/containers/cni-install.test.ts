@@ -11,12 +11,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import {
-  installPlugins,
-  listForeignPlugins,
-  restoreEarlierLayout,
-  uninstallPlugins,
-} from "../../../containers/cni-install.ts";
+import { installPlugins, listForeignPlugins, uninstallPlugins } from "../../../containers/cni-install.ts";
+import { moveBackupsIn } from "../../../containers/plugin-backups.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import type { Files } from "../../../lib/storage/files.ts";
 
@@ -165,25 +161,11 @@ describe("installing the CNI plugins", () => {
       expect(readdirSync(dir)).to.deep.equal(["bridge"]);
     });
 
-    it("converts the directory for an earlier release and back", () => {
-      installRelay(1, "bridge");
-      expect([listBackups(), content(`${OUTER}/bridge`)]).to.deep.equal([[], "original"]);
-      restoreEarlierLayout(linuxFiles, dir);
-      expect(content(".bridge.dcos-net-saved")).to.equal("original");
-      expect(readdirSync(dir).filter((name) => !name.startsWith("."))).to.have.members(["bridge", "dcos", "loopback"]);
-      const { inode, entries } = JSON.parse(content(".dcos-net.json"));
-      expect(entries).to.deep.include({ name: "loopback", saved: false });
-      expect(statSync(join(dir, "loopback")).ino).to.equal(inode);
-      installRelay(2);
-      expect([listBackups(), content(`${OUTER}/bridge`)]).to.deep.equal([[], "original"]);
-      expect(statSync(join(dir, "loopback")).nlink).to.equal(1);
-    });
-
     for (const place of ["inside", "outside", "inside because no other place is usable"]) {
       it(`restores a backup from ${place}`, () => {
         if (place.endsWith("usable")) writeFileSync(join(dir, OUTER), "");
         installRelay(1, "bridge");
-        if (place === "inside") restoreEarlierLayout(linuxFiles, dir);
+        if (place === "inside") moveBackupsIn(dir);
         expect(listBackups()).to.have.length(place === "outside" ? 0 : 1);
         uninstallPlugins(dir);
         expect(readdirSync(dir).map(content)).to.deep.equal(["original"]);

@@ -38,7 +38,7 @@ describe("isolation", () => {
       const overlays = Array.from({ length }, (_, at) => ({
         ...overlay(at, false),
         closed: true,
-        internal: at % 2 === 1,
+        internal: at % 3 !== 0,
       }));
       return rules(buildIsolationCommands(overlays, TUNNELS, []));
     };

@@ -150,7 +150,7 @@ describe("a broken path to a live node", () => {
 
   it("also affects host ports if encryption is required", async () => {
     const cluster = await start();
-    cluster.describeNode(1, { encryption: { mode: "required" } });
+    cluster.view.setReach({ requiresEncryption: true });
     cluster.drops = toTunnel(2);
     expect(await listAfter(cluster, 5000)).to.equal("host,web");
   });

@@ -10,21 +10,6 @@ export const ISOLATION_EXAMPLES = {
     { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
     { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
   ],
-  "isolation-blocked": [
-    {
-      isolation: {
-        olderNodes: [],
-        dcosNodes: [],
-        mixedVips: [],
-        blocked: {
-          services: [{ server: "tcp 10.64.0.2:5432", overlay: "payments", vips: ["tcp db.shop:5432"] }],
-          containers: [],
-          gateways: [],
-          bridges: [],
-        },
-      },
-    },
-  ],
   "mesos-flags-refused": [{ mesosFlagsRefusal: "HTTP 403" }],
   "mesos-executor-refused": [
     { blockedMesosAgent: "10.0.0.5:5051" },

@@ -69,9 +69,10 @@ export async function startFlowCacheCluster(lab: ClusterLab): Promise<void> {
   for (const family of FAMILIES) await waitForPath(vipPath(lab, family));
 }
 
-/** Starts the hosts. Before Linux 6.6, also allows the qdisc that the flow cache needs. */
+/** Starts hosts that have the cache but not the shortcut. Before Linux 6.6, also allows the qdisc that it needs. */
 export async function startCachingHosts(lab: ClusterLab, ...options: string[]): Promise<void> {
   await lab.up(...options);
+  for (const node of NODES) await lab.reload(node, { shortcut: "off" });
   if (isKernelAtLeast(6, 6)) return;
   for (const node of NODES) {
     await retry(async () =>

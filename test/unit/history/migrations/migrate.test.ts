@@ -66,7 +66,7 @@ describe("the migrations of stored data", () => {
       const host = create({ ...state, "nodes.json": NODES });
       await host.migrate();
       const { nodes_file, state_dir, l4lb_pool } = host.load().config;
-      const subnet = readCluster(nodes_file, "a", state_dir).overlays[0]?.v4?.subnet;
+      const subnet = readCluster(nodes_file, "a", { state_dir, migration_mode: "none" }).overlays[0]?.v4?.subnet;
       return `${subnet && formatPrefix(subnet)} ${l4lb_pool}`;
     };
     expect(await describeRanges(OLD_STATE)).to.equal("9.0.0.0/8 11.0.0.0-11.255.255.255");

@@ -99,8 +99,8 @@ describe("virtual IP commands", () => {
   });
 
   it("create, list and cancel drains of nodes and tasks", async () => {
-    expect((await run("drain", "node", "n2.example")).output).to.equal("node n2 is drained");
-    expect((await run("drain", "task", "app.1")).output).to.equal(`task ${keyOfTask(TASK)} is drained`);
+    expect((await run("drain", "node", "n2.example", "--force")).output).to.equal("node n2 is drained");
+    expect((await run("drain", "task", "app.1", "--force")).output).to.equal(`task ${keyOfTask(TASK)} is drained`);
     expect((await run("drain", "ls")).output).to.match(
       /^DRAINED +ID .*\nnode +n2 .* m1 +- +-\ntask +F-0000\/app\.1 .* m1 +app\.marathon +app\.1@m1\.example$/,
     );

@@ -50,7 +50,7 @@ describe("the labels of a container's image", () => {
     });
 
   it("are reported by name, with values only if a selector could match them", () => {
-    const image = { ...SITE, VIP1: "/other:80", role: "web", maintainer: "someone", DB_PASSWORD: "secret" };
+    const image = { ...SITE, VIP1: "/other:80", role: "web", maintainer: "someone", description: "a web shop" };
     const ignored = { labels: { role: "web" }, names: ["HAPROXY_0_VHOST", "VIP1", "VIP_0"] };
     const containers = [{ id: ID.slice(0, 12), name: "web", networks: [], identity: { ignored } }];
     expect(report({}, image)).to.deep.equal({ tasks: [], containers });

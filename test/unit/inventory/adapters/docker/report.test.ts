@@ -36,6 +36,7 @@ describe("the endpoint of a Docker container", () => {
         { overlay: "dcos", network: "dcos", addresses: ["9.0.1.2", "fd01::2"], aliases: [ID, "pg"] },
         { overlay: "closed", network: "shop_back", addresses: ["10.1.0.2"], aliases: [ID, "db", "pg"], links },
       ],
+      otherNetworks: [{ network: "bridge", hasGateway: false }],
     });
   });
 
@@ -49,6 +50,7 @@ describe("the endpoint of a Docker container", () => {
       id: ID,
       name: "shop-db-1",
       networks: [{ network: "own", addresses: ["172.18.0.2"], aliases: [ID, "pg"] }],
+      otherNetworks: ["other", "own"].map((network) => ({ network, hasGateway: false })),
     });
     expect(reportContainer(container, { find: () => undefined, isLoading: true })).to.equal(undefined);
   });

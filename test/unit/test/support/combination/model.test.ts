@@ -1,14 +1,13 @@
 import { expect } from "chai";
 import type { Event, Grant, NodeState, Path, State } from "../../../../support/combination/draw.ts";
 import { isAllowed, mayEnd, suspendsMasquerading } from "../../../../support/combination/model.ts";
-import { hasProtectedTables } from "../../../../support/kernel/release.ts";
 
 const SWITCHES = {
   flow_cache: "off",
   shortcut: "off",
   direct_routing: "off",
   traffic_counters: "off",
-  protect_nat: "off",
+  protect_tables: "off",
 };
 const NODE: NodeState = { dataPlane: "nftables", hasUserRule: false, firewall: "none", switches: SWITCHES };
 const OFF: State = { encryption: "off", policy: "none", isIsolated: false, nodes: { 1: NODE, 2: NODE } };
@@ -30,7 +29,8 @@ describe("the combination test's expectations for a node's second address", () =
     const reload = (node: 1 | 2): Event => ({ type: "reload firewall", node });
     expect(listEnding(reload(1), OFF)).to.deep.equal([SECOND]);
     expect(listEnding(reload(2), OFF)).to.deep.equal([FIRST, SECOND, FROM_OUTSIDE]);
-    expect(listEnding(reload(1), { ...OFF, isIsolated: true })).to.deep.equal(hasProtectedTables() ? [] : [SECOND]);
+    const guarded: NodeState = { ...NODE, switches: { ...SWITCHES, protect_tables: "on" } };
+    expect(listEnding(reload(1), { ...OFF, nodes: { 1: guarded, 2: NODE } })).to.deep.equal([]);
   });
 
   it("lets a change of the encryption mode end a flow only if its source address changes", () => {
