@@ -1,14 +1,12 @@
 import type { Config } from "../../agent/config/config.ts";
 import { register } from "../../facts/inventory/registrations.ts";
 import type { Task } from "../../inventory/task.ts";
-import { CertificateReader, scanDirectory } from "../../l7lb/agent/certificate-files.ts";
 import type { LocalCertificate } from "../../l7lb/api/certificate-query.ts";
 import type { PoolEntry } from "../../l7lb/api/l7.ts";
 import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
 import { listRequestedHostnames } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit.ts";
 import { explainOutage, isInService } from "../../l7lb/report.ts";
-import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { toWildcard } from "../../l7lb/tls/wildcard.ts";
 
 /** A hostname that a label requests from this node. */
@@ -54,13 +52,6 @@ function nameApplication(body: Task): string {
 function formatUrl(hostname: string, isTls: boolean, config: Config): string {
   const [scheme, port, standard] = isTls ? ["https", config.l7_https_port, 443] : ["http", config.l7_http_port, 80];
   return `${scheme}://${hostname}${port === standard ? "" : `:${port}`}/`;
-}
-
-/** Reads the certificate directory, because the agent knows no certificates while the load balancer is off. */
-export function listInstalledNames(config: Config): string[] {
-  const scan = scanDirectory(config.l7_certificates);
-  const { identities } = findIdentities(new CertificateReader(config.l7_certificates).read(scan));
-  return identities.flatMap(({ certificate }) => certificate.names);
 }
 
 export function planHostname(hostname: string, installed: readonly string[], config: Config): HostnameState {

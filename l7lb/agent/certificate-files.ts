@@ -4,6 +4,7 @@ import { readTextFile } from "../../lib/storage/text-file.ts";
 import { hasCertificateExtension } from "../tls/file-names.ts";
 import { mayHoldCertificates } from "../tls/formats.ts";
 import type { FileContent, FileProblem } from "../tls/identities.ts";
+import { findIdentities } from "../tls/identities.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
 /** Applies separately to files with and without a certificate extension, so that neither displaces the other. */
@@ -109,4 +110,11 @@ function listVisibleEntries(directory: string, problems: FileProblem[]): Dirent[
     problems.push({ file: directory, problem, remedy: "make the path a readable directory" });
     return [];
   }
+}
+
+/** Reads the certificate directory, because the agent knows no certificates while the load balancer is off. */
+export function listInstalledNames(config: { readonly l7_certificates: string }): string[] {
+  const scan = scanDirectory(config.l7_certificates);
+  const { identities } = findIdentities(new CertificateReader(config.l7_certificates).read(scan));
+  return identities.flatMap(({ certificate }) => certificate.names);
 }

@@ -40,6 +40,15 @@ describeDocker(`services during an upgrade from ${PREVIOUS_RELEASE}`, ["docker-c
     await world.apply({ do: "run once", deployment: SHOP });
     await a.must(`docker import --change 'LABEL HAPROXY_0_VHOST=image.example' /run/rootfs.tar labeled
       docker run --detach --name labeled --network dcos --expose 80 labeled sh -c ${quoteWord(SERVER)}`);
+    const labels = "--label HAPROXY_0_VHOST=locked.example --label 'HAPROXY_0_AUTH=realm:ann:$6$salt$hash'";
+    await a.must(`docker import /run/rootfs.tar plain
+      docker run --detach --name locked --network dcos --expose 80 ${labels} plain sh -c ${quoteWord(SERVER)}
+      docker network connect bridge locked
+      docker run --detach --name outer --publish 8099:80 --label VIP_0=/outer:80 plain sh -c ${quoteWord(SERVER)}
+      dcos-net network create sealed --internal
+      until docker run --detach --network sealed --name sealed plain sh -c ${quoteWord(SERVER)}
+      do docker rm --force sealed; sleep 1; done
+      echo '{ name: locked, tasks: { service: locked }, ingress: [] }' | dcos-net policy apply -`);
     const policy = { name: "web", mode: "audit", tasks: { service: "web.shop" }, ingress: [] };
     await a.must("dcos-net policy apply -", { stdin: JSON.stringify(policy) });
   });
@@ -57,6 +66,10 @@ describeDocker(`services during an upgrade from ${PREVIOUS_RELEASE}`, ["docker-c
         "labeled: HAPROXY_0_VHOST",
         "shop_web_run",
         "tasks of policy web starts to match web.shop",
+        "locked.example",
+        "sealed.docker",
+        "locked cannot restrict workloads in host mode or outside the overlays: locked.docker on bridge",
+        "outer.docker",
       ]);
       expect(code).to.equal(1);
     });

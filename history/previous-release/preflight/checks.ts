@@ -3,6 +3,7 @@ import { CONTAINER_CHECKS } from "./containers.ts";
 import { DEFAULTS_CHECKS } from "./defaults.ts";
 import { HOST_EXPOSURE_CHECKS } from "./host-exposure.ts";
 import { HOST_SERVICE_CHECKS } from "./host-services.ts";
+import { PROTECTION_CHECKS } from "./protection.ts";
 import { SERVICE_CHECKS } from "./services.ts";
 
 /** The checks that `preflight` runs on a host with an earlier release. */
@@ -10,6 +11,7 @@ export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [
   ...DEFAULTS_CHECKS,
   ...SERVICE_CHECKS,
   ...CONTAINER_CHECKS,
+  ...PROTECTION_CHECKS,
   ...HOST_SERVICE_CHECKS,
   ...HOST_EXPOSURE_CHECKS,
 ];

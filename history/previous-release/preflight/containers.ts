@@ -8,6 +8,7 @@ import { shortenId, type Workload } from "../../../inventory/workload.ts";
 import { memoWeak } from "../../../lib/collections/memo.ts";
 import type { PolicyListBody } from "../../../policy/api/policies.ts";
 import { parsePolicy } from "../../../policy/document.ts";
+import type { Policy } from "../../../policy/model.ts";
 import { listSelectionChanges } from "../../../policy/selection.ts";
 import { formatSubject } from "../../../policy/selector.ts";
 import { listSubjects } from "../../../policy/subjects.ts";
@@ -54,8 +55,7 @@ export const CONTAINER_CHECKS: readonly UpgradeCheck[] = [
     stopsService: false,
     remedy: "check that the rules admit each container's clients, and select the container by `service`",
     async find(context) {
-      const body = (await context.query("/v1/policies")) as PolicyListBody | undefined;
-      const policies = body?.policies.map(({ document }) => parsePolicy(document)) ?? [];
+      const policies = await queryPolicies(context);
       if (policies.length === 0) return [];
       const { inventory } = await context.view();
       const subjects = (await inspectContainers(context)).flatMap(({ workload, identity: { labels = {}, ignored } }) =>
@@ -69,11 +69,16 @@ export const CONTAINER_CHECKS: readonly UpgradeCheck[] = [
   },
 ];
 
+export async function queryPolicies(context: UpgradeContext): Promise<Policy[]> {
+  const body = (await context.query("/v1/policies")) as PolicyListBody | undefined;
+  return body?.policies.map(({ document }) => parsePolicy(document)) ?? [];
+}
+
 async function inspectTasks(context: UpgradeContext): Promise<LocalContainer[]> {
   return (await inspectContainers(context)).filter(({ workload }) => workload.tasks.length > 0);
 }
 
-const inspectContainers = memoWeak(async ({ config, node, view }: UpgradeContext): Promise<LocalContainer[]> => {
+export const inspectContainers = memoWeak(async ({ config, node, view }: UpgradeContext): Promise<LocalContainer[]> => {
   if (config.docker_tasks === "off") return [];
   const local = (await view()).inventory.values().filter((workload) => workload.node === node);
   const byId = new Map(local.map((workload) => [shortenId(workload.runtimeId), workload]));

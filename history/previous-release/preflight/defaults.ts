@@ -145,7 +145,7 @@ async function listLanClients(context: UpgradeContext): Promise<string[]> {
   return [...new Set(lines)].sort();
 }
 
-async function listServed({ config, view }: UpgradeContext): Promise<RegisteredTask[]> {
+export async function listServed({ config, view }: UpgradeContext): Promise<RegisteredTask[]> {
   const groups = splitWords(config.l7 === "on" ? config.l7_groups : "");
   const isServed = (task: RegisteredTask): boolean =>
     listL7Bids(task).some(({ claim }) => groups.includes("*") || groups.includes(claim.scope ?? ""));

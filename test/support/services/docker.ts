@@ -30,7 +30,7 @@ export class DockerWorld {
     try {
       await Promise.all(world.hosts.map(prepareHost));
       if (executable !== undefined) await world.onBoth(`ln -sf ${executable} /run/ours/dcos-net`);
-      const token = /dcosnet-[0-9a-f]+/.exec(await a.must("dcos-net init"))?.[0];
+      const token = /dcosnet-[0-9a-f]+/.exec(await a.must("dcos-net init --encrypt"))?.[0];
       await b.must(`dcos-net join ${a.address} --token ${token}`);
       await world.onBoth("dcos-net publish --no-acme");
       return world;
