@@ -17,6 +17,7 @@ import { cniServerFeature } from "../containers/cni-server/feature.ts";
 import { composeFeature } from "../containers/compose/agent/feature.ts";
 import { dockerFeature } from "../containers/docker/feature.ts";
 import { containerFirewallFeature } from "../containers/firewall/feature.ts";
+import { mesosSetupFeature } from "../containers/mesos-setup/feature.ts";
 import { mesosTaskDnsFeature } from "../containers/mesos-task-dns/feature.ts";
 import { podmanFeature } from "../containers/netavark/feature.ts";
 import { reclaimFeature } from "../containers/reclaim/feature.ts";
@@ -86,6 +87,7 @@ export const FEATURES: readonly Feature[] = [
   dnsFeature,
   shortNamesFeature,
   mesosTaskDnsFeature,
+  mesosSetupFeature,
   dcosRulesFeature,
   hostMetadataFeature,
   isolationFeature,

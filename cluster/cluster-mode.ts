@@ -60,6 +60,7 @@ import { createTaskSources } from "./tasks/create-sources.ts";
 import { followForeignProjects } from "./tasks/foreign-projects.ts";
 import { OwnSubnets } from "./tasks/own-subnets.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./tasks/sources.ts";
+import { TaskLinks } from "./tasks/task-links.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
 import { Drains } from "./view/drains.ts";
 import { affectsOverlay, clusterFromFacts, hasUsableAssignments } from "./view/facts-cluster.ts";
@@ -112,6 +113,7 @@ export class ClusterMode implements ClusterSource {
   readonly facts: ClusterMember;
   readonly rpc: Rpc;
   readonly drains: Drains;
+  readonly taskLinks: TaskLinks;
   readonly pools: PoolDocuments;
   readonly tunnelKeys: TunnelKeyAccess;
   readonly #host: HostWatch;
@@ -188,6 +190,7 @@ export class ClusterMode implements ClusterSource {
     this.#self.role = this.masters.role;
     const restoredCluster = this.#computeCluster();
     if (restoredCluster !== undefined) this.#setCluster(restoredCluster, false);
+    this.taskLinks = new TaskLinks({ member, stateDir: config.state_dir, files, log, clock: this.#clock });
     this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
       kernel: options.kernel,
@@ -438,6 +441,7 @@ export class ClusterMode implements ClusterSource {
       clock: this.#clock,
       random: Math.random,
       member,
+      links: this.taskLinks,
       log,
       claim,
       onProblem,

@@ -16,6 +16,7 @@ import type { Lane } from "./networks/lane.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./tasks/sources.ts";
+import type { TaskLinks } from "./tasks/task-links.ts";
 import type { Identities } from "./trust/identities.ts";
 import type { IdentityKey } from "./trust/identity-key.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
@@ -104,6 +105,7 @@ export interface ClusterSource {
   /** Records that every node stores durably. A static cluster does not replicate them. */
   readonly definition: ClusterDefinition;
   readonly drains: Drains;
+  readonly taskLinks: TaskLinks;
   /** Undefined for a static cluster. */
   readonly masters?: MasterControl;
   /** Set on a host that was migrated from DC/OS. */

@@ -15,3 +15,7 @@ export function nodeIdPath(stateDir: string): string {
 export function dcosRangesPath(stateDir: string): string {
   return `${stateDir}/dcos-ranges`;
 }
+
+export function taskLinksPath(stateDir: string): string {
+  return `${stateDir}/task-links.json`;
+}

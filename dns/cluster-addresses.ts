@@ -31,13 +31,18 @@ export function deriveClusterAddresses(
   };
 }
 
+/** Returns the address at which a node has last found the leading Mesos master. */
+export function findMesosLeader(nodes: Snapshot["nodes"]): string | undefined {
+  return findNewest(nodes.select(reportsLeader), ({ body }) => body.speaks.leading?.since)?.body.speaks.leading
+    ?.address;
+}
+
 /**
  * Returns the Mesos leader's address from the latest report. Older releases report only a timestamp. If
  * no node reports an address, returns the address of the master that saw the leader most recently.
  */
 function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
-  const last = findNewest(nodes.select(reportsLeader), ({ body }) => body.speaks.leading?.since);
-  const address = last?.body.speaks.leading?.address;
+  const address = findMesosLeader(nodes);
   const masters = nodes.select(isMaster);
   if (address === undefined)
     return findNewest(masters, ({ body }) => body.speaks.masterSince)?.body.addresses.slice(0, 1) ?? [];

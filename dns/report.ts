@@ -31,6 +31,8 @@ export interface DnsState {
   readonly process: () => ProcessState;
   /** Returns the error that has kept this node's Mesos-DNS from loading its first records. */
   readonly mesosLoadFailure?: () => string | undefined;
+  /** Returns the Mesos masters that this node's Mesos-DNS knows. */
+  readonly mesosMasters?: () => readonly { readonly host: string }[];
   /** Returns the seconds for which a backlog of changes has not reached the DNS process, or 0. */
   readonly lagSeconds?: () => number;
   /** Returns name and record counts by zone. */

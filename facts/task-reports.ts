@@ -6,6 +6,13 @@ import { pickNewer, type Report } from "./choose.ts";
 /** One local source's tasks, by key. */
 export type SourceTasks = KeyedValues<Task>;
 
+/** Overrides all reports of a task. `task` describes it if no source does. */
+export interface ForcedEnd {
+  /** Unix time in microseconds. */
+  readonly at: number;
+  readonly task: Task | undefined;
+}
+
 /** The part of Publisher that receives merged tasks. */
 interface TaskPublisher {
   put(statement: { readonly kind: "task"; readonly key: string; readonly body: Task }): void;
@@ -21,6 +28,7 @@ export class TaskReports {
   readonly #sources: SourceTasks[] = [];
   /** Number of entries at the start of `#sources` that belong to stopped sources. */
   #retiredCount = 0;
+  #ends: ReadonlyMap<string, ForcedEnd> = new Map();
 
   constructor(publisher: TaskPublisher) {
     this.#publisher = publisher;
@@ -48,6 +56,14 @@ export class TaskReports {
     }
   }
 
+  /** Publishes an end marker for each of these tasks, whatever the sources report, and lifts all other such ends. */
+  setEnds(ends: ReadonlyMap<string, ForcedEnd>): void {
+    const before = this.#ends;
+    this.#ends = ends;
+    for (const key of new Set([...before.keys(), ...ends.keys()]))
+      if (!Bun.deepEquals(before.get(key), ends.get(key))) catchNetError(() => this.publish(key));
+  }
+
   /** Yields each source's current report of a task. */
   *of(key: string): Generator<Task> {
     for (const sourceTasks of this.#sources) {
@@ -66,9 +82,13 @@ export class TaskReports {
       if (task.observer === "node") own = task;
       last = last === undefined ? task : pickNewer(asReport(last), asReport(task)).body;
     }
-    if (last === undefined) this.#publisher.remove({ kind: "task", key });
+    const end = this.#ends.get(key);
+    const ended = end && (last ?? end.task);
+    if (end && ended)
+      this.#put(key, { ...ended, state: "terminal", observer: "node", at: Math.max(end.at, ended.at ?? 0) });
+    else if (last === undefined) this.#publisher.remove({ kind: "task", key });
     else if (own === undefined || last.observer === "node") this.#put(key, last);
-    // Older releases expect observer "node" for a local task, even if the latest report came from the Mesos master.
+    // A local task keeps the observer "node", even if the latest report came from the Mesos master.
     else this.#put(key, { ...copyIdentity(own, last), observer: "node" });
   }
 

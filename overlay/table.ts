@@ -2,6 +2,7 @@ import type { EncryptionSetup, LocalNetwork } from "../cluster/networks/applied.
 import {
   type Cluster,
   type ClusterNode,
+  isDockerOnly,
   type NodeSubnets,
   type Overlay,
   vtepName,
@@ -484,10 +485,6 @@ function claimAddresses(
 function rejectUnroutedSubnets(draft: StateMaps, claimed: readonly Prefix[]): void {
   for (const dst of claimed)
     addRoute(draft, { dst, unreachable: true, priority: UNREACHABLE_METRIC, protocol: ROUTE_PROTOCOL });
-}
-
-function isDockerOnly({ project, gateway }: Overlay): boolean {
-  return project !== undefined || gateway !== undefined;
 }
 
 function addNeighbor(draft: StateMaps, dev: string, ip: Ip, mac: string): void {

@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import type { DrainFact } from "../../facts/fact.ts";
-import { formatInstance, formatService, type Inventory } from "../../inventory/workload.ts";
+import { formatInstance, formatReplica, formatService, type Inventory } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "./body.ts";
@@ -50,7 +50,10 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Chang
   const { target, id, ids: list, drain, force } = validateBody(drainRequest, body, tried, EXAMPLE);
   const ids = id === undefined ? list : list === undefined ? [id] : undefined;
   if (ids === undefined) throw new NetError("invalid", { tried, said: "exactly one of id and ids is required" });
-  const object = ids.length > 1 ? `${ids.length} ${target}s` : `${target} ${ids.join().slice(0, 100)}`;
+  const { inventory } = state.facts();
+  const task = target === "task" ? inventory.registrations.get(ids.join()) : undefined;
+  const name = task === undefined ? ids.join().slice(0, 100) : formatReplica(inventory.ofTask(task));
+  const object = ids.length > 1 ? `${ids.length} ${target}s` : `${target} ${name}`;
   const request = { tried: `${drain ? "drain" : "stop draining"} ${object}`, force };
   const changed = await state.drains()[drain ? "add" : "cancel"]({ target, ids }, request);
   const drains = changed.drains.map((each) => toDrainEntry(each, state.facts().inventory));

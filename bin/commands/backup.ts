@@ -50,7 +50,7 @@ async function backUp(app: App, file: string, { json = false }: Options): Promis
     );
   if (file === "-") {
     // A shell creates the target of a redirection readable by everyone.
-    if (poolsWithSecrets.length > 0 && fstatSync(STDOUT).isFile()) fchmodSync(STDOUT, 0o600);
+    if (fstatSync(STDOUT).isFile()) fchmodSync(STDOUT, 0o600);
     app.out.line(text.trimEnd());
     return;
   }

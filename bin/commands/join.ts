@@ -3,6 +3,7 @@ import { parseDuration } from "../../agent/cli/arguments.ts";
 import { isTerminal, show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
+import { listBoundSockets } from "../../agent/host/socket-table.ts";
 import type { EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
@@ -28,7 +29,7 @@ import {
   rejectLeftoverDefinition,
 } from "../membership/existing.ts";
 import { parseJoinDefaults, readOfferedDefaults } from "../membership/join-defaults.ts";
-import { type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
+import { addMasterDefaults, type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
 import { planNat } from "../membership/nat.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
@@ -70,6 +71,10 @@ export function addJoin(program: Command, app: App): void {
       "--advertise-addr <address>",
       "address that other hosts connect to, or the public address or hostname of a host with 1:1 NAT (default: this host's source address for reaching the cluster)",
     )
+    .option(
+      "--mesos-master <urls>",
+      "serve .mesos names from these Mesos masters (default with the mesos preset: port 5050 of this host, if it is in use)",
+    )
     .addOption(mesosAgentOption())
     .option("--dry-run", "show the files without writing them")
     .option("--json", "print JSON")
@@ -108,7 +113,9 @@ async function join(app: App, address: string, options: Options): Promise<void> 
     // Start with a trial request, so that a failed check does not consume the token.
     const trial = await requestOffer(app, { ...host.config, ...addressSettings }, seed, token);
     const explicit = readMesosOptions(options);
-    const defaults = planDefaults(app, trial.address, readOfferedDefaults(trial.offer, out.note), explicit);
+    const listeners = listBoundSockets(app.files, "tcp");
+    const offered = addMasterDefaults(readOfferedDefaults(trial.offer, out.note), explicit, { listeners });
+    const defaults = planDefaults(app, trial.address, offered, explicit);
     const own = { needed: { ...addressSettings, ...explicit }, offered: defaults.settings };
     const checked = await planJoin(app, host, seed, trial, own, publicAddress);
     const secret = dryRun ? "" : await requestSecret(app, trial);

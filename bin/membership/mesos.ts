@@ -36,6 +36,18 @@ export function readMesosOptions({ mesosMaster, mesosAgent }: MesosOptions): Set
   };
 }
 
+/** Adds what a host needs to serve `.mesos` names, if it runs a Mesos master or the operator names the masters. */
+export function addMasterDefaults(
+  defaults: Settings,
+  explicit: Settings,
+  host: Pick<MesosHost, "listeners">,
+): Settings {
+  const { mesos_agent: agent } = defaults;
+  if (explicit.mesos_master !== undefined) return { ...defaults, mesos_dns: "on" };
+  if (typeof agent !== "string" || !host.listeners.some(({ port }) => port === MASTER_PORT)) return defaults;
+  return { ...defaults, mesos_master: agent.replace(/\d+$/, String(MASTER_PORT)), mesos_dns: "on" };
+}
+
 /**
  * Fills in the host's address in the Mesos URLs of `defaults`, and reports each guess. `masters` is the operator's
  * value of `mesos_master`, if any.

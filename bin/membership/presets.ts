@@ -13,7 +13,7 @@ export interface Preset {
 export const PRESETS = {
   docker: { master: {}, everyNode: {} },
   mesos: {
-    // The other nodes forward `.mesos` queries to the master.
+    // `join` gives these settings to each further Mesos master. The other nodes forward `.mesos` queries to them.
     master: { mesos_master: "http://{address}:5050", mesos_dns: "on" },
     // Tasks in host mode and on Docker's own bridge use the host's name servers.
     everyNode: { mesos_agent: "http://{address}:5051", dns_resolv_conf: "/etc/resolv.conf" },

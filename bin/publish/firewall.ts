@@ -4,7 +4,7 @@ import { ForeignRules } from "../../diagnosis/agent/foreign-rules.ts";
 import type { ClosedPort } from "../../diagnosis/observations.ts";
 import { describeClosedPort } from "../../diagnosis/rules/firewall.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, tryOr } from "../../lib/error.ts";
 import type { HostnameState } from "./hostnames.ts";
 import type { Outcome } from "./wait.ts";
 
@@ -17,6 +17,12 @@ export function checkFirewall(outcome: Outcome, kernel: Kernel, config: Config, 
     const remedy = "make sure that the load balancer's ports are open";
     return { ...outcome, problems: [{ object: "firewall", problem, remedy, isNote: true }, ...outcome.problems] };
   }
+}
+
+/** `checkFirewall` reports rules that cannot be read. */
+export function isHttpsClosed(kernel: Kernel, config: Config, nodeAddress: string): boolean {
+  const closed = tryOr(() => listClosedPorts(kernel, new ForeignRules(kernel), config, nodeAddress), []);
+  return closed.some(({ port }) => port === config.l7_https_port);
 }
 
 /** A closed port is only a note if the other one is open, and no hostname's URL needs it. */
@@ -34,7 +40,12 @@ export function addClosedPorts(
     return { object: "firewall", problem: cause, remedy, ...(!isNeeded && { isNote: true }) } as const;
   });
   return {
-    hostnames: hostnames.map((each) => (isClosed(portOf(each)) ? { ...each, state: "failed" } : each)),
+    hostnames: hostnames.map((each) => {
+      const { hostname, url } = each;
+      // The note about a missing certificate would read as the cause.
+      const cause = each.state === "http-only" ? { hostname, url } : each;
+      return isClosed(portOf(each)) ? { ...cause, state: "failed" } : each;
+    }),
     problems: [...blocked, ...problems],
   };
 }

@@ -81,7 +81,7 @@ export function assessHostname(request: Request, { pool, certificates }: Observa
     if (error === undefined) return result("pending", { problem: "the load balancer has no route to a task yet" });
     return result("failed", { problem: `${error.at ?? ""} ${error.problem}`.trim(), remedy: error.remedy });
   }
-  if (certificate?.state === "failed") return result("failed", certificate);
+  if (certificate?.state === "failed" || certificate?.requiresHttps) return result("failed", certificate);
   const problem = explainUnready(backends);
   if (problem !== undefined) {
     return result("pending", { problem, remedy: `run \`dcos-net trace l7 ${formatUrl(hostname, false, config)}\`` });

@@ -17,7 +17,7 @@ import { NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
 import { listClaimProblems } from "./claims.ts";
-import { checkFirewall } from "./firewall.ts";
+import { checkFirewall, isHttpsClosed } from "./firewall.ts";
 import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
 import { planHostname } from "./hostnames.ts";
 import { type CertificateOptions, planSettings } from "./plan.ts";
@@ -55,9 +55,10 @@ export async function publish(app: App, options: PublishOptions): Promise<void> 
   // The file can have `l7` on although the agent has not been restarted since.
   const change = await changeNodeSettings(app, { l7: "on", ...changes }, options);
   requireApplied(change);
+  const node = { id: self.id, isHttpsClosed: isHttpsClosed(app.kernel, config, self.private_ip) };
   const local = options.dryRun
     ? { hostnames: await planHostnames(app, config), problems: [] }
-    : await waitForHostnames(app, config, self.id, options.timeout ?? DEFAULT_TIMEOUT_MS);
+    : await waitForHostnames(app, config, node, options.timeout ?? DEFAULT_TIMEOUT_MS);
   const outcome = checkFirewall(local, app.kernel, config, self.private_ip);
   const result: Publication = {
     enabled: true,

@@ -23,10 +23,16 @@ export interface Outcome {
   readonly problems: readonly PoolProblem[];
 }
 
+interface Self {
+  readonly id: string;
+  /** True if the host's firewall blocks the HTTPS port. */
+  readonly isHttpsClosed: boolean;
+}
+
 /** The results that a later poll need not repeat. */
 interface Verified {
-  /** The hostnames whose TLS handshake has succeeded. */
-  readonly hostnames: Set<string>;
+  /** The hostnames whose TLS handshake has succeeded. Undefined if no handshake can be tried. */
+  readonly hostnames: Set<string> | undefined;
   /** The backends that have accepted a connection. */
   readonly backends: Set<string>;
 }
@@ -36,12 +42,14 @@ export async function queryRequests(app: App, config: Config): Promise<Request[]
 }
 
 /** Prints the progress until each hostname is served or has failed. Throws a NetError if HAProxy does not start. */
-export async function waitForHostnames(app: App, config: Config, self: string, timeoutMs: number): Promise<Outcome> {
+export async function waitForHostnames(app: App, config: Config, self: Self, timeoutMs: number): Promise<Outcome> {
   const printed = new Set<string>();
-  const verified: Verified = { hostnames: new Set(), backends: new Set() };
+  // HAProxy may expect a PROXY header from the loopback address, and a firewall may block the handshake too.
+  const canShakeHands = config.l7_proxy_protocol !== "on" && !self.isHttpsClosed;
+  const verified: Verified = { hostnames: canShakeHands ? new Set() : undefined, backends: new Set() };
   let outcome: Outcome | string = "";
   const poll = async (): Promise<boolean> => {
-    outcome = await observe(app, config, self, verified);
+    outcome = await observe(app, config, self.id, verified);
     const reasons =
       typeof outcome === "string"
         ? [outcome]
@@ -88,9 +96,8 @@ async function observe(app: App, config: Config, self: string, verified: Verifie
 }
 
 /** The agent reports a certificate as valid just before HAProxy has it, and a request may follow at once. */
-async function isLoaded(hostname: string, config: Config, verified: Set<string>): Promise<boolean> {
-  // HAProxy may expect a PROXY header from the loopback address.
-  if (verified.has(hostname) || config.l7_proxy_protocol === "on") return true;
+async function isLoaded(hostname: string, config: Config, verified: Verified["hostnames"]): Promise<boolean> {
+  if (verified === undefined || verified.has(hostname)) return true;
   const servername = hostname.replace(/^\*/, "any");
   const { promise, resolve } = Promise.withResolvers<boolean>();
   // Only the certificate's names matter here. The host need not trust the CA.

@@ -84,3 +84,8 @@ export interface Cluster {
 export function vtepName(vni: number): string {
   return `vtep${vni}`;
 }
+
+/** Returns true if the overlay has no CNI bridge. */
+export function isDockerOnly({ project, gateway }: Overlay): boolean {
+  return project !== undefined || gateway !== undefined;
+}

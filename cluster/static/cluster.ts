@@ -22,6 +22,7 @@ import { staticSnapshotPath } from "../state-paths.ts";
 import { createTaskSources } from "../tasks/create-sources.ts";
 import { OwnSubnets } from "../tasks/own-subnets.ts";
 import type { SourceReport, TaskSources } from "../tasks/sources.ts";
+import { TaskLinks } from "../tasks/task-links.ts";
 import { Drains } from "../view/drains.ts";
 import { LocalFacts } from "../view/local-facts.ts";
 import { buildL7Field } from "../view/node-l7.ts";
@@ -51,6 +52,7 @@ export class StaticCluster implements ClusterSource {
   readonly rpc: Rpc;
   readonly definition: ClusterDefinition;
   readonly drains: Drains;
+  readonly taskLinks: TaskLinks;
   readonly pools: PoolDocuments;
   readonly legacyRpc = { call: rejectRemoteCall, listen(): void {} };
   readonly isSettled = true;
@@ -101,6 +103,7 @@ export class StaticCluster implements ClusterSource {
     this.drains = new Drains({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.pools = new PoolDocuments({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
+    this.taskLinks = new TaskLinks({ member: this.facts, stateDir, files, log, clock });
     this.#sources = createTaskSources({
       config,
       agent: { id: name, addresses },
@@ -111,6 +114,7 @@ export class StaticCluster implements ClusterSource {
       clock,
       random,
       member: this.facts,
+      links: this.taskLinks,
       log,
       claim: (authority) => this.#ownFacts.claimTasks(authority),
     });

@@ -28,6 +28,7 @@ import type { TaskSettings } from "../settings.ts";
 import type { NodeFacts } from "../view/node-facts.ts";
 import { WorkQueue } from "../view/work-queue.ts";
 import { MesosAuthority } from "./mesos-authority.ts";
+import type { TaskLinks } from "./task-links.ts";
 
 /** Dependencies of a task source. */
 export interface SourceOptions extends Pick<Services, "files" | "clock" | "random"> {
@@ -49,6 +50,7 @@ export interface SourceOptions extends Pick<Services, "files" | "clock" | "rando
 export interface TaskSourcesOptions extends Pick<Services, "log" | "clock"> {
   readonly sources: readonly Source[];
   readonly member: NodeFacts;
+  readonly links?: TaskLinks;
   readonly previousBoot?: PreviousBoot | undefined;
   /** True if hosts with running tasks can become nodes, as during a migration from DC/OS. */
   readonly expectsNewNodes?: boolean;
@@ -175,10 +177,12 @@ export class TaskSources {
   #onUpdate(isFullList: boolean): void {
     this.#hasFullList ||= isFullList;
     if (this.isPublishing) return;
-    const { claim, clock, member } = this.#options;
+    const { claim, clock, member, links } = this.#options;
     claim(this.#authority());
     const now = clock.monotonic();
-    if (!this.#running.every(({ hasStarted }) => hasStarted)) {
+    const haveStarted = this.#running.every(({ hasStarted }) => hasStarted);
+    links?.followSources(haveStarted);
+    if (!haveStarted) {
       this.#withdrawAttributableEndpoints();
       return;
     }

@@ -3,7 +3,7 @@ import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { AWAIT_ATTACHMENTS } from "../../agent/contracts/containers.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { PODMAN_FRAMEWORK } from "../../inventory/adapters/file/podman-files.ts";
-import { ATTACHMENT_RULES } from "./rules.ts";
+import { ATTACHMENT_RULES, OUTDATED_FILE_TASKS } from "./rules.ts";
 
 /** Adds the containers that no runtime reports, and every container's published ports, to the inventory. */
 export const attachmentsFeature: Feature = {
@@ -12,15 +12,22 @@ export const attachmentsFeature: Feature = {
   isEnabled: (config) => !isDcosMode(config),
   async start(context) {
     const { startAttachments } = await import("./start.ts");
-    const publisher = startAttachments(context, context.get(clusterFeature).source);
+    const { source } = context.get(clusterFeature);
+    const publisher = startAttachments(context, source);
     return {
-      state: AWAIT_ATTACHMENTS.provide(() => (onPublished) => publisher.require(onPublished)),
+      state: {
+        ...AWAIT_ATTACHMENTS.provide(() => (onPublished) => publisher.require(onPublished)),
+        ...OUTDATED_FILE_TASKS.provide(() => source.taskLinks.listOutdatedFileTasks()),
+      },
       stateChanged: () => publisher.requestIfWaiting(),
       stop: () => publisher.stop(),
     };
   },
   findings: {
     rules: ATTACHMENT_RULES,
-    observe: (state) => ({ podmanNotice: [...state.sources()].find(({ name }) => name === PODMAN_FRAMEWORK)?.notice }),
+    observe: (state) => ({
+      podmanNotice: [...state.sources()].find(({ name }) => name === PODMAN_FRAMEWORK)?.notice,
+      outdatedFileTasks: OUTDATED_FILE_TASKS.read(state),
+    }),
   },
 };

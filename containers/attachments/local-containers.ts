@@ -17,6 +17,8 @@ export interface LocalContainer {
   readonly runtime: "cni" | "docker";
   /** The addresses on overlays. */
   readonly addresses: readonly string[];
+  /** The name of the host's link for each overlay address that has one. */
+  readonly links?: ReadonlyMap<string, string>;
   /** The addresses on single-host CNI networks. */
   readonly local?: readonly { readonly network: string; readonly address: string }[];
 }
@@ -155,6 +157,9 @@ function mergeInterfaces(interfaces: readonly Interface[]): LocalContainer[] {
       id: id.replace(/[^\w.-]/g, "_").slice(0, MAX_ID_LENGTH),
       runtime,
       addresses: group.flatMap(({ addresses }) => addresses).sort(),
+      links: new Map(
+        group.flatMap(({ addresses, host }) => (host ? addresses.map((each) => [each, host.link.name]) : [])),
+      ),
       local: group.flatMap(({ local = [] }) => local).sort((a, b) => compareText(a.address, b.address)),
     })),
   );

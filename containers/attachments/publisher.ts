@@ -30,6 +30,8 @@ export interface AttachmentOptions extends Pick<FeatureContext, "log" | "clock" 
   readonly identifyRuntime?: (id: string) => RuntimeNames | undefined;
   /** True if a task source reports every Docker container. */
   readonly hasDockerSource: boolean;
+  /** Ends the tasks whose containers are gone. Called before the containers are identified. */
+  readonly followContainers?: (containers: readonly LocalContainer[]) => void;
   /** Called after each pass with the addresses of all containers. Must not throw. */
   readonly publishHostPorts: (leased: ReadonlySet<string>) => void;
 }
@@ -142,6 +144,7 @@ export class AttachmentPublisher {
     try {
       const containers = isReady ? listContainers() : undefined;
       isReady = containers !== undefined;
+      if (containers !== undefined) this.#options.followContainers?.(containers);
       if (containers !== undefined) await this.#identify(containers, this.#isFirstPass || waiting.length > 0);
       else if (waiting.length > 0) this.#cancelRetry = clock.schedule(READINESS_POLL_MS, () => this.request());
     } finally {

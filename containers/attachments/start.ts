@@ -4,6 +4,8 @@ import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { listRanges } from "../../cluster/networks/ranges.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
+import type { AttachedAddress } from "../../cluster/tasks/task-links.ts";
+import type { NodeFacts } from "../../cluster/view/node-facts.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
 import { identifyCtrContainer } from "../../inventory/adapters/cni/containerd.ts";
 import { type MesosContainer, readMesosContainers } from "../../inventory/adapters/mesos/containers.ts";
@@ -12,21 +14,24 @@ import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { listPeerNetnsIds } from "../../kernel/links/netns.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
 import { tryOr } from "../../lib/error.ts";
+import { sleep } from "../../lib/scheduling/poll.ts";
+import { CONTAINER_ENGINE } from "../../overlay/agent/inputs.ts";
 import { HostPortPublisher } from "./host-ports.ts";
-import { LocalContainers } from "./local-containers.ts";
+import { type LocalContainer, LocalContainers } from "./local-containers.ts";
 import { AttachmentPublisher } from "./publisher.ts";
 
 const MESOS_TIMEOUT_MS = 5000;
 
 export function startAttachments(context: FeatureContext, source: ClusterSource): AttachmentPublisher {
   const { config, kernel, files, clock, random, log, state } = context;
-  const { facts } = source;
+  const { facts, taskLinks } = source;
   const readiness = createViewReadiness(source);
+  const listLinks = memoUntilChange(kernel, () => kernel.enter(listPeerNetnsIds));
   const containers = new LocalContainers({
     files,
     log,
     dataDir: config.data_dir,
-    listLinks: memoUntilChange(kernel, () => kernel.enter(listPeerNetnsIds)),
+    listLinks,
     listDockerEndpoints: () => ENGINE_CONTAINERS.read(state)?.attachments() ?? [],
     watch: (path, onChange) =>
       watchDirectory(path, () => {
@@ -41,15 +46,26 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
     listNodeAddresses: () => facts.view.snapshot().nodes.get(facts.id)?.fact.body.addresses ?? [],
     log,
   });
+  const listContainers = (): LocalContainer[] | undefined => {
+    const overlays = source.current()?.cluster.overlays;
+    if (overlays === undefined) return undefined;
+    const names = overlays.map(({ name }) => name);
+    return containers.list(names, listRanges(overlays));
+  };
+  const followContainers = (current: readonly LocalContainer[]): void =>
+    taskLinks.update(indexAddresses(current, facts), (name) => listLinks().some(({ link }) => link.name === name));
+  // Docker reuses an address at once, whereas the CNI plugin takes addresses in turn.
+  const cancelDelay = CONTAINER_ENGINE.read(state)?.delayJoins(async () => {
+    if (taskLinks.isEmpty) return;
+    followContainers(tryOr(listContainers, undefined) ?? []);
+    if (taskLinks.spreadingMs > 0) await sleep(clock, taskLinks.spreadingMs);
+  });
+  if (cancelDelay !== undefined) context.own(cancelDelay);
   const publisher: AttachmentPublisher = new AttachmentPublisher({
     facts,
     isViewComplete: () => source.hasReadTasks && readiness.isComplete(),
-    listContainers() {
-      const overlays = source.current()?.cluster.overlays;
-      if (overlays === undefined) return undefined;
-      const names = overlays.map(({ name }) => name);
-      return containers.list(names, listRanges(overlays));
-    },
+    listContainers,
+    followContainers,
     listMesosContainers: createMesosContainerQuery(context),
     identifyRuntime: (id) => tryOr(() => identifyCtrContainer(files, id), undefined),
     hasDockerSource: config.docker_tasks === "on",
@@ -59,6 +75,18 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
     log,
   });
   return publisher;
+}
+
+/** The driver knows only a Docker container's endpoint, which changes with each start. */
+function indexAddresses(containers: readonly LocalContainer[], facts: NodeFacts): Map<string, AttachedAddress> {
+  const { inventory } = facts.view.snapshot();
+  const findName = (address: string): string | undefined =>
+    inventory.claimants(address).find(({ node, container }) => node === facts.id && container)?.container?.name;
+  return new Map(
+    containers.flatMap(({ id, runtime, links = [] }) =>
+      [...links].map(([address, link]) => [address, { link, container: runtime === "cni" ? id : findName(address) }]),
+    ),
+  );
 }
 
 /** Returns a function that queries the local Mesos agent for its containers, or undefined if the node has none. */

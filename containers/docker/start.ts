@@ -20,7 +20,7 @@ import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
-import { type Clock, systemClock } from "../../lib/clock.ts";
+import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
@@ -61,7 +61,7 @@ export interface DockerDependencies
 interface DockerParts {
   readonly engine: Engine;
   readonly gatewayNetwork: GatewayNetwork;
-  delayJoin?: () => Promise<void>;
+  readonly joinDelays: Set<() => Promise<void>>;
   requestPass?: () => void;
   onNetworkCreated?: () => void;
 }
@@ -78,7 +78,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
   const readDaemonOptions = followDaemonOptions(config.docker_socket);
   const bridgeDefaults = () => readDaemonOptions().bridgeDefaults;
   const gatewayNetwork = new GatewayNetwork({ engine, kernel, clock, log, bridgeDefaults });
-  const parts: DockerParts = { engine, gatewayNetwork };
+  const parts: DockerParts = { engine, gatewayNetwork, joinDelays: new Set() };
   const driver = new DockerDriver({
     kernel,
     files,
@@ -101,7 +101,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const socket = openPluginSocket(config.docker_plugin_socket, async (method, text) => {
-    if (method.endsWith("NetworkDriver.Join")) await parts.delayJoin?.();
+    if (method.endsWith("NetworkDriver.Join")) await Promise.all(parts.joinDelays.values().map((wait) => wait()));
     const response = await driver.answer(method, text);
     if (method.endsWith("NetworkDriver.CreateNetwork")) parts.onNetworkCreated?.();
     return response;
@@ -277,8 +277,9 @@ export class DockerService implements RunningFeature, ContainerEngine {
     this.#driver.sandboxes.observe(observer);
   }
 
-  delayJoins(wait: () => Promise<void>): void {
-    this.parts.delayJoin = wait;
+  delayJoins(wait: () => Promise<void>): Cancel {
+    this.parts.joinDelays.add(wait);
+    return () => void this.parts.joinDelays.delete(wait);
   }
 
   async stop(): Promise<void> {

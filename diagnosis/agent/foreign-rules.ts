@@ -1,5 +1,11 @@
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
-import { type Cluster, type ClusterNode, vtepName } from "../../cluster/networks/cluster.ts";
+import {
+  type Cluster,
+  type ClusterNode,
+  isDockerOnly,
+  type Overlay,
+  vtepName,
+} from "../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { DnsSettings } from "../../dns/settings.ts";
 import { BRIDGE_PATTERNS } from "../../firewall/host/closed.ts";
@@ -43,7 +49,7 @@ export class ForeignRules {
     this.#refresh();
     if (this.#ruleset.chains.length === 0) return [];
     const hasLink = createLinkTest(this.#kernel);
-    const bridges = cluster.overlays.flatMap(({ name }) => overlayBridges(hasLink, name).map(({ bridge }) => bridge));
+    const bridges = cluster.overlays.flatMap((overlay) => overlayBridges(hasLink, overlay).map(({ bridge }) => bridge));
     const found = new Map<string, BlockingRule>();
     const needs = { gossip, tunnels: listTunnels(cluster, encryption) };
     const hasOverlay = cluster.overlays.some(({ enabled }) => enabled);
@@ -75,9 +81,9 @@ export class ForeignRules {
     if (this.#ruleset.chains.length === 0) return [];
     const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
     const hasLink = createLinkTest(this.#kernel);
-    const containers = cluster.overlays.flatMap(({ name }) =>
-      overlayBridges(hasLink, name).flatMap(({ bridge, half }) =>
-        [subnets?.get(name)?.v4, subnets?.get(name)?.v6].flatMap((subnet) =>
+    const containers = cluster.overlays.flatMap((overlay) =>
+      overlayBridges(hasLink, overlay).flatMap(({ bridge, half }) =>
+        [subnets?.get(overlay.name)?.v4, subnets?.get(overlay.name)?.v6].flatMap((subnet) =>
           subnet === undefined ? [] : { link: bridge, family: subnet.ip.family, client: sampleAddress(subnet, half) },
         ),
       ),
@@ -199,13 +205,11 @@ function toFlowAddresses(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" 
   return { from: formatIp(from.address), to: formatIp(to.address) };
 }
 
-/**
- * Lists an overlay's CNI bridge and, if it exists, its Docker bridge. Each bridge uses one half of the node's subnet.
- */
-function overlayBridges(hasLink: LinkTest, overlay: string): { readonly bridge: string; readonly half: 0 | 1 }[] {
-  const cni = { bridge: bridgeName("m", overlay), half: 0 } as const;
-  const docker = { bridge: bridgeName("d", overlay), half: 1 } as const;
-  return hasLink(docker.bridge) ? [cni, docker] : [cni];
+/** Lists the bridges that an overlay has or will get. Each bridge uses one half of the node's subnet. */
+function overlayBridges(hasLink: LinkTest, overlay: Overlay): { readonly bridge: string; readonly half: 0 | 1 }[] {
+  const cni = { bridge: bridgeName("m", overlay.name), half: 0 } as const;
+  const docker = { bridge: bridgeName("d", overlay.name), half: 1 } as const;
+  return [...(isDockerOnly(overlay) ? [] : [cni]), ...(hasLink(docker.bridge) ? [docker] : [])];
 }
 
 /** Lists sample connections, in both directions, between a container on this node and a container on the peer. */
@@ -216,10 +220,10 @@ function listContainerFlows(
   peer: ClusterNode,
   tunnel: string,
 ): RequiredFlow[] {
-  return overlays.flatMap(({ name }): RequiredFlow[] => {
-    const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(name)?.v4);
+  return overlays.flatMap((overlay): RequiredFlow[] => {
+    const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(overlay.name)?.v4);
     if (localSubnet === undefined || peerSubnet === undefined) return [];
-    return overlayBridges(hasLink, name).flatMap(({ bridge, half }): RequiredFlow[] => {
+    return overlayBridges(hasLink, overlay).flatMap(({ bridge, half }): RequiredFlow[] => {
       const [from = "", to = ""] = [localSubnet, peerSubnet].map((subnet) => sampleAddress(subnet, half));
       return [
         { hook: "forward", incoming: bridge, outgoing: tunnel, from, to, protocol: "tcp" } as const,

@@ -34,7 +34,7 @@ import type { DnsSettings } from "../settings.ts";
 import { traceName } from "../trace.ts";
 import type { Zone } from "../zone.ts";
 import { HostZonePlanner } from "./host-zones.ts";
-import { buildMesosForwardZone } from "./mesos-forward-zone.ts";
+import { buildMesosForwardZone, servesMesosDns } from "./mesos-forward-zone.ts";
 import type { DnsProcessClient } from "./process/client.ts";
 
 /** The key of the problem with the source of the Mesos-DNS records. */
@@ -433,8 +433,10 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
   #buildMesosForwardZone(): ForwardZone {
     const snapshot = this.#view.snapshot();
     const { masters, node } = deriveClusterAddresses(snapshot, this.#namesOptions);
-    const others = this.#mesosZone === undefined ? masters : masters.filter((address) => !node.includes(address));
-    return buildMesosForwardZone(others, listMasters(snapshot.nodes));
+    const servers = snapshot.nodes.select(servesMesosDns);
+    const all = new Set([...masters, ...servers.flatMap(({ fact }) => fact.body.addresses[0] ?? []).sort()]);
+    const others = [...all].filter((address) => this.#mesosZone === undefined || !node.includes(address));
+    return buildMesosForwardZone(others, [...listMasters(snapshot.nodes), ...servers]);
   }
 
   /** If the agent maintains the file, another program's version counts only after a probe has made it the original. */

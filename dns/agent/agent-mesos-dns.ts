@@ -2,7 +2,8 @@ import type { Config } from "../../agent/config/config.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/storage/text-file.ts";
 import { splitWords } from "../../lib/text/words.ts";
-import { type MesosDnsConfig, readMesosDnsConfig } from "../mesos/config.ts";
+import { hasOwnIpSources, type MesosDnsConfig, readMesosDnsConfig } from "../mesos/config.ts";
+import type { SourceRule } from "../mesos/records.ts";
 import { MESOS_DNS_PORT } from "../mesos/zone.ts";
 
 /** Defaults based on the DC/OS configuration (gen/dcos-config.yaml). */
@@ -45,6 +46,12 @@ export function loadEmbeddedMesosDnsConfig(config: Config, nowSeconds: number): 
     CACertFile: config.mesos_ca_file,
   });
   return readMesosDnsConfig(text, "the setting mesos_master", nowSeconds);
+}
+
+/** A migrated host, and a file with `IPSources`, keep the results of Mesos-DNS, although they can lead nowhere. */
+export function selectSourceRule(config: Config, mesos: MesosDnsConfig): SourceRule {
+  const isExplicit = config.mesos_dns_file !== "" && hasOwnIpSources(mesos);
+  return isExplicit || config.migration_mode !== "none" ? "together" : "reachable";
 }
 
 /** Converts URLs such as `http://10.0.0.5:5050` to `10.0.0.5:5050`. */

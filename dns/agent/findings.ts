@@ -1,6 +1,7 @@
 import type { FeatureFindings, HostObservations } from "../../agent/feature.ts";
 import { MESOS_ZONE } from "../mesos/zone.ts";
 import type { DnsReport, ForwardTimes } from "../report.ts";
+import { servesMesosDns } from "./mesos-forward-zone.ts";
 import { DNS_RULES, type DnsObservations, type ObservedDns } from "./rules.ts";
 import { DNS_STATE } from "./state.ts";
 
@@ -17,11 +18,14 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
     const report = { ...dns.report(), ...(!isServing && { waiting: [] }) };
     const unserved = findUnservedMesosZone(report, dns.times());
     const mesosLoadFailure = dns.mesosLoadFailure?.();
+    const mesosMasters = new Set(dns.mesosMasters?.().map(({ host }) => host));
+    const isOnlyServer = mesosMasters.size > 1 && state.facts().nodes.select(servesMesosDns).length === 1;
     return {
       dns: {
         ...observeDns(report, host),
         ...(unserved && { unservedMesosZone: unserved }),
         ...(mesosLoadFailure !== undefined && { mesosLoadFailure }),
+        ...(isOnlyServer && { unreplicatedMesosMasters: [...mesosMasters].sort() }),
         ...(problem !== undefined && { processProblem: problem }),
       },
       isDnsStarting: isStarting,

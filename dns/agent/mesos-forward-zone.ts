@@ -11,18 +11,20 @@ const MAX_MASTERS = 8;
 /** The Mesos-DNS default of 60 s is too long after a leader change. */
 const MAX_TTL_SECONDS = 5;
 
+export function servesMesosDns({ fact }: NodeView): boolean {
+  return fact.body.features?.includes(MESOS_DNS_FEATURE) === true;
+}
+
 /**
- * Returns the zone that forwards `.mesos` names to these addresses. It includes masters that do not announce Mesos-DNS,
- * because they may run it as a separate program, or run an older release.
+ * Returns the zone that forwards `.mesos` names to these addresses. `nodes` has the nodes that own them. A master that
+ * does not announce Mesos-DNS may run it as a separate program.
  */
-export function buildMesosForwardZone(addresses: readonly string[], masters: readonly NodeView[]): ForwardZone {
-  // The DNS process of a master without an agent keeps answering, with an outdated leader and outdated tasks.
-  const outdated = masters.flatMap(({ fact, liveness }) => (liveness === "alive" ? [] : fact.body.addresses));
+export function buildMesosForwardZone(addresses: readonly string[], nodes: readonly NodeView[]): ForwardZone {
+  // The DNS process of a node without an agent keeps answering, with an outdated leader and outdated tasks.
+  const outdated = nodes.flatMap(({ fact, liveness }) => (liveness === "alive" ? [] : fact.body.addresses));
   const current = addresses.filter((address) => !outdated.includes(address));
   const selected = (current.length > 0 ? current : addresses).slice(0, MAX_MASTERS);
-  const announced = masters.flatMap(({ fact: { body } }) =>
-    body.features?.includes(MESOS_DNS_FEATURE) ? body.addresses : [],
-  );
+  const announced = nodes.filter(servesMesosDns).flatMap(({ fact }) => fact.body.addresses);
   return {
     zone: MESOS_ZONE,
     upstreams: selected.map(toEndpoint),

@@ -12,7 +12,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/formats/large-json.ts";
 import type { MesosDnsConfig } from "../mesos/config.ts";
-import { type HostPort, type MesosState, readState } from "../mesos/state.ts";
+import { type HostPort, type MasterState, readState } from "../mesos/state.ts";
 
 /** Maximum size of a state response. */
 const MAX_STATE_BYTES = 512 * 1024 * 1024;
@@ -26,6 +26,7 @@ export interface FetchOptions {
   readonly masters: readonly HostPort[];
   /** HTTP client for the masters. By default, it is built from the configuration. */
   readonly caller?: Caller | undefined;
+  readonly signal?: AbortSignal;
   /** Called for each invalid entry in the state. */
   readonly onSkipped: (what: string) => void;
 }
@@ -34,7 +35,7 @@ export interface FetchOptions {
  * Fetches the Mesos state, trying each master in order. If a master's response names another master as the leader,
  * fetches the state from that leader. If all masters fail, throws a NetError `unavailable` that lists their errors.
  */
-export async function fetchState(options: FetchOptions): Promise<MesosState> {
+export async function fetchState(options: FetchOptions): Promise<MasterState> {
   const errors: string[] = [];
   for (const master of options.masters) {
     try {
@@ -49,12 +50,12 @@ export async function fetchState(options: FetchOptions): Promise<MesosState> {
   throw new NetError("unavailable", { tried: "read the state of the Mesos masters", said: errors.join("; "), remedy });
 }
 
-async function fetchMasterState({ host, port }: HostPort, options: FetchOptions): Promise<MesosState> {
+async function fetchMasterState({ host, port }: HostPort, options: FetchOptions): Promise<MasterState> {
   const { config, onSkipped, caller = createCaller(config) } = options;
   const scheme = config.MesosHTTPSOn ? "https" : "http";
   let url = `${scheme}://${formatEndpoint(host, port)}/master/state`;
   const timeoutMs = config.StateTimeoutSeconds * 1000;
-  const signal = AbortSignal.timeout(timeoutMs);
+  const signal = AbortSignal.any([AbortSignal.timeout(timeoutMs), ...(options.signal ? [options.signal] : [])]);
   for (let redirects = 0; ; redirects++) {
     const response = await sendRequest(caller, { method: "GET", url, signal, timeoutMs });
     if (response.status === 200) {

@@ -22,6 +22,8 @@ export interface ObservedDns {
   readonly unservedMesosZone?: { readonly upstreams: readonly string[] };
   /** The error that has kept this node's Mesos-DNS from loading its first records. */
   readonly mesosLoadFailure?: string;
+  /** The hosts of the Mesos masters, if there are several, and only this node serves their zone. */
+  readonly unreplicatedMesosMasters?: readonly string[];
 }
 
 export interface ObservedUpstream {
@@ -125,6 +127,20 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
         remedy: "start the Mesos masters, or correct their addresses in the setting mesos_master or mesos_dns_file",
         impact: "names such as leader.mesos do not resolve",
         explains: (cause) => cause === failure,
+      };
+    },
+  },
+  {
+    kind: "mesos-dns-single",
+    severity: "notice",
+    *find({ dns }) {
+      if (dns?.unreplicatedMesosMasters === undefined) return;
+      yield {
+        object: "Mesos-DNS",
+        cause: `only this node serves .mesos names, although Mesos has masters at ${dns.unreplicatedMesosMasters.join(", ")}`,
+        remedy:
+          "join the other Mesos masters to the cluster; on one that has joined, run `dcos-net config set mesos_dns on mesos_master URLS`",
+        impact: "if this node fails, names such as leader.mesos stop following Mesos",
       };
     },
   },

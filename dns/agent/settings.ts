@@ -41,7 +41,7 @@ export const DNS_SETTINGS = {
   mesos_dns: choice(
     ["off", "on"],
     "off",
-    "Masters only. Serve Mesos-DNS records generated from the state of mesos_master.",
+    "Serve Mesos-DNS records generated from the state of mesos_master. Turn it on for each Mesos master.",
   ),
   mesos_dns_file: optionalPath({
     doc:

@@ -14,10 +14,11 @@ import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { waitAtMost } from "../../lib/scheduling/time-limit.ts";
+import { findMesosLeader } from "../cluster-addresses.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
 import { parseDnsSettings } from "../settings.ts";
 import { AgentDns, MESOS_DNS_OPERATION } from "./agent-dns.ts";
-import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
+import { loadEmbeddedMesosDnsConfig, selectSourceRule } from "./agent-mesos-dns.ts";
 import { isDnsBridged, waitForDnsBridge } from "./bridge-lock.ts";
 import { failOver, selectFailoverSettings } from "./failover.ts";
 import { canUseDropIn, HostResolver } from "./host-resolver.ts";
@@ -104,7 +105,7 @@ export class RunningDns implements RunningFeature {
     this.#hostResolver = new HostResolver({ clock, config, kernel, files, log, settings, dns: this.dns });
     const link = this.dns.process;
     const lagSeconds = watchRecordLag(() => source.hasBacklog || link.feed.hasBacklog || !link.isServing, clock);
-    const state = Object.assign(this.dns.state(), { lagSeconds });
+    const state = Object.assign(this.dns.state(), { lagSeconds, mesosMasters: () => mesosDns?.masters ?? [] });
     const rules = this.dns.notrackRules;
     const guest = rules && { rules, setHosted: (isHosted: boolean) => this.dns.setRulesHosted(isHosted) };
     const vipNames = this.#createVipNameServer();
@@ -262,12 +263,18 @@ export class RunningDns implements RunningFeature {
 
   #makeMesosDns(config: MesosDnsConfig): MesosDns {
     const { clock, files, log, source } = this.#dependencies;
+    const { view } = source.facts;
     const { MesosDns } = require("./mesos-dns.ts") as typeof import("./mesos-dns.ts");
     return new MesosDns({
       clock,
       config,
-      sourceRule: "together",
-      isHostLocal: (address, agentAddresses) => source.facts.view.isHostLocal(address, agentAddresses),
+      sourceRule: selectSourceRule(this.#dependencies.config, config),
+      cluster: {
+        view,
+        isHostLocal: (address, agentAddresses) => view.isHostLocal(address, agentAddresses),
+        findLeader: () => findMesosLeader(view.snapshot().nodes),
+        findTrustedLeader: () => view.snapshot().nodes.get(source.self.id)?.fact.body.speaks.leading?.address,
+      },
       files,
       log,
       caller: createEmbeddedCaller(config, createMesosCaller(this.#dependencies.config, files, clock)),

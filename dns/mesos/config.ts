@@ -106,6 +106,11 @@ const BOUNDS: Readonly<Record<string, readonly [number, number]>> = {
 
 const SOURCES: readonly string[] = ["host", "docker", "mesos", "netinfo"];
 
+/** Returns false if the file has left `IPSources` at its default. */
+export function hasOwnIpSources({ IPSources }: MesosDnsConfig): boolean {
+  return IPSources !== DEFAULTS.IPSources;
+}
+
 /**
  * Parses a configuration file. As in Mesos-DNS, keys are case-insensitive and unknown keys are ignored. `start` is the
  * default SOA serial, as Unix time in seconds. Throws a NetError `invalid` that lists every problem.

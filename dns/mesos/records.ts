@@ -7,8 +7,9 @@ import type { HostPort, MesosState, StateTask } from "./state.ts";
 /**
  * Selects a task's addresses. `first` uses the first source that has an address, as Mesos-DNS has done since 2020.
  * `together` uses the first IPv4 and first IPv6 address across all sources, as the older version in DC/OS does.
+ * `reachable` ignores the sources, and selects the addresses and ports at which all nodes reach the task.
  */
-export type SourceRule = "first" | "together";
+export type SourceRule = "first" | "together" | "reachable";
 
 export interface RecordOptions {
   readonly domain: string;
@@ -17,6 +18,7 @@ export interface RecordOptions {
   readonly sourceRule: SourceRule;
   /** Returns true if a task's address is on a network that exists only on its agent's host. */
   readonly isHostLocal?: ((address: string, agentAddresses: readonly string[]) => boolean) | undefined;
+  readonly isOnOverlay?: ((address: string) => boolean) | undefined;
   /** Masters in order. The first master is treated as the leader until the actual leader is known. */
   readonly masters: readonly HostPort[];
   /** The name server's fully qualified name, with a trailing dot. */
@@ -112,14 +114,17 @@ class RecordCollector implements MesosRecords {
  * Adds the records of the leader and the masters. The `masterN` names are numbered in the order of `masters`. If the
  * leader is not in that list, it gets the last number.
  */
-function addMasters(collector: RecordCollector, leader: HostPort, { domain, masters, resolve }: RecordOptions): void {
-  const leaders = resolve(leader.host);
-  collector.addresses(`leader.${domain}.`, leaders);
-  for (const protocol of ["_tcp", "_udp"])
-    collector.service(`_leader.${protocol}.${domain}.`, `leader.${domain}.`, leader.port);
-  collector.addresses(`master.${domain}.`, leaders);
+function addMasters(collector: RecordCollector, leader: HostPort | undefined, options: RecordOptions): void {
+  const { domain, masters, resolve } = options;
+  if (leader !== undefined) {
+    const leaders = resolve(leader.host);
+    collector.addresses(`leader.${domain}.`, leaders);
+    for (const protocol of ["_tcp", "_udp"])
+      collector.service(`_leader.${protocol}.${domain}.`, `leader.${domain}.`, leader.port);
+    collector.addresses(`master.${domain}.`, leaders);
+  }
   const numbered = new Set<string>();
-  for (const { host } of [...masters, leader]) {
+  for (const { host } of masters.concat(leader ?? [])) {
     const addresses = resolve(host);
     if (addresses.length === 0 || addresses.every((address) => numbered.has(address))) continue;
     collector.addresses(`master.${domain}.`, addresses);
@@ -157,25 +162,51 @@ function addNames(
   const host = joinDomain(fragment, domain);
   const agentHost = joinDomain(fragment, `slave.${domain}`);
   const instance = `${name}-${taskHash(task.id)}-${agentSuffix(task.agentId)}`;
-  const addresses = selectTaskAddresses(task, agentAddresses, options);
+  const { addresses, isOwn, translate } = locateTask(task, agentAddresses, options);
   for (const each of [name, instance]) {
     collector.addresses(`${each}.${host}.`, addresses);
     collector.addresses(`${each}.${agentHost}.`, agentAddresses);
   }
+  const target = `${instance}.${isOwn ? host : agentHost}.`;
   for (const protocol of ["_tcp", "_udp"]) {
     for (const port of task.ports) {
       collector.service(`_${name}.${protocol}.${agentHost}.`, `${instance}.${agentHost}.`, port);
-      if (task.discovery === undefined)
-        collector.service(`_${name}.${protocol}.${host}.`, `${instance}.${agentHost}.`, port);
+      if (task.discovery === undefined) collector.service(`_${name}.${protocol}.${host}.`, target, translate(port));
     }
   }
-  for (const { number, protocol, name: port } of task.discovery?.ports ?? []) {
+  for (const { number: declared, protocol, name: port } of task.discovery?.ports ?? []) {
+    const number = translate(declared);
     for (const each of protocol === "" ? ["tcp", "udp"] : [toMesosLabel(protocol, labels)]) {
       const service = `_${name}._${each}.${host}.`;
       collector.service(service, `${instance}.${host}.`, number);
       if (port !== "") collector.service(`_${toMesosLabel(port, labels)}.${service}`, `${instance}.${host}.`, number);
     }
   }
+}
+
+interface TaskLocation {
+  readonly addresses: readonly string[];
+  /** True if the task's ports belong to `addresses` instead of its agent's addresses. */
+  readonly isOwn: boolean;
+  /** Converts a declared port to the port at which the task is reached. */
+  readonly translate: (port: number) => number;
+}
+
+function locateTask(task: StateTask, agentAddresses: readonly string[], options: RecordOptions): TaskLocation {
+  if (options.sourceRule !== "reachable")
+    return { addresses: selectTaskAddresses(task, agentAddresses, options), isOwn: false, translate: (port) => port };
+  const { addresses, mappings, isBridged } = task;
+  const usable = [...addresses.netinfo, ...addresses.docker].filter(
+    (address) => !agentAddresses.includes(address) && options.isHostLocal?.(address, agentAddresses) !== true,
+  );
+  const onOverlay = usable.filter((address) => options.isOnOverlay?.(address));
+  const own = onOverlay.length > 0 || isBridged || mappings.length > 0 ? onOverlay : usable;
+  const isOwn = own.length > 0;
+  // Frameworks declare either side of a port mapping.
+  const [wanted, other] = isOwn ? (["container", "host"] as const) : (["host", "container"] as const);
+  const translate = (port: number): number =>
+    (mappings.find((each) => each[wanted] === port) ?? mappings.find((each) => each[other] === port))?.[wanted] ?? port;
+  return { addresses: selectOnePerFamily(isOwn ? own : agentAddresses), isOwn, translate };
 }
 
 function selectTaskAddresses(
@@ -186,7 +217,10 @@ function selectTaskAddresses(
   const isUsable = (address: string): boolean => isHostLocal?.(address, agentAddresses) !== true;
   const lists = sources.map((source) => (source === "host" ? agentAddresses : addresses[source].filter(isUsable)));
   if (sourceRule === "first") return lists.find((each) => each.length > 0) ?? [];
-  const all = lists.flat();
+  return selectOnePerFamily(lists.flat());
+}
+
+function selectOnePerFamily(all: readonly string[]): string[] {
   const v4 = all.find((address) => !address.includes(":"));
   const v6 = all.find((address) => address.includes(":"));
   return [v4, v6].flatMap((address) => address ?? []);

@@ -17,12 +17,21 @@ export interface HostPort {
 export interface StateTask {
   readonly id: string;
   readonly name: string;
+  readonly frameworkId: string;
   readonly agentId: string;
   /** Host ports allocated to the task. */
   readonly ports: readonly number[];
   readonly discovery: { readonly name: string; readonly ports: readonly StatePort[] } | undefined;
   /** Addresses from the task's latest TASK_RUNNING status update, by IP source. */
   readonly addresses: Readonly<Record<Exclude<IpSource, "host">, readonly string[]>>;
+  readonly mappings: readonly PortMapping[];
+  /** True on Docker's own bridge. */
+  readonly isBridged: boolean;
+}
+
+export interface PortMapping {
+  readonly host: number;
+  readonly container: number;
 }
 
 export interface StatePort {
@@ -47,18 +56,25 @@ export interface StateAgent {
 
 /** The parts of a Mesos master's /state that are needed to generate records. */
 export interface MesosState {
-  readonly leader: HostPort;
+  /** Undefined in a state that no master has provided. */
+  readonly leader: HostPort | undefined;
   readonly agents: readonly StateAgent[];
   readonly frameworks: readonly StateFramework[];
 }
 
 type Json = Readonly<Record<string, unknown>>;
 
+export interface MasterState extends MesosState {
+  readonly leader: HostPort;
+  /** True while the master waits for agents that it knew before it was elected. */
+  readonly isRecovering: boolean;
+}
+
 /**
  * Parses a /master/state response, yielding to the event loop periodically. Invalid entries are skipped and reported to
  * `onSkipped`. Rejects with a NetError `invalid` if the response has no valid leader.
  */
-export async function readState(value: unknown, onSkipped: (description: string) => void): Promise<MesosState> {
+export async function readState(value: unknown, onSkipped: (description: string) => void): Promise<MasterState> {
   const state = asRecord(value);
   const leader = parsePid(asString(state["leader"]));
   if (leader === undefined) {
@@ -75,7 +91,7 @@ export async function readState(value: unknown, onSkipped: (description: string)
     await timeSlice.each(asList(framework["tasks"]), (task) => tasks.push(...readTask(asRecord(task))));
     frameworks.push(...readFramework(framework, tasks, onSkipped));
   }
-  return { leader, agents, frameworks };
+  return { leader, agents, frameworks, isRecovering: asList(state["recovered_slaves"]).length > 0 };
 }
 
 /** Parses `slave(1)@10.0.0.1:5051` or `scheduler@[fd01::1]:2000`. Returns undefined for invalid input. */
@@ -116,23 +132,42 @@ function readTask(task: Json): StateTask[] {
   if (task["state"] !== "TASK_RUNNING") return [];
   const discovery = asRecord(task["discovery"]);
   const name = asString(discovery["name"]);
+  const container = asRecord(task["container"]);
+  const docker = asRecord(container["docker"]);
+  const statuses = asList(task["statuses"]).map(asRecord);
+  // The networks of a pod appear only in its statuses.
+  const networks = [container, ...statuses.map((status) => asRecord(status["container_status"]))].flatMap((each) =>
+    asList(each["network_infos"]).map(asRecord),
+  );
   return [
     {
       id: asString(task["id"]),
       name: asString(task["name"]),
+      frameworkId: asString(task["framework_id"]),
       agentId: asString(task["slave_id"]),
       ports: readPorts(asString(asRecord(task["resources"])["ports"])),
       discovery:
         name === "" ? undefined : { name, ports: asList(asRecord(discovery["ports"])["ports"]).flatMap(readPort) },
-      addresses: readAddresses(asList(task["statuses"]).map(asRecord)),
+      addresses: readAddresses(statuses),
+      mappings: [docker, ...networks].flatMap((each) => asList(each["port_mappings"]).flatMap(readMapping)),
+      isBridged: docker["network"] === "BRIDGE",
     },
   ];
+}
+
+function readMapping(value: unknown): PortMapping[] {
+  const { host_port: host, container_port: container } = asRecord(value);
+  return isPort(host) && isPort(container) ? [{ host, container }] : [];
+}
+
+function isPort(value: unknown): value is number {
+  return typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 65_535;
 }
 
 function readPort(value: unknown): StatePort[] {
   const port = asRecord(value);
   const number = port["number"];
-  if (typeof number !== "number" || !Number.isInteger(number) || number < 0 || number > 65_535) return [];
+  if (!isPort(number)) return [];
   return [{ number, protocol: asString(port["protocol"]), name: asString(port["name"]) }];
 }
 

@@ -56,5 +56,6 @@ export function* listLocalCertificates(
     }
   }
   for (const [file, failure] of failures) yield { name: "", source: "file", state: "failed", file, ...failure };
-  for (const { name, problem, remedy } of uncovered) yield { name, source: "none", state: "missing", problem, remedy };
+  for (const { name, problem, remedy, requiresHttps } of uncovered)
+    yield { name, source: "none", state: "missing", problem, remedy, ...(requiresHttps && { requiresHttps }) };
 }

@@ -25,6 +25,8 @@ const localCertificate = v.object({
   renewAt: time,
   problem: text,
   remedy: text,
+  /** Set for a missing certificate if plain HTTP does not serve the hostname either. */
+  requiresHttps: v.exactOptional(v.boolean()),
   /** The latest request for a new order that `state` reflects. */
   generation: v.exactOptional(generationSchema),
   /** The IDs of the nodes that have had the key. */

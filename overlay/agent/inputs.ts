@@ -1,5 +1,6 @@
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { NetworkDelay } from "../../cnm-driver/reconcile.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import type { Edge, EdgeCounts } from "../../lib/net/edge.ts";
 import type { ServiceSets } from "../service-sets.ts";
 
@@ -16,7 +17,7 @@ export interface ContainerEngine {
   /** Returns the number of the engine's networks on this node that use the overlay. */
   countNetworks(overlay: string): number;
   /** Delays each container's start until `wait` resolves. `wait` must be bounded and must not reject. */
-  delayJoins(wait: () => Promise<void>): void;
+  delayJoins(wait: () => Promise<void>): Cancel;
 }
 
 export const CONTAINER_ENGINE = new StateSlot<ContainerEngine>("docker");

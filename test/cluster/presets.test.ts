@@ -58,6 +58,19 @@ describeLab("presets", () => {
     await retry(async () => expect(await a.must("dcos-net status")).not.to.match(/mesos-agent|Mesos-DNS/));
   });
 
+  it("make a joining Mesos master serve the names too", async () => {
+    await b.must("dcos-net leave");
+    await b.machine.write("/run/leader", a.address);
+    const master = await b.machine.start([process.execPath, STATE_SERVER, b.address, "5050", "/run/leader"]);
+    await b.must(join);
+    expect(await readConfig(b)).to.include({ mesos_dns: "on", mesos_master: `http://${b.address}:5050` });
+    await retry(async () =>
+      expect(await a.must(`dig +short +tries=1 @${b.address} -p 61053 leader.mesos`)).to.contain(a.address),
+    );
+    await master.stop();
+    await b.must(`dcos-net leave && ${join}`);
+  });
+
   it("can be repeated, but not with other Mesos URLs", async () => {
     expect(JSON.parse(await a.must("dcos-net init --preset mesos --json"))).to.include({ changed: false });
     expect(JSON.parse(await b.must(`${join} --json`))).to.include({ changed: false });

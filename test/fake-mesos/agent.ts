@@ -6,7 +6,7 @@ interface AgentOptions extends Pick<MasterOptions, "authorization" | "tls"> {
   readonly hostname?: string;
 }
 
-/** A fake Mesos agent that implements GET_STATE, GET_AGENT, GET_METRICS and GET_FLAGS. */
+/** A fake Mesos agent that implements GET_STATE, GET_AGENT, GET_METRICS, GET_FLAGS and GET_VERSION. */
 export class FakeAgent {
   /** Undefined simulates an unregistered agent, for which GET_AGENT returns no ID. */
   agent: AgentSpec | undefined;
@@ -17,6 +17,8 @@ export class FakeAgent {
   isVisible = (_task: Json): boolean => true;
   /** The caller's `view_flags` permission. If undefined, GET_FLAGS is not implemented. */
   canViewFlags: boolean | undefined;
+  flags: Readonly<Record<string, string>> = {};
+  version = "1.12.0";
   /** If set, replaces the normal response. */
   failure: { readonly status: number; readonly body: string } | undefined;
   /** Number of whitespace bytes to send before each JSON response. */
@@ -56,7 +58,9 @@ export class FakeAgent {
 
   respond(type: string): Json {
     if (type === "GET_AGENT") return this.getAgent();
-    if (type === "GET_FLAGS" && this.canViewFlags) return { type, get_flags: { flags: [] } };
+    const flags = Object.entries(this.flags).map(([name, value]) => ({ name, value }));
+    if (type === "GET_FLAGS" && this.canViewFlags) return { type, get_flags: { flags } };
+    if (type === "GET_VERSION") return { type, get_version: { version_info: { version: this.version } } };
     if (type !== "GET_METRICS") return this.getState();
     const value = this.launched.filter((task) => task["state"] === "TASK_RUNNING").length;
     return { type: "GET_METRICS", get_metrics: { metrics: [{ name: "slave/tasks_running", value }] } };

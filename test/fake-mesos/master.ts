@@ -8,6 +8,8 @@ export type Role = "leading" | "electing" | "recovering" | { readonly follows: s
 export interface MasterOptions {
   readonly role?: Role;
   readonly state?: MasterState;
+  /** Defaults to a free port on loopback. */
+  readonly listen?: { readonly hostname: string; readonly port: number };
   /** Heartbeat interval; defaults to 15 s. SUBSCRIBED reports it in seconds. */
   readonly heartbeatMs?: number;
   /** The required Authorization header, if any. */
@@ -15,7 +17,7 @@ export interface MasterOptions {
   readonly tls?: { readonly cert: string; readonly key: string };
 }
 
-/** A fake Mesos master on loopback that serves the v1 operator API. */
+/** A fake Mesos master that serves the v1 operator API. */
 export class FakeMaster {
   role: Role;
   state: MasterState;
@@ -32,9 +34,9 @@ export class FakeMaster {
     this.#options = options;
     this.role = options.role ?? "leading";
     this.state = options.state ?? new MasterState();
-    const { tls } = options;
+    const { tls, listen = { hostname: "127.0.0.1", port: 0 } } = options;
     const fetch = (request: Request) => this.#answer(request);
-    this.#server = Bun.serve({ hostname: "127.0.0.1", port: 0, idleTimeout: 0, fetch, ...(tls && { tls }) });
+    this.#server = Bun.serve({ ...listen, idleTimeout: 0, fetch, ...(tls && { tls }) });
     this.#heart = setInterval(() => this.beating && this.emit([{ type: "HEARTBEAT" }]), this.#heartbeatMs);
   }
 
@@ -83,6 +85,7 @@ export class FakeMaster {
     const { pathname } = new URL(request.url);
     if (pathname === "/redirect") return this.#redirect("");
     if (pathname === "/health") return new Response(null, { status: 200, headers: { "content-length": "0" } });
+    if (pathname === "/master/state" && this.role !== "leading") return this.#redirect(pathname);
     if (pathname === "/master/state") return Response.json(this.state.getV0State(this.#server.url.host));
     if (pathname !== "/api/v1" && pathname !== "/master/api/v1") return new Response("", { status: 404 });
     if (request.method !== "POST") return refusal(405, `Expecting 'POST', received '${request.method}'`);

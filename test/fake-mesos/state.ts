@@ -57,15 +57,16 @@ export class MasterState {
     };
   }
 
-  /** Returns the parts of `/master/state` that Mesos-DNS reads, without ports. `leader` is HOST:PORT. */
+  /** Returns the parts of `/master/state` that Mesos-DNS reads, without resources. `leader` is HOST:PORT. */
   getV0State(leader: string): Json {
-    const tasks = [...this.#tasks.values()].map(({ task_id, agent_id, framework_id, name, state, statuses }) => {
+    const tasks = [...this.#tasks.values()].map(({ task_id, agent_id, framework_id, resources, ...rest }) => {
       const ids = { id: idIn(task_id), slave_id: idIn(agent_id), framework_id: idIn(framework_id) };
-      return { ...ids, name, state, statuses };
+      return { ...ids, ...rest };
     });
     return {
       leader: `master@${leader}`,
       slaves: [...this.#agents.values()].map((spec) => ({ ...spec, pid: agentOf(spec)["pid"] })),
+      recovered_slaves: [...this.#recovered.values()],
       frameworks: [...this.#frameworks.values()].map((spec) => ({
         ...spec,
         tasks: tasks.filter((task) => task.framework_id === spec.id),

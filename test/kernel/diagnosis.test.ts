@@ -231,6 +231,16 @@ describe("kernel queries for diagnosis", () => {
       return { host, findings };
     }
 
+    it("expects no CNI bridge for the network of a Compose project", () => {
+      const { host } = openHost("dns-compose", "input", ['iifname "d-*"']);
+      host.apply([{ do: "link.add", link: { kind: "bridge", name: "d-dcos" } }]);
+      const compose = { ...cluster, overlays: cluster.overlays.map((overlay) => ({ ...overlay, project: "shop" })) };
+      const find = (each: typeof cluster) =>
+        new ForeignRules(host).dnsDroppers(each, cluster.nodes[0]?.name ?? "", { addresses, untracked: [], port: 53 });
+      expect(find(cluster).flatMap(({ clientLinks }) => clientLinks)).to.include("m-dcos");
+      expect(find(compose)).to.deep.equal([]);
+    });
+
     for (const hook of ["input", "output"] as const) {
       it(`reports the ${hook} chain until the suggested fix is applied, which also covers later bridges`, () => {
         const { host, findings } = openHost(`dns-${hook}`, hook, ["th dport { 62501, 64000 }"]);

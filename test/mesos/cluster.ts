@@ -6,7 +6,7 @@ import { ROOTFS_TAR, writeImage } from "../support/machine/image.ts";
 import { startDocker, WORK_DIR } from "../support/manual/hosts.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "../support/wait.ts";
 import { quoteGuide, readAgentFlags, readCommands } from "./guide.ts";
-import { MESOS, MesosHost, NAME_SERVER, needsCniLinks } from "./host.ts";
+import { MESOS, MesosHost, NAME_SERVER } from "./host.ts";
 import { IMAGE } from "./task-info.ts";
 
 const MASTER_ADDRESS = "192.168.7.10";
@@ -85,15 +85,7 @@ export class MesosCluster {
   }
 
   /** Starts a Mesos agent, and waits until it has recovered and registered. */
-  /** Creates the guide's links to the CNI files if Mesos needs them, and returns the flags that select them. */
-  async linkCniFiles(host: MesosHost): Promise<string[]> {
-    if (!needsCniLinks()) return [];
-    await host.must(quoteGuide(/`(mkdir [^`]*; ln [^`]*)`/g).join("\n"));
-    return quoteGuide(/`(--network_cni_config_dir=[^`]*)`/g);
-  }
-
-  async startAgent(host: MesosHost, extraFlags: readonly string[] = []): Promise<void> {
-    const flags = [...(await this.linkCniFiles(host)), ...extraFlags];
+  async startAgent(host: MesosHost, flags: readonly string[] = []): Promise<void> {
     // The agent's HTTP API may require credentials, so read its log.
     const countRegistrations = (): number => host.readLog("mesos-agent").split(/registered with master/i).length;
     const earlier = countRegistrations();

@@ -9,11 +9,6 @@ import { installSystemctl } from "../support/manual/hosts.ts";
 /** The installation prefix of Mesos. */
 export const MESOS = namedProgram("DCOS_NET_MESOS");
 
-/** Detects the Docker executor of Clusterd that needs the guide's directory of links. */
-export function needsCniLinks(): boolean {
-  return readFileSync(`${MESOS.path}/libexec/mesos/mesos-docker-executor`).includes("Failed to configure CNI network");
-}
-
 /** The hosts' upstream DNS server, which knows no names. */
 export const NAME_SERVER = "192.168.7.1";
 

@@ -3,7 +3,6 @@ import { expect } from "chai";
 import { PROBE_MS, PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 import { directTarget, listIds } from "./client.ts";
 import { quoteGuide } from "./guide.ts";
-import { needsCniLinks } from "./host.ts";
 import {
   afterTest,
   cluster,
@@ -31,9 +30,8 @@ describeMesos("security", () => {
     await cluster.master.must("for kind in isolated internal; do dcos-net network create $kind --$kind; done");
     for (const host of cluster.agents) {
       await retry(() =>
-        host.must("ls /etc/cni/net.d/*{isolated,internal}.conf; docker network inspect isolated internal"),
+        host.must("ls /etc/cni/mesos.d/*{isolated,internal}.conf; docker network inspect isolated internal"),
       );
-      await cluster.linkCniFiles(host);
     }
   });
 
@@ -58,12 +56,6 @@ describeMesos("security", () => {
   });
 
   it("gives a Docker task one overlay address, to which its policy applies", async () => {
-    if (!needsCniLinks()) {
-      // Clusterd's Docker executor runs the first CNI file of the network that it finds, unless that file is a list.
-      await cluster.b.must("mkdir -p /run/only-conf; cp /etc/cni/net.d/*.conf /run/only-conf");
-      await cluster.restartAgent(cluster.b, ["--network_cni_config_dir=/run/only-conf"]);
-      afterTest(() => cluster.restartAgent(cluster.b));
-    }
     await protectWeb();
     const tasks = [];
     // `status` reports a plugin after three failed calls in a row.

@@ -1,4 +1,5 @@
 import { NetError } from "../../../lib/error.ts";
+import { startTimer } from "../../../lib/scheduling/controller.ts";
 import { type Caller, readHttpError, sendRequest } from "./http.ts";
 
 /** Finds the leading Mesos master. */
@@ -8,27 +9,58 @@ export interface LeaderFinder {
    * found. Call again after an error or after that master fails.
    */
   find(signal: AbortSignal): Promise<string>;
-  /** Registers the single callback for leader changes. Finders without change notifications never call it. */
+  /** Registers the single callback for leader changes. */
   watch(changed: () => void): void;
   stop(): Promise<void>;
 }
 
 const REDIRECT_TIMEOUT_MS = 5_000;
+/** A leader that is cut off never closes its event stream, so only the other masters can tell of the election. */
+const WATCH_INTERVAL_MS = 1_000;
 
 /** Queries `/redirect` on each base URL in turn. One shared URL, such as `http://leader.mesos:5050`, also works. */
 export function createRedirectLeaderFinder(bases: () => readonly string[], caller: Caller): LeaderFinder {
   const next = roundRobin(bases);
+  const stopped = new AbortController();
+  /** Each master's last answer. Only a new answer counts, so that masters that disagree cannot cause a loop. */
+  const answers = new Map<string, string>();
+  const pending = new Set<string>();
+  let found: string | undefined;
+  let elected: string | undefined;
+
+  const ask = async (base: string, signal: AbortSignal): Promise<string> => {
+    const url = `${base.replace(/\/+$/, "")}/redirect`;
+    const answer = await sendRequest(caller, { method: "GET", url, signal, timeoutMs: REDIRECT_TIMEOUT_MS });
+    const target = redirectTarget(url, answer.status, answer.header("location"));
+    if (target === undefined) throw await readHttpError(answer, url);
+    for await (const _ of answer.body) break;
+    return new URL(target).origin;
+  };
+  const check = async (base: string, changed: () => void): Promise<void> => {
+    pending.add(base);
+    // `find` reports the errors.
+    const leader = await ask(base, stopped.signal).catch(() => undefined);
+    pending.delete(base);
+    if (leader === undefined || leader === answers.get(base)) return;
+    answers.set(base, leader);
+    if (leader === found) return;
+    [found, elected] = [leader, leader];
+    changed();
+  };
   return {
     async find(signal) {
-      const url = `${next()}/redirect`;
-      const answer = await sendRequest(caller, { method: "GET", url, signal, timeoutMs: REDIRECT_TIMEOUT_MS });
-      const target = redirectTarget(url, answer.status, answer.header("location"));
-      if (target === undefined) throw await readHttpError(answer, url);
-      for await (const _ of answer.body) break;
-      return new URL(target).origin;
+      const announced = elected;
+      elected = undefined;
+      found = announced ?? (await ask(next(), signal));
+      return found;
     },
-    watch: () => {},
-    stop: async () => {},
+    watch(changed) {
+      const cancel = startTimer(caller.clock, "mesos-leader", WATCH_INTERVAL_MS, () => {
+        for (const base of bases()) if (!pending.has(base)) void check(base, changed);
+      });
+      stopped.signal.addEventListener("abort", cancel);
+    },
+    stop: async () => stopped.abort(),
   };
 }
 
@@ -58,6 +90,6 @@ function roundRobin(listBases: () => readonly string[]): () => string {
     const base = bases[index];
     if (base === undefined)
       throw new NetError("unavailable", { tried: "find the leading Mesos master", said: "no master is known yet" });
-    return base.replace(/\/+$/, "");
+    return base;
   };
 }

@@ -1,5 +1,6 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import { PEER_PORTS } from "../../../agent/contracts/packet-path.ts";
 import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { Feature, RunningFeature } from "../../../agent/feature.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
@@ -25,9 +26,10 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
     const firewall = startHostFirewall({
       ...context,
       services: followHostServices(context, source),
+      peerPorts: PEER_PORTS.list(context.features).flatMap((list) => list(config)),
       otherBridges: () => [...(docker?.bridges() ?? []), ...listMappedBridges()],
     });
-    docker?.delayJoins(firewall.whenOpen);
+    if (docker !== undefined) context.own(docker.delayJoins(firewall.whenOpen));
     context.own(source.facts.view.subscribe(firewall.followServices));
     return {
       overlayApplied: ({ cluster, networks, encryption }) =>

@@ -43,6 +43,8 @@ export interface HostFirewallOptions extends Pick<FeatureContext, "config" | "ke
   /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
   readonly services: () => HostServices;
+  /** The TCP and UDP ports on which other features serve the other nodes. */
+  readonly peerPorts?: readonly number[];
 }
 
 /** Keeps the host firewalls open for overlay traffic. */
@@ -78,7 +80,13 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   let pending: PromiseWithResolvers<void> | undefined;
   let seenServices = "";
   const plan = memoUntilChange(kernel, (update: Parameters<HostFirewall["update"]>, others: string) => {
-    const opening = buildOpening(config, kernel, update, [...splitWords(others), ...bridges.scan()]);
+    const opening = buildOpening(
+      config,
+      kernel,
+      update,
+      [...splitWords(others), ...bridges.scan()],
+      options.peerPorts ?? [],
+    );
     return { opening, text: JSON.stringify(opening) };
   });
   const runPass = async (): Promise<void> => {
@@ -173,6 +181,7 @@ function buildOpening(
   kernel: Kernel,
   [cluster, networks, addresses, wireguardPort]: Parameters<HostFirewall["update"]>,
   otherBridges: readonly string[],
+  featurePorts: readonly number[],
 ): Omit<AllowedTraffic, keyof HostServices> {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
   const cni = networks.flatMap(({ bridge, isDockerOnly }) => (isDockerOnly ? [] : bridge));
@@ -180,13 +189,14 @@ function buildOpening(
   const bridges = replaceWithWildcards([...new Set([...cni, ...docker, ...otherBridges])].sort(), existing);
   const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
   const isStaticCluster = config.cluster_secret_file === "";
+  const peerPorts = [...(isStaticCluster ? [] : [config.gossip_port]), ...featurePorts];
   const tunnels = listTunnelDevices(cluster.vni, wireguardPort !== undefined);
   return {
     links: networks.length === 0 ? bridges : [...bridges, ...tunnels],
     ports: [
       { protocol: "udp", port: cluster.port },
       ...(wireguardPort === undefined ? [] : [{ protocol: "udp", port: wireguardPort } as const]),
-      ...(isStaticCluster ? [] : (["udp", "tcp"] as const).map((protocol) => ({ protocol, port: config.gossip_port }))),
+      ...peerPorts.flatMap((port) => (["udp", "tcp"] as const).map((protocol) => ({ protocol, port }))),
     ],
     uplinks: [...new Set(underlayAddresses.map(({ dev }) => dev))].sort(),
   };

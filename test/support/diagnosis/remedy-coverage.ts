@@ -64,6 +64,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["mesos-flags-refused", "dcos-net config set"],
     ["mesos-zone", "dcos-net config set"],
   ],
+  "test/cluster/mesos-outages.test.ts": [["mesos-dns-single", "dcos-net config set"]],
   "test/docker/transit.test.ts": [["transit-dropped", "echo"]],
   "test/cluster/l7-remedies.test.ts": [["admin-router", "dcos-net config set"]],
   "test/cluster/changes.test.ts": [["change-discarded", "dcos-net conflict accept"]],

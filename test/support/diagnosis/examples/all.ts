@@ -7,6 +7,7 @@ import type { ClaimObservations, SharingObservations } from "../../../../binding
 import { REMOVAL_NOTICE } from "../../../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../../../containers/cni-server/rules.ts";
 import type { ComposeObservations } from "../../../../containers/compose/agent/rules.ts";
+import type { MesosSetupObservations } from "../../../../containers/mesos-setup/rules.ts";
 import type { MesosTaskDnsObservations } from "../../../../containers/mesos-task-dns/rules.ts";
 import type { MigrationObservations } from "../../../../dcos/agent/findings.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../../../../diagnosis/observations.ts";
@@ -39,6 +40,7 @@ import { TUNNEL_EXAMPLES, type TunnelExample } from "./tunnel.ts";
 type Example = SettingsObservations &
   VipPoolObservations &
   MesosTaskDnsObservations &
+  MesosSetupObservations &
   EncryptionObservations &
   MigrationObservations &
   NetworkObservations &
@@ -456,6 +458,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "dns-problem": [{ dns: { ...DNS, problems: ["cannot write /etc/resolv.conf: Read-only file system"] } }],
   "upstreams-none": [{ dns: { ...DNS, zones: [{ zone: "", upstreams: [] }] } }],
+  "mesos-dns-single": [{ dns: { ...DNS, unreplicatedMesosMasters: ["192.168.7.11", "192.168.7.12", "192.168.7.13"] } }],
   "mesos-dns-empty": [
     {
       dns: {

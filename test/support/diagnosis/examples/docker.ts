@@ -20,6 +20,7 @@ export const DOCKER_EXAMPLES = {
     dockerNetworks: { shared: [{ name: "shop", overlay: "dcos", others: ["dcos"], isExposed, command }] },
   })),
   ...PODMAN_EXAMPLES,
+  "task-detached": [{ outdatedFileTasks: [{ name: "api.billing", address: "10.240.0.77" }] }],
   "podman-labels-unread": [
     {
       podmanNotice:

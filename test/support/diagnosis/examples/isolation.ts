@@ -1,4 +1,5 @@
 import type { MesosContainerObservations } from "../../../../agent/contracts/containers.ts";
+import type { MesosSetupObservations } from "../../../../containers/mesos-setup/rules.ts";
 import type { MesosTaskDnsObservations } from "../../../../containers/mesos-task-dns/rules.ts";
 import type { IsolationObservations } from "../../../../isolation/agent/rules.ts";
 
@@ -10,6 +11,18 @@ export const ISOLATION_EXAMPLES = {
     { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
     { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
   ],
+  "mesos-agent-flags": [
+    {
+      wrongMesosFlags: [
+        {
+          flag: "network_cni_config_dir",
+          wanted: "/etc/cni/mesos.d",
+          problem: "is /etc/cni/net.d, which has regular files instead of links",
+          impact: "Clusterd ends each Docker task on an overlay with status 137",
+        },
+      ],
+    },
+  ],
   "mesos-flags-refused": [{ mesosFlagsRefusal: "HTTP 403" }],
   "mesos-executor-refused": [
     { blockedMesosAgent: "10.0.0.5:5051" },
@@ -18,4 +31,4 @@ export const ISOLATION_EXAMPLES = {
   "isolation-mixed-vip": [
     { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
   ],
-} satisfies Record<string, readonly (IsolationExample & MesosTaskDnsObservations)[]>;
+} satisfies Record<string, readonly (IsolationExample & MesosTaskDnsObservations & MesosSetupObservations)[]>;
