@@ -29,7 +29,7 @@ export const HOST_SERVICES = new ExtensionPoint<
   (state: object, config: Config) => readonly HostService[] | undefined
 >();
 
-/** Lists the TCP and UDP ports on which the feature serves other nodes. The feature itself must refuse other clients. */
+/** Lists the TCP and UDP ports on which the feature serves other nodes. It must refuse all other clients. */
 export const PEER_PORTS = new ExtensionPoint<(config: Config) => readonly number[]>();
 
 /** True if no packet for another node may leave the host in plaintext. */

@@ -104,9 +104,10 @@ describeLab("a Mesos cluster with three masters", function () {
   });
 
   it("reports that only one master serves the names, until the others do", async () => {
-    await Remedies.inLab(lab, 1).follow("mesos-dns-single", /dcos-net config set mesos_dns on/, async () => {
-      for (const host of [2, 3]) await lab.run(host, `config set mesos_dns on mesos_master ${masterUrl(host)}`);
-    });
+    const remedies = Remedies.inLab(lab, 1);
+    const command = await remedies.command("mesos-dns-single", "dcos-net config set");
+    await Promise.all([2, 3].map((host) => lab.shell(host, command.replace("URLS", masterUrl(host)))));
+    await remedies.awaitResolved("mesos-dns-single");
     for (const host of lab.hosts) await awaitAnswer(host, "web.shop.mesos", webAddress);
   });
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { runIn } from "../../kernel/namespace-shell.ts";
 import type { ClusterLab } from "../../lab/cluster.ts";
-import { casesByLevel, restAtFullLevel } from "../../level.ts";
+import { casesByLevel, itAtFullLevel, restAtFullLevel } from "../../level.ts";
 import { type End, MIB, type RawFlow } from "../../traffic/raw-flow.ts";
 import { retry, until } from "../../wait.ts";
 import {
@@ -145,7 +145,7 @@ export function describeCachedFiltering(lab: ClusterLab): void {
       for (const host of lab.kernels) expect(await runIn(host, list)).to.equal(expected);
     });
 
-    it("keeps idle connections for days, and ended ones only briefly", async () => {
+    itAtFullLevel("keeps idle connections for days, and ended ones only briefly", async () => {
       await addRules(lab, DROP_INVALID);
       const open = async (from: End) => {
         const flows: RawFlow[] = [];

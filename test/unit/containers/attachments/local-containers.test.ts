@@ -49,9 +49,13 @@ describe("the containers of a node", () => {
     endpoints.push({ endpointId: ENDPOINT, addresses: ["9.0.1.130"] });
     links.push({ link: { index: links.length, name: hostVethName(ENDPOINT), alias: undefined }, netnsId: 2 });
     lease("dcos", "cnitool-2", "9.0.1.3", 2);
-    expect(list()).to.deep.equal([
+    expect(list().map(({ links, ...rest }) => rest)).to.deep.equal([
       { id: "web", runtime: "cni", addresses: ["10.255.0.2", "9.0.1.2"], local: [] },
       { id: ENDPOINT, runtime: "docker", addresses: ["9.0.1.130", "9.0.1.3"], local: [] },
+    ]);
+    expect(list().map(({ links = [] }) => Object.fromEntries(links))).to.deep.equal([
+      { "9.0.1.2": "veth0", "10.255.0.2": "veth1" },
+      { "9.0.1.130": hostVethName(ENDPOINT), "9.0.1.3": "veth3" },
     ]);
   });
 
@@ -61,7 +65,7 @@ describe("the containers of a node", () => {
     lease("spartan", "ours", "198.51.100.10", 1);
     lease("podman", "foreign", "10.89.0.2");
     const local = [{ network: "web", address: "10.88.0.2" }];
-    expect(list()).to.deep.equal([{ id: "ours", runtime: "cni", addresses: [], local }]);
+    expect(list()).to.deep.equal([{ id: "ours", runtime: "cni", addresses: [], links: new Map(), local }]);
   });
 
   it("end with their link, even if the lease remains", () => {
