@@ -39,7 +39,6 @@ import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
 import { markDeparted } from "./networks/departed.ts";
 import { addressCriteria, advertisedEndpoint, type StartupParameters } from "./prepare.ts";
-import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { PreviousBoot } from "./saved/previous-boot.ts";
 import { SnapshotWriter } from "./saved/snapshot-writer.ts";
@@ -246,10 +245,6 @@ export class ClusterMode implements ClusterSource {
 
   get nat(): NatPaths {
     return this.#options.nat;
-  }
-
-  get legacyRpc(): LegacyRpc {
-    return this.#options.peers.legacyRpc;
   }
 
   get trust(): NodeTrust {

@@ -13,7 +13,6 @@ import type { KnownMember, MemberCounts } from "./membership/member.ts";
 import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
 import type { Lane } from "./networks/lane.ts";
-import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./tasks/sources.ts";
 import type { TaskLinks } from "./tasks/task-links.ts";
@@ -115,13 +114,11 @@ export interface ClusterSource {
   /** Authenticated requests between nodes. In a static cluster, a node can call only itself. */
   readonly rpc: Rpc;
   /** Node identities and cluster secrets. Absent in a static cluster. */
-  readonly trust?: Pick<NodeTrust, "commands" | "isLegacy">;
+  readonly trust?: Pick<NodeTrust, "commands">;
   /** Absent in a static cluster. */
   readonly tunnelKeys?: TunnelKeyAccess;
   /** Absent in a static cluster. */
   readonly nat?: Pick<NatPaths, "own" | "paths">;
-  /** Certificate transfer with older releases. Unavailable in a static cluster. */
-  readonly legacyRpc: Pick<LegacyRpc, "call" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */
   readonly isSettled: boolean;
   /** True while the cluster's facts arrive for the first time. Absent in a static cluster. */

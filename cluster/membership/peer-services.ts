@@ -8,7 +8,6 @@ import type { Services } from "../../lib/services.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { JoinTokens } from "../join/tokens.ts";
 import type { NatPaths } from "../nat/paths.ts";
-import { LegacyRpc } from "../rpc/legacy.ts";
 import { TLS_MARKER } from "../rpc/protocol.ts";
 import type { Rpc } from "../rpc/rpc.ts";
 import { TlsTransport } from "../rpc/tls-transport.ts";
@@ -39,9 +38,9 @@ export interface PeerServicesOptions extends Pick<Services, "files" | "log" | "c
 /** Connects peer RPC and node trust to the gossip port. */
 export class PeerServices {
   readonly rpc: Rpc;
-  readonly legacyRpc: LegacyRpc;
   readonly trust: NodeTrust;
   readonly #tls: TlsTransport;
+  readonly #acceptJoin: PeerServicesOptions["acceptJoin"];
 
   constructor(options: PeerServicesOptions) {
     const { clock, member, keyring, identityKey, files, stateDir, log, host } = options;
@@ -56,10 +55,7 @@ export class PeerServices {
       log,
     });
     this.rpc = this.#tls.rpc;
-    this.legacyRpc = new LegacyRpc(
-      { keys: () => keyring.keys(), members: () => member.members(), clock, log },
-      options.acceptJoin,
-    );
+    this.#acceptJoin = options.acceptJoin;
     this.trust = new NodeTrust({
       ...options,
       publicKey: identityKey.publicKey,
@@ -87,7 +83,7 @@ export class PeerServices {
         prefix = Buffer.concat([prefix, bytes]);
         if (prefix.length < TLS_MARKER.length) return;
         const isTls = equalBytes(prefix.subarray(0, TLS_MARKER.length), TLS_MARKER);
-        handler = isTls ? this.#tls.accept(from, wire, slot) : this.legacyRpc.accept(from, wire);
+        handler = isTls ? this.#tls.accept(from, wire, slot) : this.#acceptJoin(from, wire);
         handler.receive(isTls ? prefix.subarray(TLS_MARKER.length) : prefix);
       },
       drain: () => handler?.drain(),

@@ -9,7 +9,7 @@ import type { Side } from "./tls-channel.ts";
 // The client connects to the gossip port, sends RPC_MAGIC and TLS_MARKER, and starts TLS. Four JSON messages follow:
 // client hello, server hello, request and reply. The client then closes the connection.
 
-/** "TLS1". Joins and legacy peer RPC send a key fingerprint in this position. */
+/** "TLS1". A join sends a key fingerprint in this position. */
 export const TLS_MARKER = Uint8Array.of(0x54, 0x4c, 0x53, 0x31);
 export const MAX_HELLO_BYTES = 4096;
 /** The RPC payload limit, plus room for the JSON fields that wrap the payload. */

@@ -12,7 +12,7 @@ import { DRAIN_FEATURE } from "../definition/kinds/drain.ts";
 import { PoolDocuments } from "../definition/pool-documents.ts";
 import type { KnownMember } from "../membership/member.ts";
 import type { Cluster } from "../networks/cluster.ts";
-import { RpcDispatcher, rejectRemoteCall } from "../rpc/dispatcher.ts";
+import { RpcDispatcher } from "../rpc/dispatcher.ts";
 import type { Rpc } from "../rpc/rpc.ts";
 import { discardPreviousBootTasks } from "../saved/previous-boot.ts";
 import { loadPreviousState, SnapshotWriter } from "../saved/snapshot-writer.ts";
@@ -54,7 +54,6 @@ export class StaticCluster implements ClusterSource {
   readonly drains: Drains;
   readonly taskLinks: TaskLinks;
   readonly pools: PoolDocuments;
-  readonly legacyRpc = { call: rejectRemoteCall, listen(): void {} };
   readonly isSettled = true;
   readonly #options: StaticClusterOptions;
   readonly #file: NodesFile;

@@ -147,16 +147,6 @@ export class NodeTrust {
     return endpoint;
   }
 
-  /**
-   * Returns true if a node may use legacy peer RPC, which does not identify the caller. A node whose identity key was
-   * ever pinned must not use that protocol.
-   */
-  isLegacy(node: string): boolean {
-    const { member, definition } = this.#options;
-    const isUnrecorded = definition.get(identityKind, node) === undefined && this.identities.check(node) === "unknown";
-    return isUnrecorded && runsOlderRelease(member, node);
-  }
-
   /** Explains why the cluster rejects this node. Returns undefined if the node is trusted. */
   problem(): string | undefined {
     const rejection = this.commands.rejection();

@@ -5,7 +5,6 @@ import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { MAX_HOLDERS } from "../acme/history.ts";
 import type { SharedCertificate } from "../acme/manager.ts";
-import { parsePeerRequest } from "../acme/peer-request.ts";
 
 const FETCH_CERTIFICATE = defineMethod({
   name: "certificate.fetch",
@@ -17,10 +16,7 @@ const FETCH_CERTIFICATE = defineMethod({
 });
 
 /** Fetches a hostname's certificate and private key from another node. */
-export async function fetchCertificate(source: ClusterSource, node: string, name: string): Promise<SharedCertificate> {
-  if (source.trust?.isLegacy(node)) {
-    return { pem: await source.legacyRpc.call(node, JSON.stringify({ node: source.self.id, certificate: name })) };
-  }
+export function fetchCertificate(source: ClusterSource, node: string, name: string): Promise<SharedCertificate> {
   return source.rpc.call(node, FETCH_CERTIFICATE, { name });
 }
 
@@ -29,13 +25,7 @@ export function serveCertificates(
   source: ClusterSource,
   readFor: (node: string, name: string) => SharedCertificate | undefined,
 ): Cancel {
-  source.legacyRpc.listen((request) => {
-    // The legacy protocol does not authenticate the node ID in a request. A node that has an identity key must use peer
-    // RPC instead, so requests with the ID of such a node are declined.
-    const { node, certificate } = parsePeerRequest(request);
-    return source.trust?.isLegacy(node) ? readFor(node, certificate)?.pem : undefined;
-  });
-  const cancel = source.rpc.handle(FETCH_CERTIFICATE, ({ name }, caller) => {
+  return source.rpc.handle(FETCH_CERTIFICATE, ({ name }, caller) => {
     const shared = readFor(caller, name);
     if (shared !== undefined) return shared;
     throw new NetError("unavailable", {
@@ -43,8 +33,4 @@ export function serveCertificates(
       said: `that node lacks the certificate, or does not know that node ${caller} serves the hostname`,
     });
   });
-  return () => {
-    cancel();
-    source.legacyRpc.listen(() => undefined);
-  };
 }

@@ -62,7 +62,6 @@ class Node {
       facts: member,
       definition,
       rpc: peers.rpc,
-      legacyRpc: peers.legacyRpc,
       trust: peers.trust,
       pools: memoryPools(member, Date.now),
     } as never;

@@ -6,7 +6,6 @@ import { KeyAgreement } from "../../../cluster/join/agreement.ts";
 import { JoinServer } from "../../../cluster/join/server.ts";
 import { deriveTokenKey } from "../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../cluster/join/tokens.ts";
-import { LegacyRpc } from "../../../cluster/rpc/legacy.ts";
 import { openWith } from "../../../gossip/cipher.ts";
 import { type ClusterKey, derive, deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";
@@ -138,20 +137,6 @@ describe("known-answer vectors", () => {
       },
     });
     expect(JSON.parse(exchange(server, deriveTokenKey(vectors.token), vectors.joinRequest))).to.deep.equal(response);
-  });
-
-  it("match a peer RPC request, which is valid only for the server's random nonce", () => {
-    const options = { keys: () => RING, members: () => [], clock: fakeClock(), log: SILENT };
-    const server = new LegacyRpc(options, () => expect.fail("the cluster key was not recognized"));
-    server.listen((request) => request.toUpperCase());
-    const { getRandomValues } = crypto;
-    Object.assign(crypto, { getRandomValues: () => hex(vectors.nonces.acceptor) });
-    try {
-      expect(exchange(server, RING.primary, vectors.peerRequest)).to.equal("HELLO");
-    } finally {
-      Object.assign(crypto, { getRandomValues });
-    }
-    expect(() => exchange(server, RING.primary, vectors.peerRequest)).to.throw("length of 1");
   });
 
   it("match a snapshot and its checksum", () => {

@@ -2,7 +2,6 @@ import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
 import { SCHEMA } from "../../../../bin/features.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
-import type { RequestHandler } from "../../../../cluster/rpc/legacy.ts";
 import { RunningAcme } from "../../../../l7lb/agent/acme.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -19,28 +18,23 @@ describe("certificate transfer between nodes", () => {
   let acme: RunningAcme;
   let facts: ReturnType<typeof localFacts>;
   let rpc: RpcDispatcher;
-  let respond: RequestHandler;
-  const request = (node: unknown, certificate: unknown) => respond(JSON.stringify({ node, certificate }));
+  const request = (caller: string, name: unknown) =>
+    rpc.dispatch("certificate.fetch", { name, node: "a" }, caller).catch((error: unknown) => {
+      expect(error).to.be.instanceOf(NetError);
+    });
   const serve = (node: string, name: string) => facts.view.apply([{ type: "put", fact: certificateFact(node, name) }]);
 
   beforeEach(() => {
     const files = new FakeDisk().files();
     facts = localFacts("self", SILENT);
-    const legacyRpc = {
-      call: () => expect.fail("unexpected request to a peer"),
-      listen(handler: RequestHandler): void {
-        respond = handler;
-      },
-    };
     rpc = new RpcDispatcher("self");
-    const trust = { isLegacy: (node: string) => node !== "pinned" } as never;
     const config = { ...DEFAULTS, l7_acme: "https://127.0.0.1/directory" };
     acme = new RunningAcme({
       clock: systemClock,
       config,
       files,
       log: SILENT,
-      source: { ...sourceOf(facts, []), legacyRpc, rpc, trust, definition: memoryDefinition("self") },
+      source: { ...sourceOf(facts, []), rpc, definition: memoryDefinition("self") },
       isCovered: () => false,
     });
     for (const name of ["a.example", "b.example", "account"])
@@ -50,35 +44,25 @@ describe("certificate transfer between nodes", () => {
   });
   afterEach(() => acme.stop());
 
-  it("returns a private key only to a node that serves the hostname", () => {
+  it("returns a private key only to a caller that serves the hostname, whichever node the request names", async () => {
     for (const node of ["a", "b", "c"]) {
       for (const name of ["a.example", "b.example"]) {
-        expect(request(node, name), `${node}: ${name}`).to.equal(
-          name === `${node}.example` ? `key of ${name}` : undefined,
-        );
+        const expected = name === `${node}.example` ? { pem: `key of ${name}` } : undefined;
+        expect(await request(node, name), `${node}: ${name}`).to.deep.equal(expected);
       }
     }
   });
 
-  it("checks the authenticated caller, and declines a pinned node's ID in the legacy protocol", async () => {
-    serve("pinned", "a.example");
-    const fetchAs = (caller: string) => rpc.dispatch("certificate.fetch", { name: "a.example", node: "a" }, caller);
-    expect(await fetchAs("pinned")).to.deep.equal({ pem: "key of a.example" });
-    expect(await fetchAs("b").catch((error: unknown) => error)).to.be.instanceOf(NetError);
-    expect(request("pinned", "a.example")).to.equal(undefined);
-  });
-
-  it("stops returning the key when the node withdraws the hostname", () => {
+  it("stops returning the key when the node withdraws the hostname", async () => {
     facts.view.apply([{ type: "remove", owner: "a", name: "certificate/a.example" }]);
-    expect(request("a", "a.example")).to.equal(undefined);
+    expect(await request("a", "a.example")).to.equal(undefined);
   });
 
-  it("rejects invalid hostnames and field types", () => {
+  it("rejects invalid hostnames and field types", async () => {
     for (const name of ["account", "/b.example"]) {
       serve("a", name);
-      expect(request("a", name), name).to.equal(undefined);
+      expect(await request("a", name), name).to.equal(undefined);
     }
-    expect(() => request(["a"], "a.example")).to.throw(NetError);
-    expect(() => request("a", ["a.example"])).to.throw(NetError);
+    expect(await request("a", ["a.example"])).to.equal(undefined);
   });
 });
