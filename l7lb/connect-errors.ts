@@ -10,6 +10,8 @@ const MIN_FAILURES = 2;
 interface ServerAddress {
   readonly ip: string;
   readonly port: number;
+  /** The local address from which HAProxy connects. */
+  readonly source?: string | undefined;
 }
 
 interface Suspect extends ServerAddress {
@@ -35,10 +37,10 @@ export class ConnectErrors {
     for (const key of this.#suspects.keys()) if (!current.has(key)) this.#suspects.delete(key);
     for (const [backend, endpoints] of servers) {
       if ((counts.get(backend) ?? 0) <= (this.#counts.get(backend) ?? 0)) continue;
-      for (const { ip, port } of endpoints) {
+      for (const { ip, port, source } of endpoints) {
         const key = endpointOf({ ip, port });
         if (!this.#suspects.has(key) && this.#suspects.size < MAX_SUSPECTS)
-          this.#suspects.set(key, { ip, port, failures: 0 });
+          this.#suspects.set(key, { ip, port, source, failures: 0 });
       }
     }
     this.#counts = counts;
@@ -61,9 +63,9 @@ export class ConnectErrors {
 }
 
 /** Returns an errno name or `no answer`, or undefined if the server accepts the connection. */
-export async function tryConnect({ ip, port }: ServerAddress): Promise<string | undefined> {
+export async function tryConnect({ ip, port, source }: ServerAddress): Promise<string | undefined> {
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
-  const socket = connect({ host: ip, port }, () => resolve(undefined)).unref();
+  const socket = connect({ host: ip, port, ...(source && { localAddress: source }) }, () => resolve(undefined)).unref();
   socket.on("error", ({ code = "error" }: NodeJS.ErrnoException) => resolve(code));
   const timer = setTimeout(resolve, CONNECT_TIMEOUT_MS, "no answer").unref();
   const error = await promise;

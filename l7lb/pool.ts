@@ -232,6 +232,8 @@ export interface Server {
   readonly mustProve?: boolean;
   /** Validated options for the server line. The first server with a new set of options causes a reload. */
   readonly options?: Directive;
+  /** The local address that `options` selects. A probe must use it too, or it would bypass the tunnel. */
+  readonly source?: string;
   /** The reason for a weight of 0, for display. Example: `not ready`. */
   readonly reason?: string;
   /** The task ID, for display. */

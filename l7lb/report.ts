@@ -43,7 +43,7 @@ export type ServerState = "ok" | "missing" | "differs" | "unknown";
 /** A server's desired state and whether HAProxy matches it. */
 export interface ServerEntry
   extends Partial<Pick<ObservedServer, "health" | "lastCheck" | "connectError">>,
-    Pick<Server, "reason" | "isLost" | "sharedFrom"> {
+    Pick<Server, "reason" | "isLost" | "sharedFrom" | "source"> {
   readonly task: string;
   readonly ip: string;
   readonly port: number;
@@ -87,11 +87,12 @@ export function listBackendEntries({ pool, balancer }: Pick<PoolReport, "pool" |
 }
 
 function buildServerEntry(server: Server, observed: ReadonlyMap<string, ObservedServer> | undefined): ServerEntry {
-  const { task, ip, port, weight, reason, isLost, sharedFrom } = server;
+  const { task, ip, port, weight, reason, isLost, sharedFrom, source } = server;
   const notes = {
     ...(reason !== undefined && { reason }),
     ...(isLost && { isLost }),
     ...(sharedFrom && { sharedFrom }),
+    ...(source && { source }),
   };
   const entry = { task, ip, port, weight, ...notes };
   if (observed === undefined) return { ...entry, haproxy: "unknown" };

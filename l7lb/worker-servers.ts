@@ -40,6 +40,8 @@ export class WorkerServers {
   /** The servers that were marked down until their first passed check, keyed by `backend endpoint`. */
   readonly #waiting = new Set<string>();
   #checkResults = new Map<string, string>();
+  /** The local address from which each other node's address is reached. */
+  readonly #sources = new Map<string, string>();
   readonly #connectErrors = new ConnectErrors();
 
   /** `checkPorts` has the default health check port of each group that has one. */
@@ -88,7 +90,8 @@ export class WorkerServers {
     const unchecked = [...this.#backends.values()].flatMap((groups) =>
       [...groups].flatMap(([name, { slots, isChecked }]) => {
         const active = isChecked ? [] : slots.flatMap((slot) => (slot !== undefined && slot.weight > 0 ? slot : []));
-        return active.length === 0 ? [] : [[name, active] as const];
+        const servers = active.map(({ ip, port }) => ({ ip, port, source: this.#sources.get(ip) }));
+        return servers.length === 0 ? [] : [[name, servers] as const];
       }),
     );
     const counts = unchecked.length === 0 ? new Map<string, number>() : await this.#control.readConnectErrors();
@@ -124,6 +127,10 @@ export class WorkerServers {
     const groups = this.#backends.get(backend);
     if (groups === undefined) return { changes: 0, isComplete: true };
     const servers = source.serversOf(backend);
+    for (const server of servers ?? []) {
+      if (server.source === undefined) this.#sources.delete(server.ip);
+      else this.#sources.set(server.ip, server.source);
+    }
     const byGroup = Map.groupBy(servers ?? [], ({ options }) => groupName(backend, options));
     const unplaced = [...byGroup].flatMap(([name, members]) => (groups.has(name) ? [] : members));
     const moving = new Set(unplaced.filter(({ weight }) => weight > 0).map(endpointOf));

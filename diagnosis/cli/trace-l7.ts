@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import type { App } from "../../agent/feature.ts";
 import { shortenId } from "../../inventory/workload.ts";
+import { tryConnect } from "../../l7lb/connect-errors.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
 import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
@@ -62,6 +63,11 @@ function traceFirewall({ findings }: TraceContext, port: number): Hop[] {
 /** Returns a failed hop, or no hop if the task accepts connections. */
 async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Trace["servers"][number]): Promise<Hop[]> {
   const name = `task ${shortenId(server.task)} at ${endpointOf(server)}`;
+  if (server.source !== undefined) {
+    const error = await tryConnect(server);
+    if (error === undefined) return [];
+    return [{ hop: "task", ok: false, text: `${name} accepts no connection through the tunnel: ${error}` }];
+  }
   const connection = { hop: "task", name, protocol: "tcp", ip: parseIp(server.ip), port: server.port } as const;
   const first = await connect(host, connection);
   if (first.result === "connected") return [];

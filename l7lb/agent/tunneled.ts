@@ -4,14 +4,14 @@ import type { Cancel } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
 import { formatHost } from "../../lib/net/endpoint.ts";
 import type { PoolSource } from "../desired.ts";
-import { type Directive, directive, joinDirectives, word } from "../directive.ts";
+import { directive, joinDirectives, word } from "../directive.ts";
 import type { Backend, Pool, Server } from "../pool.ts";
 import type { Refusal } from "../refusal.ts";
 
 export type TunnelView = Pick<FactView, "snapshot" | "subscribe" | "requiresEncryption" | "hasLeft">;
 
-/** The server option for each address of another node. Undefined if the tunnel lacks the address family. */
-type Sources = ReadonlyMap<string, Directive | undefined>;
+/** The local tunnel address for each address of another node. Undefined if the tunnel lacks the address family. */
+type Sources = ReadonlyMap<string, string | undefined>;
 
 const NO_SOURCES: Sources = new Map();
 
@@ -85,7 +85,8 @@ export class TunneledSource implements PoolSource {
     const servers = backend.servers.flatMap((server) => {
       const source = this.#sources.get(server.ip);
       if (source === undefined) return this.#isRefused(server) ? [] : server;
-      return { ...server, options: server.options === undefined ? source : joinDirectives([server.options, source]) };
+      const option = directive`source ${word(formatHost(source))}`;
+      return { ...server, source, options: server.options ? joinDirectives([server.options, option]) : option };
     });
     return { ...backend, servers };
   }
@@ -93,7 +94,7 @@ export class TunneledSource implements PoolSource {
 
 /** An address that several nodes have, such as an anycast address, has no route through the tunnel. */
 function listSources(nodes: Snapshot["nodes"], tunnel: readonly string[], self: string, view: TunnelView): Sources {
-  const [v4, v6] = tunnel.map((address) => directive`source ${word(formatHost(address))}`);
+  const [v4, v6] = tunnel;
   const claims = [...nodes].flatMap(([node, { fact }]) => {
     const { addresses, encryption, tunnelSources = [] } = fact.body;
     const all = view.hasLeft(node) ? [] : [...addresses, ...(encryption?.otherAddresses ?? [])];
@@ -104,7 +105,7 @@ function listSources(nodes: Snapshot["nodes"], tunnel: readonly string[], self: 
       isAnnounced: all.includes(address),
     }));
   });
-  const sources = new Map<string, Directive | undefined>();
+  const sources = new Map<string, string | undefined>();
   for (const [address, holders] of Map.groupBy(claims, ({ address }) => address)) {
     const isRouted = holders.some(
       ({ isAdvertised, isAnnounced }) => isAdvertised || (isAnnounced && holders.length < 2),
