@@ -76,6 +76,11 @@ describeDockers(`a host that ${PREVIOUS_RELEASE} has weakened`, ["iptables"], fu
   it("publishes the ports of new containers at Docker's address, where Docker also reports them", async () => {
     site.leave("web");
     await site.host.must("docker rm --force $(docker ps --quiet)");
+    // The agent replaces the gateway network of the previous release as soon as no container uses it.
+    await retry(async () => {
+      const { code, stdout } = await site.host.type("docker network inspect docker_gwbridge");
+      expect(code !== 0 || stdout.includes('host_binding_ipv4": "127.0.0.1"')).to.equal(true);
+    });
     const options = "--opt com.docker.network.bridge.host_binding_ipv4=0.0.0.0 --opt network=public";
     await site.host.must(`docker network create --driver dcos --ipam-driver null ${options} everywhere`);
     await site.run("public", `--network everywhere --publish 8081:${PORT}`);

@@ -58,7 +58,8 @@ describeDocker(`services during an upgrade from ${PREVIOUS_RELEASE}`, ["docker-c
     await retry(async () => {
       const { code, stdout } = await world.hosts[0].type(`${EXECUTABLE} preflight --json`);
       const objects = (JSON.parse(stdout) as UpgradeResult[]).flatMap((each) => each.objects ?? []);
-      expect(objects.map((line) => line.replace(/_run_\w+/, "_run"))).to.have.members([
+      const services = objects.filter((line) => !line.includes("is no longer a setting"));
+      expect(services.map((line) => line.replace(/_run_\w+/, "_run"))).to.have.members([
         "web.staging loses the hostname shop.example to web.shop",
         "app.wiki loses the task name app.docker to app.blog",
         "app.blog, app.wiki are separated",

@@ -18,6 +18,7 @@ import { isPhysical } from "../../../lib/net/physical-link.ts";
 import { mayHaveEnabledForwarding } from "../../../overlay/agent/transit/previous-agent.ts";
 import { listVirtualUplinks } from "../../../overlay/lan-filter.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
+import { inspectContainers } from "./containers.ts";
 import { type HostFlow, LOCAL, readHostTraffic } from "./host-flows.ts";
 
 // The previous release made several things reachable that the host had kept closed.
@@ -71,7 +72,8 @@ export const HOST_EXPOSURE_CHECKS: readonly UpgradeCheck[] = [
     change: "Docker's option ip and its default host_binding_ipv4 also apply on dcos networks",
     stopsService: true,
     remedy: "to keep a port public, publish it with its address, such as 0.0.0.0:8080:80",
-    async find({ config, kernel }) {
+    async find(context) {
+      const { config, kernel } = context;
       if (config.docker === "off") return [];
       const { family, name } = HOST_PORTS[4];
       const ports = (kernel.nftables.elements(family, name, "ports") ?? []).filter(({ comment }) =>
@@ -79,9 +81,30 @@ export const HOST_EXPOSURE_CHECKS: readonly UpgradeCheck[] = [
       );
       if (ports.length === 0) return [];
       const binding = readDefaultBinding(followDaemonOptions(config.docker_socket)().bridgeDefaults);
-      return binding === undefined
-        ? []
-        : ports.map(({ key: [protocol, port] }) => `${port}/${protocol} moves to ${binding}`);
+      if (binding === undefined) return [];
+      // The kernel's entry does not tell a missing address from an explicit 0.0.0.0.
+      const explicit = (await inspectContainers(context)).flatMap(({ inspection }) =>
+        Object.entries(inspection.HostConfig.PortBindings ?? {}).flatMap(([name, bindings]) =>
+          (bindings ?? []).flatMap(({ HostIp, HostPort }) => (HostIp ? `${HostPort}/${name.split("/")[1]}` : [])),
+        ),
+      );
+      const names = ports.map(({ key: [protocol, port] }) => `${port}/${protocol}`);
+      return names.filter((name) => !explicit.includes(name)).map((name) => `${name} moves to ${binding}`);
+    },
+  },
+  {
+    name: "connections to unpublished ports on Docker's own bridges",
+    change: "Docker's firewall also applies to the containers of dcos-net",
+    stopsService: true,
+    remedy: "publish the ports, or attach the servers to an overlay",
+    async find({ config, kernel }) {
+      if (config.host_firewall === "off") return [];
+      const { flows, links } = readHostTraffic(kernel);
+      const isRefused = ({ family, from = "", to = "" }: HostFlow): boolean => {
+        const { own, hostBridges, isDockerFiltering } = links[family];
+        return isDockerFiltering && own.includes(from) && isDockerBridge(to, hostBridges);
+      };
+      return summarize(flows.filter(isRefused), describeServer);
     },
   },
   {
@@ -129,7 +152,7 @@ function listTransit({ kernel }: UpgradeContext, family: Family): string[] {
   const bridges = new Set(kernel.links().flatMap(({ name, kind }) => (kind === "bridge" ? name : [])));
   const isRefused = ({ from = "", to = "" }: HostFlow): boolean => {
     if ([from, to].includes(LOCAL) || own.includes(to) || (from === to && bridges.has(from))) return false;
-    const isToDocker = /^(?:docker0$|br-)/.test(to) && !hostBridges.includes(to);
+    const isToDocker = isDockerBridge(to, hostBridges);
     if (hostBridges.includes(from)) return true;
     if (own.includes(from)) return isToDocker && !isDockerFiltering;
     return !(bridges.has(from) || to.startsWith("virbr") || (isToDocker && isDockerFiltering));
@@ -153,6 +176,10 @@ function listPluginClients({ config, kernel }: UpgradeContext, family: Family): 
     bridges.includes(to) && from !== LOCAL && !bridges.includes(from) && ![from, to].some(isAdmitted);
   const refused = flows.filter((flow) => flow.family === family && isRefused(flow));
   return summarize(refused, describeServer);
+}
+
+function isDockerBridge(link: string, hostBridges: readonly string[]): boolean {
+  return /^(?:docker0$|br-)/.test(link) && !hostBridges.includes(link);
 }
 
 function describeServer({ destination, destinationPort }: HostFlow): string {

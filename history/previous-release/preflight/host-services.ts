@@ -5,7 +5,7 @@ import { evaluateRuleset } from "../../../diagnosis/firewall/verdict.ts";
 import { firewalldMarkerDir, hasFirewalld, listFirewalldEntries } from "../../../firewall/host/firewalld.ts";
 import { OWN_CHAINS } from "../../../firewall/host/iptables-chains.ts";
 import type { ListeningSocket } from "../../../kernel/sockets/diag.ts";
-import { contains, equalIp, type Family, formatIp, type Ip, parsePrefix } from "../../../lib/address.ts";
+import { contains, equalIp, FAMILIES, type Family, formatIp, type Ip, parsePrefix } from "../../../lib/address.ts";
 import { memoWeak } from "../../../lib/collections/memo.ts";
 import { isHostBackend, listBackendPorts, listNodeServices } from "../../../overlay/agent/host-firewall/services.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
@@ -16,8 +16,8 @@ import { type HostFlow, LOCAL, readHostTraffic } from "./host-flows.ts";
 const LOOPBACK = ["127.0.0.0/8", "::1/128"].map(parsePrefix);
 const CHANGE = "the host's firewall also applies to containers";
 const REMEDY =
-  "allow each port that containers need, such as with `ufw allow in on LINK to any port PORT`; with firewalld, add it " +
-  "to the zone dcos-net after the upgrade";
+  "allow each port that containers need in the host's firewall, for the links d-* and m-*; with firewalld, add it to " +
+  "the zone dcos-net after the upgrade";
 
 export const HOST_SERVICE_CHECKS: readonly UpgradeCheck[] = [
   {
@@ -70,7 +70,9 @@ const listClosing = memoWeak(async (context: UpgradeContext): Promise<ClosingSer
     if (protocol === "udp" && program === undefined) return [];
     const used = flows.filter((flow) => isServedBy(flow, socket) && links[flow.family].own.includes(flow.from ?? ""));
     const blocked = used.filter(({ from = "", family, source }) => isBlocked(from, family, socket, source));
-    if (blocked.length === 0 && !links[ip.family].own.some((link) => isBlocked(link, ip.family, socket))) return [];
+    const families = socket.isDual ? FAMILIES : [ip.family];
+    const isClosing = families.some((family) => links[family].own.some((link) => isBlocked(link, family, socket)));
+    if (blocked.length === 0 && !isClosing) return [];
     return [
       {
         name: `${port}/${protocol}${program === undefined ? "" : ` (${program})`}`,

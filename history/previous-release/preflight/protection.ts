@@ -1,7 +1,7 @@
 import { readSavedEncryption } from "../../../cluster/encryption/saved-mode.ts";
 import { clusterFromFacts } from "../../../cluster/view/facts-cluster.ts";
 import { containerAddresses } from "../../../inventory/adapters/docker/container.ts";
-import type { RegisteredTask } from "../../../inventory/task.ts";
+import { isPoolTask, type RegisteredTask } from "../../../inventory/task.ts";
 import { formatService } from "../../../inventory/workload.ts";
 import { listInstalledNames } from "../../../l7lb/agent/certificate-files.ts";
 import { toWildcard } from "../../../l7lb/tls/wildcard.ts";
@@ -124,6 +124,7 @@ async function listOutsideBackends(context: UpgradeContext, hasHostPort: boolean
     const { mode, addresses, ports, l7 } = task.body;
     const balanced = ports.filter(({ vips }) => vips.length > 0 || l7 !== undefined);
     return (
+      !isPoolTask(task.body) &&
       inventory.ofTask(task).node === context.node &&
       !addresses.some(({ address }) => inventory.overlayOf(address)) &&
       balanced.some(({ host }) => (mode === "host" || host !== undefined) === hasHostPort)
