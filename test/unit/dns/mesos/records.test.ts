@@ -32,6 +32,7 @@ async function recordsFor(
     sources: config.IPSources,
     sourceRule,
     isHostLocal,
+    isOnOverlay: (address) => address.startsWith("9."),
     masters: (config.Masters ?? []).flatMap((master) => parseHostPort(master) ?? []),
     server: config.SOAMname,
     serverAddresses: ["127.0.0.1"],
@@ -158,6 +159,42 @@ describe("Mesos-DNS records", () => {
       );
     expect(await of("first")).to.deep.equal(["10.0.0.1"]);
     expect(await of("together")).to.deep.equal(["10.0.0.1", "fd01::1"]);
+  });
+
+  it("lead to a task in each network mode, whichever side of a port mapping it declares", async () => {
+    const port_mappings = [{ host_port: 31_000, container_port: 80 }];
+    const [mapped, bridged] = [
+      { network_infos: [{ port_mappings }] },
+      { docker: { network: "BRIDGE", port_mappings } },
+    ];
+    const cases = [
+      ["10.0.0.1", {}, 31_000, "10.0.0.1:31000"],
+      ["9.0.0.2", {}, 80, "9.0.0.2:80"],
+      ["9.0.0.2", {}, undefined, "9.0.0.2:31000"],
+      ["9.0.0.2", mapped, 31_000, "9.0.0.2:80"],
+      ["9.0.0.2", mapped, undefined, "9.0.0.2:80"],
+      ["10.88.8.2", mapped, 80, "10.0.0.1:31000"],
+      ["172.17.0.2", bridged, 80, "10.0.0.1:31000"],
+      ["172.17.0.2", bridged, undefined, "10.0.0.1:31000"],
+      ["192.168.50.2", {}, 80, "192.168.50.2:80"],
+    ] as const;
+    for (const [ip_address, container, number, expected] of cases) {
+      const task = {
+        ...{ id: "t", name: "t", slave_id: "x-S1", state: "TASK_RUNNING", resources: { ports: "[31000-31000]" } },
+        container,
+        discovery: number && { name: "t", ports: { ports: [{ number, protocol: "tcp" }] } },
+        statuses: [
+          { state: "TASK_RUNNING", container_status: { network_infos: [{ ip_addresses: [{ ip_address }] }] } },
+        ],
+      };
+      const slaves = [{ id: "x-S1", pid: "slave(1)@10.0.0.1:5051" }];
+      const state = { leader: "master@10.0.0.9:5050", slaves, frameworks: [{ name: "f", tasks: [task] }] };
+      const { records } = (await recordsFor(state, CONFIG, "reachable")).generated;
+      const find = (wanted = "") => records.flatMap(({ name, host }) => (name === wanted ? host : [])).join();
+      const [target, port] = find("_t._tcp.f.mesos.").split(":");
+      expect(`${find(target)}:${port}`, JSON.stringify([ip_address, container, number])).to.equal(expected);
+      expect(find("t.f.mesos.")).to.equal(find(target));
+    }
   });
 
   it("number the masters in order, with an unlisted leader last", async () => {
