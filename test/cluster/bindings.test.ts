@@ -35,7 +35,8 @@ describeLab("label claims in a running cluster", function () {
   const cli = (host: number, line: string) => lab.onHost(host, "dcos-net", ...line.split(" "));
   const served = async (host: number) =>
     (await api<VipEntry[]>(host, "/v1/vips")).flatMap(({ vip }) => (vip.includes(".dcos-net.") ? [] : vip)).join();
-  const warnings = async (host: number) => (await api<HealthBody>(host, "/health")).warnings.join("\n");
+  const warnings = async (host: number) =>
+    [...(await api<HealthBody>(host, "/health")).warnings, ...lab.findings(host).map(({ cause }) => cause)].join("\n");
   const warns = (host: number, text: string, isExpected = true) =>
     eventually(
       HANG_MS,

@@ -139,8 +139,8 @@ describeLab("layer 7 load balancers on three hosts", function () {
   it("keep the same HAProxy across a restart if the pool is still configured", async () => {
     const pid = () => readFileSync(lab.path(3, "run/l7/external/haproxy.pid"), "utf8");
     const before = pid();
-    await restartWith({ l7_application_port: 9092 });
-    await eventually(HANG_MS, haproxyListeners, (lines) => lines.join().includes(":9092"));
+    await restartWith({ l7_https_port: 9443 });
+    await eventually(HANG_MS, haproxyListeners, (lines) => lines.join().includes(":9443"));
     expect(pid()).to.equal(before);
   });
 

@@ -6,9 +6,10 @@ import { describeShape } from "../released/output.ts";
 import { callFirstNode, type RpcCapture } from "../released/record-rpc.ts";
 import { setCurrentBootId } from "../released/recording.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
-import { describeLab, eventually } from "../support/lab/lab.ts";
+import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { RELEASES_BEFORE_0_4 } from "../support/released.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 // Starts current agents on the directories that three lab nodes of an earlier release wrote, and compares their reports
 // with the recorded ones. See test/released/README.md.
@@ -42,11 +43,14 @@ interface LeaseLine {
 const KEPT = {
   "node ls": (nodes: readonly NodeLine[]) => nodes.map(({ id, vtep, subnets }) => ({ id, vtep, subnets })),
   "vip ls": (vips: readonly VipLine[]) =>
-    vips.map(({ vip, addresses, backend }) => ({
-      vip,
-      addresses: addresses.map(({ ip }) => ip),
-      backend: backend.map(({ ip, port }) => `${ip} ${port}`),
-    })),
+    // Without Marathon applications, the load balancer no longer has port 9091.
+    vips
+      .filter(({ vip }) => !vip.endsWith(":9091"))
+      .map(({ vip, addresses, backend }) => ({
+        vip,
+        addresses: addresses.map(({ ip }) => ip),
+        backend: backend.map(({ ip, port }) => `${ip} ${port}`),
+      })),
   "ipam show": (networks: readonly LeaseLine[]) =>
     networks.map(({ network, used, holders }) => ({ network, used, holders: holders.map(({ id }) => id) })),
   "drain ls": (drains: readonly Record<string, unknown>[]) =>
@@ -64,6 +68,11 @@ for (const recorded of RECORDED) {
     this.timeout(TEST_LIMIT_MS);
     const hasLayer7 = existsSync(join(recorded, "pool-list.json"));
     const hasDefinition = existsSync(join(recorded, "rpc.json"));
+    const settings = {
+      ...(hasLayer7 && { l7: "on" }),
+      // These releases preferred a backend's host port to its overlay address.
+      ...(RELEASES_BEFORE_0_4.some((release) => recorded.endsWith(release)) && { task_reach: "declared" }),
+    };
     const lab = useClusterLab();
 
     const expectRecorded = async (number: number, words: keyof typeof KEPT, file: string) => {
@@ -74,8 +83,7 @@ for (const recorded of RECORDED) {
         return JSON.stringify(keep(JSON.parse(text)), null, 1);
       };
       const wanted = JSON.stringify(keep(JSON.parse(readFileSync(join(recorded, file), "utf8"))), null, 1);
-      const actual = await eventually(HANG_MS, request, (answer) => answer === wanted).catch(request);
-      expect(actual).to.equal(wanted);
+      await retry(async () => expect(await request()).to.equal(wanted));
     };
 
     before(async () => {
@@ -91,7 +99,7 @@ for (const recorded of RECORDED) {
         }
         // The status file would show that this build, and not the release, last ran on the host.
         rmSync(statusPath(lab.path(number, "run")));
-        if (hasLayer7) lab.configure(number, { ...lab.config(number), l7: "on" });
+        lab.configure(number, { ...lab.config(number), ...settings });
         setCurrentBootId(lab.path(number, "leases"));
       }
       if (hasDefinition)

@@ -91,7 +91,7 @@ describePeer("a host whose forwarding dcos-net enables", { programs: ["iptables"
       const causes = (await remedies.findings()).map(({ cause }: Finding) => cause);
       expect(causes.join()).to.include("dropped packets from eth1 to eth2");
     });
-    await remedies.apply("transit-dropped", "echo net.ipv4.ip_forward=1");
+    await remedies.run("transit-dropped", "echo net.ipv4.ip_forward=1");
     await awaitPath("internet", "private");
     expect(await listRouted()).to.deep.equal([4]);
   });

@@ -52,7 +52,9 @@ export class ReleaseServer {
     this.#rootCertificate = authority.root;
     await gateway.write("/srv/tls.pem", certificate + authority.intermediate);
     await gateway.write("/srv/tls.key", key);
-    await gateway.start([process.execPath, "--eval", TLS_SERVER]);
+    cpSync(process.execPath, gateway.path("/srv/bun"));
+    const { firstLine } = await gateway.start(["/srv/bun", "--eval", TLS_SERVER]);
+    if (firstLine !== "started") throw new Error("the HTTPS server for releases did not start");
   }
 
   /** Serves the files that `build` writes, with install.sh and SHA256SUMS. Returns their base URL. */
@@ -73,10 +75,10 @@ export class ReleaseServer {
     return this.#lan.gateway.path(`${WEB_ROOT}/${name}`);
   }
 
-  /** Leaves a host with Docker, Compose and curl, but without Podman, HAProxy or libnftables, and points apt here. */
+  /** Leaves a host with Docker, Compose and curl, but without the `PACKAGES` or Podman, and points apt here. */
   async prepareHost(host: Host): Promise<void> {
     await host.must(`
-      systemctl unmask haproxy
+      systemctl unmask haproxy; rm -f /usr/bin/wireguard-go
       apt-get purge --yes haproxy podman containernetworking-plugins libnftables1
       mkdir -p /etc/ssl/certs; echo '${this.#rootCertificate}' >>/etc/ssl/certs/ca-certificates.crt
       echo 'deb [trusted=yes] ${ORIGIN}/debian ./' >/etc/apt/sources.list`);

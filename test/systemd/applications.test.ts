@@ -24,8 +24,7 @@ describePeer(`clustered applications on three hosts (${NEWER_DOCKER.name})`, NEE
   before("form the cluster and start the applications", async () => {
     await pair().addHost();
     for (const host of pair().lan.hosts) {
-      const program = await host.upload(Bun.which("wireguard-go") ?? "");
-      await host.must(`install ${program} /usr/bin; dpkg --install ${pair().deb}`);
+      await host.must(`dpkg --install ${pair().deb}`);
     }
     await formCluster(pair());
     applications = await Applications.start(pair().lan);

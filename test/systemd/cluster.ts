@@ -43,7 +43,13 @@ export function usePair(images: readonly ImageName[] = [], engine?: DockerEngine
 
   before("boot two hosts", async () => {
     lan = await SystemdLan.start(images);
-    const bootHost = lan.addHost.bind(lan, engine && replaceDocker(lan, engine));
+    const boot = lan.addHost.bind(lan, engine && replaceDocker(lan, engine));
+    // A new cluster requires encryption, and the hosts share a kernel that may lack WireGuard.
+    const bootHost = async (): Promise<SystemdHost> => {
+      const host = await boot();
+      await host.must(`install ${await host.upload(Bun.which("wireguard-go") ?? "wireguard-go")} /usr/bin`);
+      return host;
+    };
     const [master, worker] = await Promise.all([bootHost(), bootHost()]);
     for (const { name, bootMs } of lan.hosts) console.log(`      ${name} booted in ${(bootMs / 1000).toFixed(1)} s`);
     directory = mkdtempSync(join(tmpdir(), "deb-"));

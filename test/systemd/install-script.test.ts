@@ -82,7 +82,9 @@ describePeer("the install script", { programs: ["dpkg-deb", "debootstrap", "zstd
       rm /usr/bin/apt-get /usr/bin/curl; ln -sf "$(command -v busybox)" /usr/bin/wget`);
     const command = `wget -qO- ${url}/install.sh | sh -s -- --base-url ${url}`;
     expect((await worker.run(`${command} --haproxy`)).code).to.equal(1);
-    await worker.must(`test ! -e /usr/bin/dcos-net; ${command}; test -x /opt/cni/bin/dcos; dcos-net init`);
+    await worker.must(`test ! -e /usr/bin/dcos-net; ${command}; test -x /opt/cni/bin/dcos`);
+    expect((await worker.run("dcos-net init")).stderr).to.include("install the wireguard-go package");
+    await worker.must("dcos-net init --no-encrypt");
     const pid = await readAgentPid(worker);
     const unit = "/etc/systemd/system/dcos-net-agent.service";
     await worker.must(`echo '# edited' >>${unit}; ${command}; grep edited ${unit}.previous`);

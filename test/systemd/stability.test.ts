@@ -105,8 +105,7 @@ describePeer("applications with required encryption, a policy and both load bala
     hosts = lan.hosts;
     for (const host of hosts) {
       await host.upload(FAKETIME);
-      const program = await host.upload(Bun.which("wireguard-go") ?? "");
-      await host.must(`install ${program} /usr/bin; mkdir -p ${STATE}; mount -t tmpfs -o size=32m state ${STATE}`);
+      await host.must(`mkdir -p ${STATE}; mount -t tmpfs -o size=32m state ${STATE}`);
       await host.must(`dpkg --install ${deb}`);
     }
     await formCluster(pair());

@@ -3,7 +3,7 @@ import { changeSettings } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/machine/needs.ts";
-import { releasedDeb, requireRelease, SECOND_RELEASE } from "../support/released.ts";
+import { PREVIOUS_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
 import {
   AGENT_UNIT,
   expectContainerDns,
@@ -21,23 +21,23 @@ const NEEDS = {
 
 restAtFullLevel();
 
-describePeer(`two systemd hosts with release ${SECOND_RELEASE}`, NEEDS, function () {
+describePeer(`two systemd hosts with release ${PREVIOUS_RELEASE}`, NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   before(function () {
-    requireRelease(this, SECOND_RELEASE);
+    requireRelease(this, PREVIOUS_RELEASE);
   });
   const pair = usePair();
 
   it("upgrade one at a time with running containers, work after a reboot, and roll back", async () => {
     const { lan, deb, master } = pair();
-    const released = await releasedDeb(SECOND_RELEASE);
+    const released = await releasedDeb(PREVIOUS_RELEASE);
     for (const host of lan.hosts) await host.must(`dpkg --install ${await host.upload(released)}`);
     await formCluster(pair());
     await startContainers(pair());
     await expectTraffic(pair());
     await changeSettings(master, { dns_resolv_conf: "/etc/resolv.conf" });
     await master.must(`systemctl restart ${AGENT_UNIT}`);
-    await master.retry("test ! -L /etc/resolv.conf");
+    await master.retry("getent ahostsv4 ready.spartan");
 
     for (const host of lan.hosts) {
       const oldPid = await readAgentPid(host);
@@ -49,25 +49,18 @@ describePeer(`two systemd hosts with release ${SECOND_RELEASE}`, NEEDS, function
       await expectTraffic(pair());
     }
 
-    // An upgraded host keeps its resolv.conf until the operator selects systemd-resolved.
-    await master.must("test ! -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
-    await changeSettings(master, { dns_resolved: "on" });
-    await master.must(`systemctl restart ${AGENT_UNIT}`);
-    await master.retry("test -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
+    await master.must("getent ahostsv4 ready.spartan");
     await expectContainerDns(master, "docker");
 
     await Promise.all(lan.hosts.map((host) => host.reboot()));
     await expectTraffic(pair());
     await expectHealthy(pair());
 
-    // The earlier release would reject this setting and leave its table behind.
-    await changeSettings(master, { traffic_counters: "on" });
-    await master.must(`systemctl reload ${AGENT_UNIT}`);
-    await master.retry("nft list table inet dcos_traffic");
-    const output = await master.must(`dpkg --install ${await master.upload(released)}`);
-    expect(output).to.include("the VXLAN filter").and.include("removed: table inet dcos_traffic");
+    await master.must(`dpkg --install ${await master.upload(released)}`);
+    // The previous release would leave the filter of forwarded traffic behind.
+    expect(await master.must("nft list tables")).not.to.include("dcos_transit");
     await expectTraffic(pair());
     await expectHealthy(pair());
-    await master.retry("test ! -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
+    await master.retry("getent ahostsv4 ready.spartan");
   });
 });

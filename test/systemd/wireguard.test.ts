@@ -19,8 +19,7 @@ describePeer("required encryption under systemd", NEEDS, function () {
   before("form an encrypted cluster", async () => {
     const pair = getPair();
     for (const host of pair.lan.hosts) {
-      const program = await host.upload(Bun.which("wireguard-go") ?? "");
-      await host.must(`install ${program} /usr/bin; dpkg --install ${pair.deb}`);
+      await host.must(`dpkg --install ${pair.deb}`);
     }
     await formCluster(pair);
     await pair.master.must("dcos-net encryption set required");

@@ -189,6 +189,7 @@ const GUIDES: readonly Walk[] = [
     replace: {
       "--email admin@example.com": "--no-acme",
       "--silent https://shop.example.com/": "--silent --header 'Host: shop.example.com' http://192.168.7.11/",
+      "trace l7 https:": "trace l7 http:",
     },
     steps: {
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
@@ -493,7 +494,7 @@ const AFTERWARD: readonly Walk[] = [
       "dcos-net overlay show": {
         before: "systemctl stop dcos-net-agent; ip route flush dev vtep1024",
         status: 1,
-        prints: /10\.240\.0\.0\/24 via 44\.128\.0\.1/,
+        prints: /10\.240\.0\.0\/24 via 10\.238\.240\.1/,
         verify: "! dcos-net status",
       },
     },
