@@ -19,6 +19,10 @@ export const INTENDED: readonly {
     reason: "old instances drain when new ones are running, not when they are requested",
     requests: { "bluegreen-no-checks": [0, 1, 3, 4] },
   },
+  {
+    reason: "the port for application IDs is closed while it would answer every request with status 503",
+    requests: { "other-nothing": [2], "path-without-vhost": [4], "port-tcp-default": [4], "vhost-empty": [3] },
+  },
   { reason: "whitespace around a group name is ignored", requests: { "group-one": [5, 7] } },
   {
     reason: "routing uses the Host header without its port or trailing dot, regardless of SNI",
