@@ -33,7 +33,6 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
     "the cluster already exists, so this master rebuilds its allocations from the other nodes",
   "facts of a node not taken": "a node's facts were rejected because they exceed a limit",
   member: "a node's membership status changed",
-  "member not answered": "cannot respond to a node's peer RPC request",
   "another node has the id of this one": "another node uses this node's ID",
   "odd nodes file": "the nodes file has a duplicate key",
   "nodes file taken": "nodes file loaded",

@@ -105,9 +105,10 @@ describeLab("a Mesos cluster with three masters", function () {
 
   it("reports that only one master serves the names, until the others do", async () => {
     const remedies = Remedies.inLab(lab, 1);
-    const command = await remedies.command("mesos-dns-single", "dcos-net config set");
-    await Promise.all([2, 3].map((host) => lab.shell(host, command.replace("URLS", masterUrl(host)))));
-    await remedies.awaitResolved("mesos-dns-single");
+    await remedies.follow("mesos-dns-single", /on one that has joined/, async () => {
+      const command = await remedies.command("mesos-dns-single", "dcos-net config set");
+      await Promise.all([2, 3].map((host) => lab.shell(host, command.replace("URLS", masterUrl(host)))));
+    });
     for (const host of lab.hosts) await awaitAnswer(host, "web.shop.mesos", webAddress);
   });
 

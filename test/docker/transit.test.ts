@@ -79,7 +79,8 @@ describePeer("a host whose forwarding dcos-net enables", { programs: ["iptables"
 
   it("stays closed through a restart and a flush, until the operator follows the finding", async () => {
     await startAgent();
-    await must("systemctl restart dcos-net-agent");
+    // The site has neither a resolver nor a running Docker engine, and the node must end up healthy.
+    await must("dcos-net config set --local dns off docker off docker_tasks off; systemctl restart dcos-net-agent");
     expect(await listRouted()).to.deep.equal([]);
     await must("systemctl stop dcos-net-agent; nft flush ruleset; systemctl start dcos-net-agent");
     expect(await listRouted()).to.deep.equal([]);
@@ -94,6 +95,8 @@ describePeer("a host whose forwarding dcos-net enables", { programs: ["iptables"
     await remedies.run("transit-dropped", "echo net.ipv4.ip_forward=1");
     await awaitPath("internet", "private");
     expect(await listRouted()).to.deep.equal([4]);
+    await remedies.apply("transit-dropped", "echo net.ipv6.conf.all.forwarding=1");
+    await retry(async () => expect(await listRouted()).to.deep.equal([4, 6]));
   });
 
   it("keeps its router advertisements, and takes none from containers", async () => {

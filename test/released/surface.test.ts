@@ -5,8 +5,8 @@ import { PREVIOUS_RELEASE } from "../support/released.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
-/** These log events and findings needed a setting that is retired, so no program can miss them. */
-const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked"];
+/** These log events and findings needed a retired setting or an older peer, so no program can miss them. */
+const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked", "member not answered"];
 /** The changelog has an upgrade step for each. */
 const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
 
