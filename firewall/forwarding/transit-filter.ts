@@ -5,6 +5,7 @@ import type { Family } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { isStorageError } from "../../lib/storage/errors.ts";
 import type { Files } from "../../lib/storage/files.ts";
+import type { HostService } from "../host/opening.ts";
 import { formatRouterCommand, isDeclaredRouter } from "./declared.ts";
 import { type ForwardingOwner, ForwardingRecord, type OwnForwarding, TRANSIT_TABLE } from "./record.ts";
 import { enableForwarding, isForwarding } from "./sysctls.ts";
@@ -22,6 +23,8 @@ export interface TransitOptions {
   readonly note: (change: string) => void;
   /** Set if the host is a router, whatever its sysctl files say. */
   readonly isRouter?: boolean;
+  /** Lists the backends on Docker's default bridge that the containers of dcos-net may reach. */
+  readonly listBackends?: () => readonly HostService[];
 }
 
 /** Enables forwarding for one address family, without making the host a router. The plugins and the agent share it. */
@@ -91,11 +94,14 @@ export class TransitFilter {
   }
 
   #apply(candidate: ForwardingOwner): boolean {
-    const { kernel, files, family, note, isRouter } = this.#options;
+    const { kernel, files, family, note, isRouter, listBackends } = this.#options;
     const owner = candidate === "foreign" || isRouter || isDeclaredRouter(files, family) ? "foreign" : candidate;
     this.#save(owner);
     try {
-      const commands = owner === "foreign" ? [] : buildTransitCommands(family, classifyLinks(kernel, family, owner));
+      const commands =
+        owner === "foreign"
+          ? []
+          : buildTransitCommands(family, classifyLinks(kernel, family, owner), listBackends?.() ?? []);
       const hadTable = this.#table.exists();
       this.#table.put(commands);
       if (hadTable !== commands.length > 0)

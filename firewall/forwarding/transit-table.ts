@@ -11,6 +11,8 @@ import type { Family } from "../../lib/address.ts";
 import { isPhysical } from "../../lib/net/physical-link.ts";
 import { PROBE_LINK_PREFIX } from "../agent-ports.ts";
 import { DOCKER_BRIDGES } from "../host/iptables-chains.ts";
+import type { HostService } from "../host/opening.ts";
+import { matchService } from "../host/service-match.ts";
 import { type OwnForwarding, TRANSIT_TABLE } from "./record.ts";
 
 /** The pairs of links between which the table has dropped packets in the last two minutes. */
@@ -66,7 +68,7 @@ export function classifyLinks(kernel: Kernel, family: Family, forwarding: OwnFor
  * starts later finds forwarding enabled, so Docker does not set the FORWARD policy to DROP. The table replaces that
  * policy: other runtimes' containers can connect out, and receive only the connections to their published ports.
  */
-export function buildTransitCommands(family: Family, links: TransitLinks): Command[] {
+export function buildTransitCommands(family: Family, links: TransitLinks, backends: readonly HostService[]): Command[] {
   const table: Table = { family: IP_KEYWORD[family], name: TRANSIT_TABLE };
   const { hostBridges, isDockerFiltering } = links;
   const [fromOwn, refuse] = [inSet([INPUT_LINK], OWN_SET.name), goto("refuse")];
@@ -83,6 +85,7 @@ export function buildTransitCommands(family: Family, links: TransitLinks): Comma
       [is(INPUT_LINK, name), refuse],
       [fromOwn, is(OUTPUT_LINK, name), accept],
     ]),
+    ...backends.flatMap((backend) => matchService(backend, family)).map((match) => [fromOwn, ...match, accept]),
     ...(isDockerFiltering ? [] : DOCKER_BRIDGES.map((name) => [fromOwn, is(OUTPUT_LINK, name), refuse])),
     [fromOwn, accept],
     [is(INPUT_KIND, "bridge"), accept],

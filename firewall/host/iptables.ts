@@ -11,13 +11,14 @@ import {
   formatRule,
   refillChain,
 } from "../../kernel/packet-path/rules/commands.ts";
-import { DESTINATION, INPUT_LINK, OUTPUT_LINK, PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
-import { accept, counter, hasAddress, is, jump } from "../../kernel/packet-path/rules/statements.ts";
+import { INPUT_LINK, OUTPUT_LINK, PROTOCOL } from "../../kernel/packet-path/rules/fields.ts";
+import { accept, counter, is, jump } from "../../kernel/packet-path/rules/statements.ts";
 import type { Command, Rule, Table } from "../../kernel/packet-path/rules/syntax.ts";
-import { type Family, parseIp, parsePrefix } from "../../lib/address.ts";
+import type { Family } from "../../lib/address.ts";
 import { extractChainLines } from "../chain-listing.ts";
 import { buildDockerExemptions, buildJumpCommands, CNI_CHAINS, OWN_CHAINS, SERVICE_CHAIN } from "./iptables-chains.ts";
-import type { AllowedTraffic, HostService } from "./opening.ts";
+import type { AllowedTraffic } from "./opening.ts";
+import { matchService } from "./service-match.ts";
 
 const TABLE = "filter";
 
@@ -80,7 +81,7 @@ export function buildIptablesCommands(
   const drops = calling?.some((line) => /\bpolicy drop;/.test(line)) === true;
   if (calling === undefined || (own === undefined && (!drops || opening.links.length === 0))) return [];
   const table = { family, name: TABLE };
-  const wanted = opening.links.length === 0 ? [] : RULES[caller](opening);
+  const wanted = opening.links.length === 0 ? [] : RULES[caller](opening, family === "ip" ? 4 : 6);
   return [
     ...(caller === "INPUT" ? buildServiceCommands(table, listing, opening) : []),
     ...syncChain(table, name, readRules(listing, name), wanted),
@@ -117,22 +118,12 @@ function buildServiceCommands(table: Table, listing: string, { services, isCompl
     .map((rule) => addRule(table, SERVICE_CHAIN, rule));
 }
 
-/** Returns nothing if the service has an address of the other family. */
-function matchService(service: HostService, family: Family): Rule[] {
-  const { address } = service;
-  if (address?.includes(":") === (family === 4)) return [];
-  const parse = (text: string) => (text.includes("/") ? parsePrefix(text) : parseIp(text));
-  return [
-    [
-      ...(address === undefined ? [] : [hasAddress(DESTINATION, parse(address))]),
-      ...(service.port === undefined ? [] : [is(PORTS[service.protocol].destination, service.port)]),
-    ],
-  ];
-}
-
-const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic) => Rule[]>> = {
-  FORWARD: ({ links }) => [
+const RULES: Readonly<Record<BuiltInChain, (opening: AllowedTraffic, family: Family) => Rule[]>> = {
+  FORWARD: ({ links, bridgeBackends }, family) => [
     ...links.map((link) => [is(OUTPUT_LINK, link), counter, accept]),
+    ...bridgeBackends
+      .flatMap((backend) => matchService(backend, family))
+      .flatMap((match) => links.map((link) => [is(INPUT_LINK, link), ...match, counter, accept])),
     ...buildDockerExemptions(),
     ...links.map((link) => [is(INPUT_LINK, link), counter, accept]),
   ],

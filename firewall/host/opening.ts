@@ -6,6 +6,8 @@ export interface AllowedTraffic {
   readonly services: readonly HostService[];
   /** False while the list of services may lack some, such as after a start. No service is then removed. */
   readonly isComplete: boolean;
+  /** The backends of virtual IPs on Docker's default bridge, which is otherwise closed to `links`. */
+  readonly bridgeBackends: readonly HostService[];
   /** Ports that receive traffic from other nodes. */
   readonly ports: readonly Port[];
   /** Links over which other hosts are reached. */
@@ -22,5 +24,5 @@ export type HostService = (Port & { readonly address?: string }) | { readonly ad
 
 /** Allows only the forwarding for some bridges, for a caller that leaves the other entries to the agent. */
 export function openLinksOnly(links: readonly string[]): AllowedTraffic {
-  return { links, services: [], isComplete: false, ports: [], uplinks: [] };
+  return { links, services: [], isComplete: false, bridgeBackends: [], ports: [], uplinks: [] };
 }

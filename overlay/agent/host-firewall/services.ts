@@ -10,7 +10,7 @@ import { TrieMap } from "../../../lib/collections/trie.ts";
 import { findMesosAgentPort } from "../../../lib/dcos/mesos-agent-port.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 
-export type HostServices = Pick<AllowedTraffic, "services" | "isComplete">;
+export type HostServices = Pick<AllowedTraffic, "services" | "isComplete" | "bridgeBackends">;
 
 /** Returns a function that lists the destinations on this host that dcos-net offers to containers. */
 export function followHostServices(
@@ -18,21 +18,32 @@ export function followHostServices(
   source: ClusterSource,
 ): () => HostServices {
   const listBackends = TrieMap.createFilter(({ body }: RegisteredTask) => isHostBackend(body, source.self.addresses));
+  const listOnBridges = TrieMap.createFilter(
+    ({ body }: RegisteredTask) => listBridgeBackends(body, source.self.addresses).length > 0,
+  );
   const contributors = HOST_SERVICES.list(features);
   return () => {
     const contributed = contributors.map((list) => list(state, config));
-    const tasks = listBackends(source.facts.view.snapshot().inventory.registrations);
+    const { registrations } = source.facts.view.snapshot().inventory;
     const all = [
       ...listNodeServices(config),
-      ...tasks.flatMap(({ body }) => listBackendPorts(body)),
+      ...listBackends(registrations).flatMap(({ body }) => listBackendPorts(body)),
       ...contributed.flatMap((services) => services ?? []),
     ];
-    const unique = new Map(all.map((service) => [JSON.stringify(service, ["address", "protocol", "port"]), service]));
     return {
-      services: [...unique].sort(([a], [b]) => compareText(a, b)).map(([, service]) => service),
+      services: sortServices(all),
       isComplete: !contributed.includes(undefined),
+      bridgeBackends: sortServices(
+        listOnBridges(registrations).flatMap(({ body }) => listBridgeBackends(body, source.self.addresses)),
+      ),
     };
   };
+}
+
+/** Also removes duplicates. */
+function sortServices(services: readonly HostService[]): HostService[] {
+  const unique = new Map(services.map((each) => [JSON.stringify(each, ["address", "protocol", "port"]), each]));
+  return [...unique].sort(([a], [b]) => compareText(a, b)).map(([, service]) => service);
 }
 
 /** Lists the DNS server, and the Mesos agent, at which executors register from inside their containers. */
@@ -56,8 +67,23 @@ export function listNodeServices(config: Config): HostService[] {
 
 /** Returns true if a load balancer sends connections to a task in this host's own network namespace. */
 export function isHostBackend(task: Task, hostAddresses: readonly string[]): boolean {
-  if (task.mode !== "host" || task.state === "terminal") return false;
-  return task.agent.addresses.some((address) => hostAddresses.includes(address)) && listBackendPorts(task).length > 0;
+  return task.mode === "host" && runsHere(task, hostAddresses) && listBackendPorts(task).length > 0;
+}
+
+/** Docker's firewall admits only published ports, but a virtual IP offers its port to the other containers too. */
+function listBridgeBackends(task: Task, hostAddresses: readonly string[]): HostService[] {
+  if (task.runtime !== "docker" || task.mode !== "bridge" || !runsHere(task, hostAddresses)) return [];
+  // Mesos does not name Docker's default network.
+  const addresses = task.addresses.filter(({ network = "bridge" }) => network === "bridge");
+  return task.ports.flatMap(({ protocol, container: port, host, vips }) =>
+    vips.length === 0 || host !== undefined || port === undefined || protocol === "sctp"
+      ? []
+      : addresses.map(({ address }) => ({ address, protocol, port })),
+  );
+}
+
+function runsHere({ state, agent }: Task, hostAddresses: readonly string[]): boolean {
+  return state !== "terminal" && agent.addresses.some((address) => hostAddresses.includes(address));
 }
 
 export function listBackendPorts({ ports, l7 }: Task): HostService[] {

@@ -2,6 +2,7 @@ import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { TransitFilter, UNRECORDED } from "../../../firewall/forwarding/transit-filter.ts";
+import type { HostService } from "../../../firewall/host/opening.ts";
 import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { sameItems } from "../../../lib/collections/memo.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
@@ -24,6 +25,7 @@ export class TransitReconciler implements RunningFeature {
   readonly #sysctlFiles: DirectoryChanges;
   /** The inputs of the last successful pass. */
   #synced: readonly unknown[] = [];
+  #backends: readonly HostService[] = [];
   #filtered: readonly Family[] = [];
   #dropped: readonly DroppedTransit[] = [];
 
@@ -34,7 +36,15 @@ export class TransitReconciler implements RunningFeature {
     // DC/OS made its hosts routers, and Calico depends on that.
     const isRouter = config.migration_mode !== "none";
     const open = (family: Family) =>
-      new TransitFilter({ kernel, files, family, lockWaitMs: LOCK_WAIT_MS, note, isRouter });
+      new TransitFilter({
+        kernel,
+        files,
+        family,
+        lockWaitMs: LOCK_WAIT_MS,
+        note,
+        isRouter,
+        listBackends: () => this.#backends,
+      });
     this.#filters = { 4: open(4), 6: open(6) };
     this.#sysctlFiles = new DirectoryChanges(dependencies, "/etc/sysctl.d");
     // This pass precedes the overlay's first, whose routing rules would look like those of an earlier agent.
@@ -45,6 +55,13 @@ export class TransitReconciler implements RunningFeature {
   /** Throws, and leaves forwarding disabled, if the filter cannot be installed. */
   enableForwarding(family: Family): void {
     this.#filters[family].enable();
+  }
+
+  /** Opens these backends on Docker's default bridge to the containers of dcos-net. */
+  admit(backends: readonly HostService[]): void {
+    if (Bun.deepEquals(backends, this.#backends)) return;
+    this.#backends = backends;
+    this.#reconcile();
   }
 
   overlayApplied(): void {
@@ -58,7 +75,7 @@ export class TransitReconciler implements RunningFeature {
   #reconcile(): void {
     const { kernel, retries } = this.#dependencies;
     retries.track(OPERATION, () => {
-      const inputs = [kernel.revision(), this.#readGeneration(), this.#sysctlFiles.revision()];
+      const inputs = [kernel.revision(), this.#readGeneration(), this.#sysctlFiles.revision(), this.#backends];
       if (!sameItems(inputs, this.#synced)) {
         this.#filtered = FAMILIES.filter((family) =>
           this.#filters[family].reconcile(() => (mayHaveEnabledForwarding(kernel, family) ? UNRECORDED : "foreign")),

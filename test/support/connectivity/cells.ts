@@ -90,7 +90,8 @@ function explainDockerLimit(cell: Cell, usesHostPort: boolean, dockerRelease: nu
     return "only Docker's userland proxy connects two of Docker's bridges";
   if (!usesHostPort && !isOnBridge && dockerRelease >= 28)
     return "since Docker 28, its bridge is open to other networks only through host ports";
-  if (!usesHostPort && !isOnBridge && !isTranslated) return "Docker's firewall closes its bridge to other networks";
+  if (!usesHostPort && !isOnBridge && !target.startsWith("virtual IP"))
+    return "Docker's firewall closes its bridge to other networks";
   if (!usesHostPort && client === "the task itself" && isTranslated && hasProxy)
     return "with the userland proxy, Docker's bridge returns no packet to its sender";
   const usesProxy = usesHostPort && hasProxy && (isOnBridge || client === "Docker on a user bridge");

@@ -39,6 +39,7 @@ describe("exceptions to an iptables DROP policy", () => {
       { address: "11.0.0.0/8" },
     ],
     isComplete,
+    bridgeBackends: [],
     ports: [{ protocol: "udp", port: 64000 }],
     uplinks: [],
   });
@@ -51,6 +52,16 @@ describe("exceptions to an iptables DROP policy", () => {
       ...RULES("d-dcos"),
       JUMP,
     ]);
+  });
+
+  it("admit managed links to a virtual IP's backend on Docker's bridge, before they exempt that bridge", () => {
+    const bridgeBackends = ["172.17.0.2", "fd00::2"].map(
+      (address) => ({ address, protocol: "tcp", port: 80 }) as const,
+    );
+    const current = { listing: listing("FORWARD", "drop"), rules: [] };
+    const commands = buildIptablesCommands("ip", "FORWARD", current, { ...opening(["d-dcos"]), bridgeBackends });
+    const admission = 'add rule ip filter DCOS-NET iifname "d-dcos" ip daddr 172.17.0.2 tcp dport 80 counter accept';
+    expect(commands.map(String).slice(1, -1)).to.deep.equal(RULES("d-dcos").toSpliced(2, 0, admission));
   });
 
   it("allow the cluster ports in INPUT, and from managed links only the listed services", () => {
