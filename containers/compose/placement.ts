@@ -107,11 +107,14 @@ export function listSharedPlacements(
   });
 }
 
-/** Warns about each service with local data that can start on several hosts without being placed on all of them. */
-export function listUnplacedData(
+/**
+ * Finds the services with local data that could start on several hosts, so that their clients would use different
+ * copies. Throws a NetError if this host's placement must change, and returns warnings if only another host's must.
+ */
+export function checkDataPlacement(
   model: ComposeModel,
   project: string,
-  own: Placement,
+  own: Placement & Pick<PlacementRequest, "anywhere">,
   report: ProjectsReport,
 ): string[] {
   const others = report.nodes.flatMap(({ name, self, projects }) =>
@@ -123,7 +126,14 @@ export function listUnplacedData(
     const hosts = others.filter((other) => canRun(other) && !(isPinned(own, service) && isPinned(other, service)));
     if (hosts.length === 0) return [];
     const names = formatList(hosts.map(({ name }) => name));
-    return `service ${service} can start both here and on ${names}, and each host would have its own copy of its volumes; list each host's services with --here, or start ${service} on only one host and use \`up --no-deps SERVICE\` on the others`;
+    const said = `service ${service} can start both here and on ${names}, and each host would have its own copy of its volumes`;
+    if (isPinned(own, service)) return `${said}; run prepare with --here on ${names} too`;
+    if (own.anywhere) return `${said}; start it on only one host, and use \`up --no-deps SERVICE\` on the others`;
+    throw new NetError("conflict", {
+      tried: `prepare project ${project}`,
+      said,
+      remedy: "list this host's services with --here, or pass --anywhere if you start each service yourself",
+    });
   });
 }
 

@@ -18,9 +18,9 @@ import { toClusterName } from "./names.ts";
 import { formatOverride } from "./override.ts";
 import { planOwnLabels } from "./own-labels.ts";
 import {
+  checkDataPlacement,
   listServiceChanges,
   listSharedPlacements,
-  listUnplacedData,
   type PlacementRequest,
   planPlacement,
 } from "./placement.ts";
@@ -78,6 +78,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
   // This comes first, because the placement and the networks of another project would cause misleading errors.
   const claim = await checkName({ project, model, layout, recorded, force: options.force }, cluster.changeProject);
   const { report, placement } = await findPlacement(model, recorded, layout, options, cluster);
+  const dataWarnings = checkDataPlacement(model, project, { ...placement, anywhere: options.anywhere }, report);
   const engine = await options.inspectEngine(project);
   const { here, unpinned } = placement;
   const { shell, answers } = options.gateHost;
@@ -135,7 +136,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...listServiceChanges(recorded, defined, options.here === undefined, [...compose.command, ...args]),
       ...listLiftedPolicies(model, project, recorded?.defined ?? [], report.selected ?? []),
       ...listSharedPlacements(model, project, options.here ?? [], report),
-      ...listUnplacedData(model, project, placement, report),
+      ...dataWarnings,
       ...listIgnoredKeys(model),
       ...findGateLimits(wanted, options.gateHost, project, report),
       ...buildWarnings,

@@ -122,14 +122,17 @@ function testProjects(program: string, engine: DockerEngine): void {
       await compose(a, "site", "down");
     });
 
-    it("warns about an unplaced volume, and reports a one-off container that serves a second copy", async () => {
+    it("refuses an unplaced volume, and reports a one-off container that serves a second copy", async () => {
       const services = {
         db: service("db", { volumes: ["data:/data"] }),
         web: service("web", { deploy: { replicas: 3 } }),
       };
       for (const host of [a, b]) await write(host, "store", { services, volumes: { data: {} } });
       expect((await prepare(a, "store")).warnings).to.deep.equal([]);
-      expect((await prepare(b, "store")).warnings.join()).to.include("db can start both here and on node-a");
+      expect(await b.refused(command("store", "prepare"))).to.include("db can start both here and on node-a");
+      expect((await prepare(b, "store", "--anywhere")).warnings.join()).to.include(
+        "db can start both here and on node-a",
+      );
       await compose(a, "store", "up --detach db");
       await compose(b, "store", "run --detach --use-aliases --name copy db");
       await Remedies.on(b).command("compose-divided", "docker stop copy");

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { parseModel } from "../../../../containers/compose/model.ts";
-import { listServiceChanges, listUnplacedData, planPlacement } from "../../../../containers/compose/placement.ts";
+import { checkDataPlacement, listServiceChanges, planPlacement } from "../../../../containers/compose/placement.ts";
 
 const model = parseModel(`services: {web: {}, vpn: {}, job: {network_mode: "service:vpn"}}`);
 const KEEP = { here: undefined, anywhere: false };
@@ -52,13 +52,13 @@ describe("planPlacement", () => {
   });
 });
 
-describe("the warning about unplaced volumes", () => {
+describe("the placement of a service with a volume", () => {
   const project = parseModel(`
     services:
       db: {volumes: ["data:/data"]}
       web: {volumes: ["data:/data:ro", "nfs:/files", "/etc/localtime:/etc/localtime"]}
     volumes: {data: {}, nfs: {driver_opts: {o: "addr=192.0.2.1"}}}`);
-  type Placed = { here?: string[]; unpinned?: string[] };
+  type Placed = { here?: string[]; unpinned?: string[]; anywhere?: boolean };
   const warn = (own: Placed, ...others: Placed[]) => {
     const nodes = [own, ...others].map((state, index) => ({
       id: `${index}`,
@@ -66,25 +66,30 @@ describe("the warning about unplaced volumes", () => {
       self: index === 0,
       projects: [{ project: "shop", services: [], files: [], ...state }],
     }));
-    const warnings = listUnplacedData(
+    const warnings = checkDataPlacement(
       project,
       "shop",
-      { here: undefined, warnings: [], ...own },
+      { here: undefined, warnings: [], anywhere: false, ...own },
       { nodes, unknown: [] },
     );
     return warnings.map((warning) => warning.replace(/, and each.*/, ""));
   };
   const DB = { here: ["db"] };
 
-  it("names a service that can write to its own copy on two hosts", () => {
+  const SECOND_COPY = "service db can start both here and on n1";
+
+  it("is refused if this host could start a second copy", () => {
     const unpinned = { ...DB, unpinned: ["db"] };
     for (const [own, other] of [
       [{}, {}],
-      [DB, {}],
       [{}, DB],
       [unpinned, unpinned],
     ] as const)
-      expect(warn(own, other)).to.deep.equal(["service db can start both here and on n1"]);
+      expect(() => warn(own, other)).to.throw(SECOND_COPY);
+  });
+
+  it("causes a warning if the other host must change, or if the operator starts each service", () => {
+    expect([warn(DB, {}), warn({ anywhere: true }, {})]).to.deep.equal([[SECOND_COPY], [SECOND_COPY]]);
   });
 
   it("accepts a single host, a placed service and deliberate copies", () => {
