@@ -2,7 +2,6 @@ import { resolve } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
-import { setProxyEnvironment } from "../../lib/clients/proxy-fallback.ts";
 import { DEFAULT_CONFIG_FILE, inspectConfig, requireValid, type Settings } from "../config/config.ts";
 import { CONFIG_VARIABLE, readConfigSources } from "../config/config-sources.ts";
 import { buildSchema } from "../config/schema.ts";
@@ -13,7 +12,6 @@ import type { Output } from "./output.ts";
 export const EXIT = { good: 0, bad: 1, usage: 2 } as const;
 
 export function createApp(features: readonly Feature[], out: Output, env: App["env"]): App {
-  setProxyEnvironment(env);
   let kernel: Kernel | undefined;
   let settings: Settings | undefined;
   return {

@@ -1,7 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
 import { buildMesosTlsOptions, readAuthorization } from "../../cluster/tasks/mesos-sources.ts";
-import { createHttpClient } from "../../lib/clients/http.ts";
-import { isCertificateError } from "../../lib/clients/proxy-fallback.ts";
+import { createHttpClient, isCertificateError } from "../../lib/clients/http.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";

@@ -1,27 +1,21 @@
-import { tryParseIp } from "../address.ts";
-import { systemClock } from "../clock.ts";
+import { isLoopback, tryParseIp } from "../address.ts";
 import { messageOf, NetError } from "../error.ts";
 import { readString } from "../formats/lenient-json.ts";
-import { isLocal, ProxyFallback, readHost } from "./proxy-fallback.ts";
 import { readWhole } from "./stream.ts";
 
 export interface FetchOptions extends Omit<BunFetchRequestInit, "proxy" | "redirect" | "signal"> {
   /**
-   * When to use `http_proxy` and `https_proxy`: `never` for nodes and containers, `environment` for internet servers
-   * (except on loopback), or `fallback` if the server accepts no direct connection.
+   * When to use `http_proxy` and `https_proxy`: `never` for the cluster's servers, whose credentials a proxy must not
+   * see, or `environment` for internet servers (except on loopback).
    */
-  readonly proxy: "never" | "environment" | "fallback";
+  readonly proxy: "never" | "environment";
 }
 
 const MAX_TLS_FILE_BYTES = 4 << 20;
 
-/** All clients share the routes, which depend only on the host and its environment. */
-const fallback = new ProxyFallback(systemClock);
-
 /** Sends a request without following redirects. Resolves when the headers arrive. `signal` also aborts the body. */
 export function fetchResponse(url: string, { proxy, ...rest }: FetchOptions, signal: AbortSignal): Promise<Response> {
   const options = { ...rest, signal, redirect: "manual" } as const;
-  if (proxy === "fallback") return fallback.fetch(url, options);
   return fetch(url, proxy === "never" || isLocal(new URL(url)) ? { ...options, proxy: false } : options);
 }
 
@@ -94,7 +88,7 @@ export interface HttpRemedies {
   readonly connection: (error: unknown) => string | undefined;
 }
 
-/** Creates a streaming client with the proxy choice `fallback`. Its requests reject with a NetError. */
+/** Creates a streaming client that uses no proxy. Its requests reject with a NetError. */
 export function createHttpClient(tls: TlsOptions, remedies: HttpRemedies): HttpSend {
   /** The certificate name that matched for each address. */
   const names = new Map<string, string>();
@@ -130,7 +124,7 @@ async function sendByName(request: HttpRequest, options: Bun.TLSOptions, names: 
 async function openStream({ url, signal, ...request }: HttpRequest, tls?: Bun.TLSOptions): Promise<HttpResponse> {
   const { status, headers, body } = await fetchResponse(
     url,
-    { ...request, ...(tls && { tls }), proxy: "fallback" },
+    { ...request, ...(tls && { tls }), proxy: "never" },
     signal,
   );
   return { status, header: (name) => headers.get(name) ?? undefined, body: body ?? emptyBody() };
@@ -172,4 +166,17 @@ function describeFailure(error: unknown, url: string): string {
   const code = readString(error, "code");
   if (code !== undefined && messageOf(error).endsWith("?")) return `connect ${code} ${new URL(url).host}`;
   return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
+}
+
+export function isCertificateError(error: unknown): boolean {
+  return /CERT|SIGNATURE/.test(readString(error, "code") ?? "");
+}
+
+function isLocal(url: URL): boolean {
+  const ip = tryParseIp(readHost(url));
+  return ip === undefined ? url.hostname === "localhost" : isLoopback(ip);
+}
+
+function readHost({ hostname }: URL): string {
+  return hostname.replace(/^\[(.*)\]$/, "$1");
 }

@@ -1,3 +1,5 @@
+import { isAlive } from "../../../agent/host/process.ts";
+import { readStatus } from "../../../agent/status/status-file.ts";
 import { readSavedEncryption } from "../../../cluster/encryption/saved-mode.ts";
 import { clusterFromFacts } from "../../../cluster/view/facts-cluster.ts";
 import { containerAddresses } from "../../../inventory/adapters/docker/container.ts";
@@ -34,6 +36,18 @@ export const PROTECTION_CHECKS: readonly UpgradeCheck[] = [
         await listPlainHostnames(context),
         ({ isCovered, hasPassword }) => hasPassword && !isCovered,
       );
+    },
+  },
+  {
+    name: "schedulers that the agent may reach through a proxy",
+    change: "the agent ignores http_proxy and https_proxy for these servers",
+    stopsService: false,
+    remedy: "check that this host can connect to them directly",
+    async find({ config, files }) {
+      const agent = readStatus(files, config.run_dir)?.process;
+      if (agent === undefined || !isAlive(agent)) return [];
+      if (!/(?:^|\0)https?_proxy=[^\0]/i.test(await Bun.file(`/proc/${agent.pid}/environ`).text())) return [];
+      return (["mesos_agent", "mesos_master", "nomad_address", "l7_marathon"] as const).filter((key) => config[key]);
     },
   },
   {

@@ -41,4 +41,16 @@ describe("fetchText", () => {
     const child = Bun.spawn([process.execPath, "-e", script], { env: { http_proxy: proxy.url.origin } });
     expect(await new Response(child.stdout).text()).to.equal("direct\ndirect\n");
   });
+
+  it("sends no request for a scheduler to http_proxy, even if the scheduler is unreachable", async () => {
+    let requests = 0;
+    using proxy = serve(() => new Response(`${++requests}`));
+    const script = `
+      const { createHttpClient } = await import("${new URL("../../../../lib/clients/http.ts", import.meta.url).pathname}");
+      const send = createHttpClient({}, { tlsFile: "", connection() {} });
+      const request = { method: "GET", url: "http://127.0.0.2:${proxy.port}", headers: {}, signal: AbortSignal.any([]) };
+      console.log(await send(request).catch(({ code }) => code));`;
+    const child = Bun.spawn([process.execPath, "-e", script], { env: { http_proxy: proxy.url.origin } });
+    expect([await new Response(child.stdout).text(), requests]).to.deep.equal(["unavailable\n", 0]);
+  });
 });
