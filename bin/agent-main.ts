@@ -1,5 +1,5 @@
-import { addAgent } from "./commands/agent.ts";
-import { createProgram, runProcess } from "./program.ts";
+import { addAgent } from "../cli/commands/agent.ts";
+import { createProgram, runProcess } from "../cli/program.ts";
 
 /** Runs `dcos-net agent` without loading the other commands, which would stay in memory for the agent's lifetime. */
 export function main(): Promise<void> {

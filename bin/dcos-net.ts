@@ -56,12 +56,12 @@ await main();
 
 async function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
   if (name === SERVER_NAME) return import("../containers/cni-server/main.ts");
-  if (args[0] === "__complete") return import("./completion/main.ts");
+  if (args[0] === "__complete") return import("./completion-main.ts");
   if (args[0] === "dns" && args[1] === "process")
     return args[2] === "--unprivileged"
       ? import("../dns/agent/process/unprivileged-main.ts")
       : import("../dns/agent/process/main.ts");
-  const { withoutGlobalOptions } = await import("./global-options.ts");
+  const { withoutGlobalOptions } = await import("../cli/global-options.ts");
   const isAgent = withoutGlobalOptions(args)[0] === "agent" && !args.includes("-h") && !args.includes("--help");
-  return isAgent ? import("./agent-main.ts") : import("./cli.ts");
+  return isAgent ? import("./agent-main.ts") : import("./cli-main.ts");
 }

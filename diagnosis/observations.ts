@@ -5,7 +5,7 @@ import type { NodeProblem } from "../facts/kinds/node.ts";
 import type { FirewallProgram } from "../firewall/host/allow.ts";
 import type { ListeningSocket } from "../kernel/sockets/diag.ts";
 import type { PendingRetry } from "../lib/scheduling/retries.ts";
-import type { PathObservation } from "../reachability/observation.ts";
+import type { PathObservation } from "../services/reachability/observation.ts";
 import type { DnsDrop } from "./firewall/dns.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
 import type { PortExhaustion } from "./source-ports.ts";

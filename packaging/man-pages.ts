@@ -1,9 +1,9 @@
 import type { Argument, Command, Option } from "commander";
 import { createApp } from "../agent/cli/app.ts";
 import { DEFAULT_CONFIG_FILE, environmentVariable } from "../agent/config/config.ts";
-import { buildCommandTree } from "../bin/cli.ts";
-import { FEATURES, KEYS, SCHEMA } from "../bin/features.ts";
-import { FULL_HELP_ARGS } from "../bin/help.ts";
+import { FEATURES, KEYS, SCHEMA } from "../cli/features.ts";
+import { FULL_HELP_ARGS } from "../cli/help.ts";
+import { buildCommandTree } from "../cli/tree.ts";
 import { VERSION } from "../lib/version.ts";
 
 /** A man page in man(7) format. */

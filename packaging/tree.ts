@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
-import { COMPLETION_SCRIPTS } from "../bin/completion/scripts.ts";
+import { COMPLETION_SCRIPTS } from "../cli/completion/scripts.ts";
 import { OWN_PLUGINS } from "../containers/cni-install.ts";
 import { relayPathOf } from "../scripts/relay.ts";
 import { run } from "../scripts/run.ts";

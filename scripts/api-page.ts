@@ -4,7 +4,7 @@ import type { MetricsPage } from "../agent/http/metrics.ts";
 import type { Route } from "../agent/http/route.ts";
 import { routes } from "../agent/http/routes.ts";
 import type { ApiState } from "../agent/http/state.ts";
-import { FEATURES } from "../bin/features.ts";
+import { FEATURES } from "../cli/features.ts";
 import { type JsonSchema, OpenApi, type Operation } from "../test/support/agent/open-api.ts";
 import { formatCode, formatDescription, formatTable, GENERATED_NOTICE } from "./markdown.ts";
 

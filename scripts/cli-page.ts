@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import { createApp } from "../agent/cli/app.ts";
-import { buildCommandTree } from "../bin/cli.ts";
-import { FEATURES } from "../bin/features.ts";
-import { FULL_HELP_ARGS } from "../bin/help.ts";
+import { FEATURES } from "../cli/features.ts";
+import { FULL_HELP_ARGS } from "../cli/help.ts";
+import { buildCommandTree } from "../cli/tree.ts";
 
 const HELP_COLUMNS = 100;
 

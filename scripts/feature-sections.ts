@@ -1,5 +1,5 @@
 import type { Feature } from "../agent/feature.ts";
-import { FEATURES } from "../bin/features.ts";
+import { FEATURES } from "../cli/features.ts";
 
 /** The section titles of the reference pages in order, with the names of their features. */
 const SECTIONS = {

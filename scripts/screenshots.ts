@@ -2,7 +2,7 @@ import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Page } from "playwright-core";
 import { startApi } from "../agent/http/server.ts";
-import { FEATURES } from "../bin/features.ts";
+import { FEATURES } from "../cli/features.ts";
 import { systemClock } from "../lib/clock.ts";
 import { ANYONE } from "../test/support/agent/api-state.ts";
 import { SILENT_LOG } from "../test/support/cluster/definition.ts";

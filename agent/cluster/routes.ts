@@ -1,4 +1,3 @@
-import { changeDrain, listDrainEntries } from "../http/drains.ts";
 import { buildFactPage } from "../http/facts.ts";
 import { forgetNodes } from "../http/forget.ts";
 import { changeNode, moveStore, renumberNode, showStore } from "../http/masters.ts";
@@ -6,7 +5,7 @@ import { listClusterHosts } from "../http/nodes.ts";
 import { withPrivateLabels } from "../http/private-labels.ts";
 import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
-import { get, getJson, ok, post, watchable, watchJson } from "../http/route-builders.ts";
+import { get, getJson, ok, post, watchable } from "../http/route-builders.ts";
 import { secretRoutes } from "../http/secrets.ts";
 import type { ApiState } from "../http/state.ts";
 import { buildTaskPage } from "../http/tasks.ts";
@@ -27,8 +26,6 @@ export function clusterRoutes(state: ApiState): Route[] {
     getJson("/v1/store", () => showStore(state)),
     post("/v1/store", (body) => moveStore(state, body)),
     ...secretRoutes(state),
-    watchJson("/v1/drains", () => listDrainEntries(state)),
-    post("/v1/drains", (body) => changeDrain(state, body)),
     watchable(
       "/v1/tasks",
       withPrivateLabels(({ query }) => ok(buildTaskPage(state, query))),

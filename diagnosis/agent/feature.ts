@@ -7,7 +7,7 @@ import { FINDINGS_STATE } from "../../agent/http/state.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { hostFirewallFeature } from "../../overlay/agent/host-firewall/feature.ts";
 import { wireguardFeature } from "../../overlay/encryption/agent/wireguard/feature.ts";
-import { reachabilityFeature } from "../../reachability/agent/feature.ts";
+import { reachabilityFeature } from "../../services/reachability/agent/feature.ts";
 import { buildHealthBody } from "./health.ts";
 import { DIAGNOSIS_METRICS } from "./metrics.ts";
 import { PATH_FIELDS } from "./node-fields.ts";

@@ -1,7 +1,7 @@
 import { SEVERITIES } from "../../agent/health/finding.ts";
 import { countBy, gauge, labelled, type Metric } from "../../agent/http/metric.ts";
-import { isLossy, lossRatio } from "../../reachability/loss.ts";
-import type { PathObservation } from "../../reachability/observation.ts";
+import { isLossy, lossRatio } from "../../services/reachability/loss.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
 import { isNetworkFinding } from "./health.ts";
 import { PATH_STATE } from "./state.ts";
 

@@ -1,6 +1,6 @@
 import { NODE_FIELDS, type NodeEntry } from "../../agent/http/nodes.ts";
-import { lossRatio } from "../../reachability/loss.ts";
-import type { PathObservation } from "../../reachability/observation.ts";
+import { lossRatio } from "../../services/reachability/loss.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
 import { PATH_STATE } from "./state.ts";
 
 declare module "../../agent/http/nodes.ts" {

@@ -1,4 +1,4 @@
-import type { PathObservation } from "../../reachability/observation.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
 
 /**
  * Tracks each peer's probed path MTU, in bytes, if that MTU is below the link MTU. While no new measurement is

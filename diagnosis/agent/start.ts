@@ -21,7 +21,7 @@ import { startController } from "../../lib/scheduling/controller.ts";
 import { WATCHFUL_REST_MS } from "../../lib/scheduling/rest.ts";
 import { isStorageError } from "../../lib/storage/errors.ts";
 import { readText } from "../../lib/storage/text-file.ts";
-import type { RunningReachability } from "../../reachability/agent/start.ts";
+import type { RunningReachability } from "../../services/reachability/agent/start.ts";
 import { withAgentUnit } from "../migrated-remedies.ts";
 import type { MisroutedSubnet, Observations } from "../observations.ts";
 import type { CapacityObservations } from "../rules/capacity.ts";

@@ -1,5 +1,5 @@
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { PathObservation } from "../../reachability/observation.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
 import type { CaptureCoordinator } from "../evidence/agent/coordinator.ts";
 
 /** Loads the code for kernel captures of single flows. */

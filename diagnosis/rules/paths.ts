@@ -4,9 +4,9 @@ import { isCutOff, isHostUp, type UnreachableNode } from "../../agent/health/unr
 import { formatList } from "../../lib/log.ts";
 import { formatAge } from "../../lib/text/age.ts";
 import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
-import { isLossy, lossRatio } from "../../reachability/loss.ts";
-import type { PathObservation } from "../../reachability/observation.ts";
-import { MAX_CLOCK_SKEW_MS } from "../../reachability/path.ts";
+import { isLossy, lossRatio } from "../../services/reachability/loss.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
+import { MAX_CLOCK_SKEW_MS } from "../../services/reachability/path.ts";
 import type { MisroutedSubnet, Observations } from "../observations.ts";
 
 /** Transfers stall at this loss ratio. */

@@ -1,6 +1,6 @@
 import { type Finding, subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
-import type { PathObservation } from "../../reachability/observation.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
 import type { Observations, RemoteFinding } from "../observations.ts";
 
 /** Relays problems reported by other nodes, because the affected clients may be on any node. */

@@ -1,11 +1,11 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import { fetchMatches } from "../../agent/cli/other-services.ts";
 import type { App } from "../../agent/feature.ts";
-import type { RefusedClaim } from "../../bindings/api/claims.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { formatHost } from "../../lib/net/endpoint.ts";
+import type { RefusedClaim } from "../../services/claims/api/claims.ts";
 import { asWarning, type Hop } from "./hop.ts";
 
 // The probes of a contested name reach its owner and succeed, so only the claims show that another service is refused.

@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { limitProbeSize } from "../../reachability/agent/probe-size.ts";
+import { limitProbeSize } from "../../services/reachability/agent/probe-size.ts";
 import type { TraceContext } from "./context.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";

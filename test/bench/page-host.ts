@@ -1,5 +1,5 @@
 import { startApi } from "../../agent/http/server.ts";
-import { FEATURES } from "../../bin/features.ts";
+import { FEATURES } from "../../cli/features.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";

@@ -1,9 +1,9 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { DrainProgress } from "../../drain/api/progress.ts";
 import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
 import type { NodeResult } from "../../l7lb/api/pool-status.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
+import type { DrainProgress } from "../../services/drains/api/progress.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { startBackend } from "../support/l4lb/vip-lab.ts";
 import { BACKEND_PORT } from "../support/l4lb/vip-network.ts";

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { FEATURES } from "../../bin/features.ts";
+import { FEATURES } from "../../cli/features.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
 import { multicastFeature } from "../../overlay/multicast/agent/feature.ts";
 import { hasProtectedTables } from "../support/kernel/release.ts";

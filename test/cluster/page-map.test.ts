@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Page } from "playwright-core";
 import { type Api, startApi } from "../../agent/http/server.ts";
-import { FEATURES } from "../../bin/features.ts";
+import { FEATURES } from "../../cli/features.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { ANYONE } from "../support/agent/api-state.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
+import type { DrainEntry } from "../../services/drains/api/drains.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { expectServed } from "../support/l4lb/vip-load-assertions.ts";
 import type { LoadReport } from "../support/l4lb/vip-load-protocol.ts";

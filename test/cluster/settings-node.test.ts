@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import type { NodeChange } from "../../bin/settings/change.ts";
+import type { NodeChange } from "../../cli/settings/change.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import type { ChangedDrains } from "../../agent/http/drains.ts";
 import type { TraceOutput } from "../../diagnosis/trace/output.ts";
 import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
+import type { ChangedDrains } from "../../services/drains/api/drains.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { byLevel, itAtFullLevel } from "../support/level.ts";
 import { describeComposePrograms } from "../support/machine/compose-host.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { FEATURES } from "../../bin/features.ts";
+import { FEATURES } from "../../cli/features.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import { findFilteredLinks } from "../../kernel/range-filter/range-filter.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";

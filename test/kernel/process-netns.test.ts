@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import { findMajorityNetns, listActiveNetns, listProcessesIn, netnsIdentity } from "../../agent/host/process.ts";
-import { readLaunch } from "../../bin/membership/launch.ts";
+import { readLaunch } from "../../cli/membership/launch.ts";
 import { inNetns, openNetns } from "../../kernel/netns/netns.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { retry } from "../support/wait.ts";

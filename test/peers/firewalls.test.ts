@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
-import type { Publication } from "../../bin/publish/format.ts";
+import type { Publication } from "../../cli/publish/format.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { listCommands, Remedies } from "../support/diagnosis/remedies.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab/lab.ts";

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../agent/config/config.ts";
-import { SCHEMA } from "../../bin/features.ts";
+import { SCHEMA } from "../../cli/features.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
 import type { ClusterMember } from "../../cluster/membership/member.ts";
 import type { ClusterSource } from "../../cluster/source.ts";

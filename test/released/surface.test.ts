@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { isKey, listRetired } from "../../agent/config/schema.ts";
-import { SCHEMA } from "../../bin/features.ts";
+import { SCHEMA } from "../../cli/features.ts";
 import { PREVIOUS_RELEASE } from "../support/released.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";

@@ -8,8 +8,7 @@ import { ROOT } from "./root.ts";
  */
 const KEYWORDS: Readonly<Record<string, string>> = {
   agent: "api defaults faults settings sample-feature service stability",
-  bin: "cli interrupted working-directory lifecycle operations presets provisioning unattended",
-  bindings: "services",
+  cli: "interrupted working-directory lifecycle operations presets provisioning unattended",
   cluster: "sim/ backup changes engines etcd failover join leave masters nat promotion secrets leader",
   cni: "bridge cleanup concurrency containerd crash cri-o dhcp differential flannel plugins podman podman5 mtu",
   "cnm-driver": "docker-calls docker-driver docker-networks static-addresses full-disk",
@@ -31,6 +30,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   mesos: "mesos/ fake-mesos/ recordio zookeeper",
   overlay: "configuration encryption filter flow guard isolation multicast nat path routing tunnel underlay wireguard",
   packaging: "install/ install-script tutorial",
+  services: "bindings drain reachability isolation",
   test: "tidy/ harness",
   upgrade: "released/ released inherited mixed old-host rollback versions",
   web: "page service-map",

@@ -11,4 +11,4 @@ Bun.plugin({
   },
 });
 
-await (await import("../../bin/cli.ts")).main();
+await (await import("../../bin/cli-main.ts")).main();

@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { listRefusedClaims } from "../../bindings/api/claims.ts";
-import { RESERVATION_MS } from "../../bindings/recorder.ts";
 import type { Task } from "../../inventory/task.ts";
+import { listRefusedClaims } from "../../services/claims/api/claims.ts";
+import { RESERVATION_MS } from "../../services/claims/recorder.ts";
 import { byLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";

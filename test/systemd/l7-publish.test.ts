@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { Publication } from "../../bin/publish/format.ts";
+import type { Publication } from "../../cli/publish/format.ts";
 import { type LanAuthority, startAuthority } from "../hosts/certificate-authority.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";

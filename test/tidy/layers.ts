@@ -3,9 +3,10 @@ import { type Import, importsOf, type SourceFile, topDirectory, withoutComments 
 /** From the top. A directory imports only from lower layers, so the peers within a layer never import each other. */
 export const LAYERS: readonly (readonly string[])[] = [
   ["bin"],
+  ["cli"],
   ["dcos", "history", "lab", "web"],
   ["diagnosis"],
-  ["bindings", "containers", "drain", "isolation", "policy", "reachability"],
+  ["containers", "policy", "services"],
   ["dns", "l4lb", "l7lb", "overlay"],
   ["agent"],
   ["cluster", "cni", "cnm-driver"],
@@ -13,7 +14,7 @@ export const LAYERS: readonly (readonly string[])[] = [
   ["gossip", "inventory", "ipam", "kernel"],
   ["lib"],
 ];
-const MAX_LAYERS = 10;
+const MAX_LAYERS = 11;
 
 /** Outside its wiring, each of these directories imports only the listed paths, so its tests need no agent. */
 const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
@@ -49,11 +50,11 @@ const PAGE_TYPES = /^web\/api\/shape(?:-\w+)?\.ts$/;
 const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 
 /** The flow cache is an optimization, and must stay easy to remove. */
-const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|bin\/features\.ts)/;
+const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.ts)/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =
-  /^(?:agent|bin|containers|dcos|history|lab|diagnosis\/(?:trace|assess|preflight))\b|\/(?:agent|cli)\//;
+  /^(?:agent|bin|cli|containers|dcos|history|lab|diagnosis\/(?:trace|assess|preflight))\b|\/(?:agent|cli)\//;
 
 /** Only application code has unrestricted access to the environment, clocks and processes. */
 export function isApplication(path: string): boolean {

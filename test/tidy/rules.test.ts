@@ -37,7 +37,7 @@ const CASES: readonly Case[] = [
   {
     rule: "directories import only their allowed dependencies",
     bad: { "l4lb/agent/a.ts": useType("../../dns/agent/b.ts") },
-    good: { "bindings/agent/a.ts": use("../../dns/agent/b.ts") + use("../../l4lb/agent/b.ts") },
+    good: { "services/agent/a.ts": use("../../dns/agent/b.ts") + use("../../l4lb/agent/b.ts") },
   },
   {
     rule: "directories import only their allowed dependencies",
@@ -120,11 +120,11 @@ const CASES: readonly Case[] = [
   {
     rule: "plugin startup loads no Node.js or npm module",
     bad: { "bin/dcos-net.ts": use("./name.ts"), "bin/name.ts": use("commander") },
-    good: { "bin/dcos-net.ts": `await import("./cli.ts");\n`, "bin/cli.ts": use("commander") },
+    good: { "bin/dcos-net.ts": `await import("../cli/tree.ts");\n`, "cli/tree.ts": use("commander") },
   },
   {
     rule: "a default agent loads no code of unused features",
-    bad: { "bin/agent-main.ts": use("./features.ts"), "bin/features.ts": use("../l7lb/edge-lb/compile.ts") },
+    bad: { "bin/agent-main.ts": use("../cli/features.ts"), "cli/features.ts": use("../l7lb/edge-lb/compile.ts") },
     good: { "bin/agent-main.ts": `await import("../l7lb/edge-lb/compile.ts");\n` },
   },
   {

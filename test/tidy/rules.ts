@@ -75,7 +75,7 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "l7lb/agent/certificates.ts": "certificates and keys that the operator names",
   "l7lb/agent/haproxy.ts": "the user list and HAProxy's configuration check output",
   "web/traffic/poll.ts": "the agent's own responses",
-  "bin/report/collect.ts": "the last lines of the journal",
+  "cli/report/collect.ts": "the last lines of the journal",
   "lib/clients/http.ts": "certificates and keys that the operator names",
 };
 const UNBOUNDED = new RegExp(

@@ -3,7 +3,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { PATH_STATE } from "../../diagnosis/agent/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
-import type { PathObservation } from "../../reachability/observation.ts";
+import type { PathObservation } from "../../services/reachability/observation.ts";
 import { findingKey } from "./link.ts";
 import { CONDITIONS, type Condition, type Verdict } from "./shape.ts";
 import { getWorkloadIndex, type IndexedWorkload, type WorkloadIndex } from "./workload-index.ts";

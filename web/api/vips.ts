@@ -1,6 +1,5 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import { CLAIMS, listRefusedClaims } from "../../bindings/api/claims.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { type Claim, keyOfClaim } from "../../inventory/claims/claim.ts";
 import { isReachable } from "../../inventory/reachable.ts";
@@ -16,6 +15,7 @@ import { collectBackends, type VipBackend, type VipRow } from "../../l4lb/row.ts
 import { backendName, serviceName } from "../../l4lb/service.ts";
 import { formatIp } from "../../lib/address.ts";
 import { memoLast, memoWeak } from "../../lib/collections/memo.ts";
+import { CLAIMS, listRefusedClaims } from "../../services/claims/api/claims.ts";
 import { buildLink } from "./link.ts";
 import { toProblems } from "./problems.ts";
 import type { BackendRow, Condition, Hop, ServiceLink, VipRowView, VipsView, VipView } from "./shape.ts";

@@ -1,5 +1,4 @@
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
-import { createBidReader } from "../../../bindings/bids.ts";
 import { FactView } from "../../../facts/view.ts";
 import { isSameOwner } from "../../../inventory/claims/claim.ts";
 import { formatClaim } from "../../../inventory/claims/explain.ts";
@@ -11,6 +10,7 @@ import { findVersion, resolveBalancedApplication } from "../../../l7lb/marathon-
 import { memoWeak } from "../../../lib/collections/memo.ts";
 import { formatList } from "../../../lib/log.ts";
 import { type Binding, Bindings } from "../../../lib/net/bindings.ts";
+import { createBidReader } from "../../../services/claims/bids.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
 
 // The previous release balanced the tasks that had one name and framework, and let every group's claim take effect.

@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { Config } from "../../../agent/config/config.ts";
-import { SCHEMA } from "../../../bin/features.ts";
+import { SCHEMA } from "../../../cli/features.ts";
 import { factName, type TaskFact } from "../../../facts/fact.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { removeObsoleteBalancers } from "../../../l7lb/agent/resources.ts";

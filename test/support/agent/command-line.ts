@@ -1,8 +1,8 @@
 import { createApp } from "../../../agent/cli/app.ts";
 import type { App } from "../../../agent/feature.ts";
-import { buildCommandTree } from "../../../bin/cli.ts";
-import { FEATURES } from "../../../bin/features.ts";
-import { runProgram } from "../../../bin/program.ts";
+import { FEATURES } from "../../../cli/features.ts";
+import { runProgram } from "../../../cli/program.ts";
+import { buildCommandTree } from "../../../cli/tree.ts";
 
 export interface Outcome {
   readonly status: number;

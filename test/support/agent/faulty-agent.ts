@@ -14,6 +14,6 @@ process.on("SIGUSR2", async () => {
   });
 });
 
-await (await import("../../../bin/cli.ts")).main();
+await (await import("../../../bin/cli-main.ts")).main();
 
 export {};

@@ -1,5 +1,5 @@
 import type { ApiState } from "../../../agent/http/state.ts";
-import { FEATURES } from "../../../bin/features.ts";
+import { FEATURES } from "../../../cli/features.ts";
 import { collectDiagnosisRules, observe } from "../../../diagnosis/agent/observe.ts";
 
 export const METRICS = FEATURES.flatMap(({ metrics = [] }) => metrics);

@@ -1,6 +1,6 @@
 import { type Api, startApi } from "../../../agent/http/server.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
-import { FEATURES } from "../../../bin/features.ts";
+import { FEATURES } from "../../../cli/features.ts";
 import { silentLog } from "../../unit/cluster/allocation/fixture.ts";
 import { fakeClock } from "../fake-clock.ts";
 import { ANYONE } from "./api-state.ts";

@@ -1,5 +1,5 @@
 import * as config from "../../../agent/config/config.ts";
-import { SCHEMA } from "../../../bin/features.ts";
+import { SCHEMA } from "../../../cli/features.ts";
 
 /** The settings readers, for the features of the product. */
 export const inspectConfig = config.inspectConfig.bind(undefined, SCHEMA);

@@ -11,7 +11,7 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { inspectConfig, type Settings } from "../../../agent/config/config.ts";
-import { SCHEMA } from "../../../bin/features.ts";
+import { SCHEMA } from "../../../cli/features.ts";
 import { migrate } from "../../../history/migrations/migrate.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { SILENT_LOG } from "../cluster/definition.ts";

@@ -9,9 +9,9 @@ import type { SynAnswer } from "../../../kernel/sockets/syn.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
-import { ReachabilityMonitor, type SavedResults } from "../../../reachability/monitor.ts";
-import { listPeerHosts } from "../../../reachability/peer-hosts.ts";
-import { TICK_MS } from "../../../reachability/prober.ts";
+import { ReachabilityMonitor, type SavedResults } from "../../../services/reachability/monitor.ts";
+import { listPeerHosts } from "../../../services/reachability/peer-hosts.ts";
+import { TICK_MS } from "../../../services/reachability/prober.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../cluster/facts.ts";
 import { fakeClock } from "../fake-clock.ts";
 

@@ -140,8 +140,8 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
 /** Commands that a test takes from the finding in its own way. */
 export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["client-fails", "dcos-net trace", "test/cluster/canary-clients.test.ts"],
-  ["claim-refused", "dcos-net binding add", "test/unit/bindings/losses.test.ts"],
-  ["name-taken", "dcos-net binding add", "test/unit/bindings/losses.test.ts"],
+  ["claim-refused", "dcos-net binding add", "test/unit/services/claims/losses.test.ts"],
+  ["name-taken", "dcos-net binding add", "test/unit/services/claims/losses.test.ts"],
   ["docker-network-local", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["docker-network-shared", "docker network rm", "test/docker/docker-lab.test.ts"],
   ["dropped", "iptables -A", "test/kernel/diagnosis.test.ts"],

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import type { Config } from "../../../agent/config/config.ts";
-import { SCHEMA } from "../../../bin/features.ts";
+import { SCHEMA } from "../../../cli/features.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { RunningL7 } from "../../../l7lb/agent/start.ts";

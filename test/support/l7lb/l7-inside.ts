@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { Config } from "../../../agent/config/config.ts";
 import { identifyProcess } from "../../../agent/host/process.ts";
-import { SCHEMA } from "../../../bin/features.ts";
+import { SCHEMA } from "../../../cli/features.ts";
 import { tasksOfApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import type { Access } from "../../../agent/http/access.ts";
 import { startApi } from "../../../agent/http/server.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
-import { FEATURES } from "../../../bin/features.ts";
+import { FEATURES } from "../../../cli/features.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { L7_STATE } from "../../../l7lb/agent/state.ts";
 import type { L7State } from "../../../l7lb/report.ts";

@@ -1,4 +1,4 @@
-import type { BindingChange } from "../../../bindings/api/bindings.ts";
+import type { BindingChange } from "../../../services/claims/api/bindings.ts";
 import type { ClusterLab } from "./cluster.ts";
 import { tryPost } from "./engine.ts";
 

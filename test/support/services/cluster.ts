@@ -1,8 +1,3 @@
-import { type ClaimState, readClaims } from "../../../bindings/api/claims.ts";
-import { createBidReader } from "../../../bindings/bids.ts";
-import { formatLosses, listLosses, requireTransfer } from "../../../bindings/losses.ts";
-import { ClaimRecorder } from "../../../bindings/recorder.ts";
-import { parseTarget } from "../../../bindings/target.ts";
 import { Names } from "../../../dns/names.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
@@ -14,6 +9,11 @@ import type { Backend } from "../../../l7lb/pool.ts";
 import { listRouteEntries } from "../../../l7lb/routes.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { type Binding, Bindings } from "../../../lib/net/bindings.ts";
+import { type ClaimState, readClaims } from "../../../services/claims/api/claims.ts";
+import { createBidReader } from "../../../services/claims/bids.ts";
+import { formatLosses, listLosses, requireTransfer } from "../../../services/claims/losses.ts";
+import { ClaimRecorder } from "../../../services/claims/recorder.ts";
+import { parseTarget } from "../../../services/claims/target.ts";
 import { fakeClock } from "../fake-clock.ts";
 
 const POOLS = { 4: { min: parseIp("11.0.0.0"), max: parseIp("11.255.255.254") }, 6: undefined };

@@ -1,7 +1,6 @@
 import { VIP_NAME_SERVER } from "../../../agent/contracts/vip-names.ts";
 import { FindingTracker } from "../../../agent/health/journal.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
-import { CLAIMS, readClaims } from "../../../bindings/api/claims.ts";
 import { PATH_STATE } from "../../../diagnosis/agent/state.ts";
 import { DNS_STATE } from "../../../dns/agent/state.ts";
 import { resolveLocalRecords } from "../../../dns/answer.ts";
@@ -17,6 +16,7 @@ import { Vips } from "../../../l4lb/vips.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { createJsonLog } from "../../../lib/log.ts";
+import { CLAIMS, readClaims } from "../../../services/claims/api/claims.ts";
 import { HISTORY_STATE } from "../../../web/agent/history.ts";
 import { QUERY_CACHE, QueryCache } from "../../../web/agent/query-cache.ts";
 import { RunningHistory } from "../../../web/agent/recorder.ts";

@@ -8,7 +8,6 @@ import { RunningSettings } from "../../../agent/config/running-settings.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { statusFeature } from "../../../agent/status/feature.ts";
 import { type AgentStatus, readStatus } from "../../../agent/status/status-file.ts";
-import { isolationFeature } from "../../../isolation/agent/feature.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { Retries } from "../../../lib/scheduling/retries.ts";
@@ -17,6 +16,7 @@ import { encryptionFeature } from "../../../overlay/encryption/agent/feature.ts"
 import { bootBarrierFeature } from "../../../overlay/encryption/agent/wireguard/boot-barrier.ts";
 import { wireguardFeature } from "../../../overlay/encryption/agent/wireguard/feature.ts";
 import { guardFeature } from "../../../overlay/guard/agent/feature.ts";
+import { isolationFeature } from "../../../services/isolation/agent/feature.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { readConfig } from "../../support/agent/settings.ts";
 import { type FakeClock, fakeClock } from "../../support/fake-clock.ts";

@@ -1,6 +1,4 @@
 import { expect } from "chai";
-import { selectReserved } from "../../../bindings/agent/reserved.ts";
-import { createBidReader } from "../../../bindings/bids.ts";
 import { listOverlayRanges } from "../../../cluster/allocation/network-ranges.ts";
 import { type Fact, factName, type NodeBody } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
@@ -12,6 +10,8 @@ import { LabelRules } from "../../../l4lb/label-rules.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { Bindings } from "../../../lib/net/bindings.ts";
+import { selectReserved } from "../../../services/claims/agent/reserved.ts";
+import { createBidReader } from "../../../services/claims/bids.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 
 function node(id: string, fields: Partial<NodeBody>): Fact {

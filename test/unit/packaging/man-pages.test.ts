@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
-import { buildCommandTree } from "../../../bin/cli.ts";
-import { FEATURES, KEYS } from "../../../bin/features.ts";
+import { FEATURES, KEYS } from "../../../cli/features.ts";
+import { buildCommandTree } from "../../../cli/tree.ts";
 import { generateManPages } from "../../../packaging/man-pages.ts";
 
 describe("the manual pages", () => {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { createApp } from "../../../agent/cli/app.ts";
-import { buildCommandTree } from "../../../bin/cli.ts";
-import { FEATURES } from "../../../bin/features.ts";
+import { FEATURES } from "../../../cli/features.ts";
+import { buildCommandTree } from "../../../cli/tree.ts";
 import { COMMANDS } from "../../../web/commands.ts";
 
 const NAMES = ["web", "web.marathon:80", "it's", 'a "b" $(date) `id`', "-x", "--json", "שלום", "<script>"];

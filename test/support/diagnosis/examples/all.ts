@@ -3,7 +3,6 @@ import type { ErrorObservations } from "../../../../agent/health/rules/errors.ts
 import type { ListenerObservations } from "../../../../agent/health/rules/listeners.ts";
 import type { SettingsObservations } from "../../../../agent/health/rules/settings.ts";
 import type { UnreachableNode } from "../../../../agent/health/unreachable.ts";
-import type { ClaimObservations, SharingObservations } from "../../../../bindings/agent/rules.ts";
 import { REMOVAL_NOTICE } from "../../../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../../../containers/cni-server/rules.ts";
 import type { ComposeObservations } from "../../../../containers/compose/agent/rules.ts";
@@ -25,7 +24,8 @@ import type { EncryptionObservations } from "../../../../overlay/encryption/agen
 import type { PolicyObservations } from "../../../../policy/agent/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../../../policy/agent/rules/policy-labels.ts";
 import { ESCAPE_REMEDY } from "../../../../policy/escapes.ts";
-import type { PathObservation } from "../../../../reachability/observation.ts";
+import type { ClaimObservations, SharingObservations } from "../../../../services/claims/agent/rules.ts";
+import type { PathObservation } from "../../../../services/reachability/observation.ts";
 import { CANARY_EXAMPLES } from "./canary.ts";
 import { CLAIM_EXAMPLES } from "./claims.ts";
 import { COMPOSE_EXAMPLES } from "./compose.ts";

@@ -1,6 +1,6 @@
-import { listRefusedClaims, readClaims } from "../../../../bindings/api/claims.ts";
-import { createBidReader } from "../../../../bindings/bids.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { listRefusedClaims, readClaims } from "../../../../services/claims/api/claims.ts";
+import { createBidReader } from "../../../../services/claims/bids.ts";
 import { taskFact } from "../../cluster/facts.ts";
 import { composeTask, type Labels } from "../../services/tasks.ts";
 

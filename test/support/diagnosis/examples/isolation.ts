@@ -1,7 +1,7 @@
 import type { MesosContainerObservations } from "../../../../agent/contracts/containers.ts";
 import type { MesosSetupObservations } from "../../../../containers/mesos-setup/rules.ts";
 import type { MesosTaskDnsObservations } from "../../../../containers/mesos-task-dns/rules.ts";
-import type { IsolationObservations } from "../../../../isolation/agent/rules.ts";
+import type { IsolationObservations } from "../../../../services/isolation/agent/rules.ts";
 
 export type IsolationExample = IsolationObservations & MesosContainerObservations;
 

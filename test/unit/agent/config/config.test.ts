@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import * as fc from "fast-check";
 import { type Config, environmentVariable } from "../../../../agent/config/config.ts";
-import { KEYS, SCHEMA } from "../../../../bin/features.ts";
+import { KEYS, SCHEMA } from "../../../../cli/features.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { inspectConfig, readConfig } from "../../../support/agent/settings.ts";
 

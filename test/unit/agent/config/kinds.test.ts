@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { choice, list } from "../../../../agent/config/kinds.ts";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 
 describe("a Boolean setting", () => {
   const YES = ["on", "yes", "true", "On", "YES", true];

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { inspectConfig } from "../../../../agent/config/config.ts";
 import { buildSchema } from "../../../../agent/config/schema.ts";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import { DCOS_EQUIVALENTS } from "../../../../lib/dcos/config.ts";
 
 const inspect = (document: object, schema = SCHEMA) =>

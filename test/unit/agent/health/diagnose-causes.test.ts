@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { diagnose } from "../../../../agent/health/diagnose.ts";
-import { formatStatus } from "../../../../bin/status/format.ts";
+import { formatStatus } from "../../../../cli/status/format.ts";
 import { buildHealthBody } from "../../../../diagnosis/agent/health.ts";
 import { toReport } from "../../../../diagnosis/rules/remote.ts";
 import { RULES } from "../../../support/agent/features.ts";

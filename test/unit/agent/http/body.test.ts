@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import { listIgnoredFields, validateBody } from "../../../../agent/http/body.ts";
-import { changeDrain } from "../../../../agent/http/drains.ts";
 import { forgetNodes } from "../../../../agent/http/forget.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
 import { captureRequest } from "../../../../diagnosis/evidence/agent/protocol.ts";
 import { writePool } from "../../../../l7lb/api/pools.ts";
 import { deleteAgents } from "../../../../overlay/api/overlay.ts";
+import { changeDrain } from "../../../../services/drains/api/drains.ts";
 import { member, sampleState } from "../../../support/agent/api-state.ts";
 import { memoryDefinition, memoryPools } from "../../../support/cluster/definition.ts";
 import { network, rejectionOf } from "../../cluster/allocation/fixture.ts";

@@ -7,7 +7,7 @@ import type { Route } from "../../../../agent/http/route.ts";
 import { routes } from "../../../../agent/http/routes.ts";
 import { startApi } from "../../../../agent/http/server.ts";
 import { RequestCounter } from "../../../../agent/http/traffic.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { createJsonLog } from "../../../../lib/log.ts";

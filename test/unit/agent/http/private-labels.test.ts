@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { startApi } from "../../../../agent/http/server.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { ANYONE, sampleState } from "../../../support/agent/api-state.ts";
 import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";

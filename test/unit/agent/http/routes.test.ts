@@ -4,7 +4,7 @@ import { createLoopDelayHistogram } from "../../../../agent/http/loop-delay.ts";
 import { createMetricsPage } from "../../../../agent/http/metrics.ts";
 import { routes } from "../../../../agent/http/routes.ts";
 import { RequestCounter } from "../../../../agent/http/traffic.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { ROOT, sampleState } from "../../../support/agent/api-state.ts";
 import { METRICS } from "../../../support/agent/features.ts";
 import { OpenApi } from "../../../support/agent/open-api.ts";

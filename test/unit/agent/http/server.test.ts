@@ -4,7 +4,7 @@ import { expect } from "chai";
 import { requestAllPages, requestApi } from "../../../../agent/http/client.ts";
 import { type Api, startApi } from "../../../../agent/http/server.ts";
 import type { TaskPage } from "../../../../agent/http/tasks.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import type { MasterControl } from "../../../../cluster/allocation/operations.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
 import { HOST_METADATA_STATE } from "../../../../dcos/agent/state.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type ChangeContext, changeSetting } from "../../../../agent/settings/change.ts";
 import { CHECK_SETTING } from "../../../../agent/settings/host-check.ts";
-import { FEATURES, SCHEMA } from "../../../../bin/features.ts";
+import { FEATURES, SCHEMA } from "../../../../cli/features.ts";
 import { settingKind } from "../../../../cluster/definition/kinds/setting.ts";
 import { DEFINITION_FEATURE } from "../../../../cluster/definition/support.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";

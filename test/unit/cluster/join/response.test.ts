@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import type { ClusterDefinition } from "../../../../cluster/definition/definition.ts";
 import {
   ENCRYPTION_KEY,

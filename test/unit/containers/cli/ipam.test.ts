@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { createApp } from "../../../../agent/cli/app.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { runCommand, runCommandLine } from "../../../support/agent/command-line.ts";
 

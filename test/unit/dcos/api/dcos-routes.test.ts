@@ -4,7 +4,7 @@ import type { Access, Owner } from "../../../../agent/http/access.ts";
 import { requestApi } from "../../../../agent/http/client.ts";
 import type { NodeEntry } from "../../../../agent/http/nodes.ts";
 import { type Api, startApi } from "../../../../agent/http/server.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { type DaemonHost, HOST_METADATA_STATE } from "../../../../dcos/agent/state.ts";
 import { REGISTRIES } from "../../../../dcos/api/dcos-metrics.ts";
 import { ANYONE, member, type SampleState, sampleState } from "../../../support/agent/api-state.ts";

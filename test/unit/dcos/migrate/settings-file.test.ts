@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import { Journal } from "../../../../dcos/migrate/journal.ts";
 import type { GivenSettings } from "../../../../dcos/migrate/settings.ts";
 import {

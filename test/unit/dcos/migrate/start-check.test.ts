@@ -1,7 +1,7 @@
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { refreshSettings } from "../../../../dcos/migrate/refresh.ts";
 import { AGENT_PATHS } from "../../../../dcos/migrate/settings.ts";
 import { findStartProblems } from "../../../../dcos/migrate/start-check.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { toErrorJson } from "../../../../bin/failure.ts";
+import { toErrorJson } from "../../../../cli/failure.ts";
 import { interpretFetchError, measureRequest } from "../../../../diagnosis/trace/answer.ts";
 import type { Hop } from "../../../../diagnosis/trace/hop.ts";
 import { NetError } from "../../../../lib/error.ts";

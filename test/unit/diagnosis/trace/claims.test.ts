@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { listRefusedClaims, readClaims } from "../../../../bindings/api/claims.ts";
-import { createBidReader } from "../../../../bindings/bids.ts";
 import { type ClaimQuery, selectClaims } from "../../../../diagnosis/trace/claims.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { listRefusedClaims, readClaims } from "../../../../services/claims/api/claims.ts";
+import { createBidReader } from "../../../../services/claims/bids.ts";
 import { composeReplica } from "../../../support/agent/sample-workloads.ts";
 
 const LABELS = {

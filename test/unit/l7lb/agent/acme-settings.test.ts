@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import { checkAcmeSettings } from "../../../../l7lb/agent/acme-settings.ts";
 import { SILENT_LOG } from "../../../support/cluster/definition.ts";
 

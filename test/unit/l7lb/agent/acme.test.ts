@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
 import { RunningAcme } from "../../../../l7lb/agent/acme.ts";
 import { systemClock } from "../../../../lib/clock.ts";

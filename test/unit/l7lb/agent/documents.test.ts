@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { RunningDocuments } from "../../../../l7lb/agent/documents.ts";
 import { PortClaims } from "../../../../l7lb/listeners.ts";

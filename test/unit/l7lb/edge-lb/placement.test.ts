@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { SCHEMA } from "../../../../bin/features.ts";
+import { SCHEMA } from "../../../../cli/features.ts";
 import { isEligible, type PoolNode, readPlacement, selectNodes } from "../../../../l7lb/edge-lb/placement.ts";
 
 function node(name: string, roles: string[], zone?: string): PoolNode {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { createApp } from "../../../../agent/cli/app.ts";
-import { FEATURES } from "../../../../bin/features.ts";
+import { FEATURES } from "../../../../cli/features.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { runCommandLine } from "../../../support/agent/command-line.ts";
 

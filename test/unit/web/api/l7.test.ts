@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import type { ApiState } from "../../../../agent/http/state.ts";
-import { createBidReader } from "../../../../bindings/bids.ts";
 import { DEFINITION_FEATURE } from "../../../../cluster/definition/support.ts";
 import type { NodeFact } from "../../../../facts/fact.ts";
 import { limitDescription } from "../../../../l7lb/api/balancer-description.ts";
 import type { BalancerDescription } from "../../../../l7lb/api/balancer-query.ts";
 import type { BackendEntry, PoolProblem, ServerEntry } from "../../../../l7lb/report.ts";
 import { NetError } from "../../../../lib/error.ts";
+import { createBidReader } from "../../../../services/claims/bids.ts";
 import { l7RouteView, l7View } from "../../../../web/api/l7.ts";
 import { overviewView } from "../../../../web/api/overview.ts";
 import { searchView } from "../../../../web/api/search.ts";

@@ -3,7 +3,7 @@ import { type Finding, subjectsOf } from "../../../../agent/health/finding.ts";
 import type { ApiState } from "../../../../agent/http/state.ts";
 import { PATH_STATE } from "../../../../diagnosis/agent/state.ts";
 import type { NodeFact } from "../../../../facts/fact.ts";
-import type { PathObservation } from "../../../../reachability/observation.ts";
+import type { PathObservation } from "../../../../services/reachability/observation.ts";
 import { networkView } from "../../../../web/api/networks.ts";
 import { nodesView } from "../../../../web/api/nodes.ts";
 import { overviewView } from "../../../../web/api/overview.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { requireClusterKey, withClusterValues } from "../../../../../agent/config/scope.ts";
-import { SCHEMA } from "../../../../../bin/features.ts";
+import { SCHEMA } from "../../../../../cli/features.ts";
 import { earlyHostKind } from "../../../../../cluster/definition/kinds/dcos.ts";
 import { readInventory } from "../../../../../dcos/agent/cluster/inventory.ts";
 import { storeEarlyHosts } from "../../../../../dcos/agent/cluster/start.ts";

@@ -1,0 +1,40 @@
+import { expect } from "chai";
+import { renderPlain } from "../../../../agent/cli/lines.ts";
+import type { Api } from "../../../../agent/http/server.ts";
+import { formatFacts } from "../../../../cli/commands/facts.ts";
+import { sampleState } from "../../../support/agent/api-state.ts";
+import { runCommand } from "../../../support/agent/command-line.ts";
+import { sampleApi } from "../../../support/agent/sample-api.ts";
+import { nodeFact, statusFact } from "../../../support/cluster/facts.ts";
+
+describe("dcos-net facts", () => {
+  let api: Api;
+  const run = (...args: string[]) => runCommand(["facts", ...args, "--api", `127.0.0.1:${api.port}`]);
+
+  before(async () => {
+    const { state, learn } = sampleState();
+    learn(statusFact("m1", "dcos"), nodeFact("n2"));
+    api = await sampleApi(state);
+  });
+
+  after(() => api.stop());
+
+  it("shows each fact with its owner, version and age", () => {
+    expect(renderPlain(formatFacts([statusFact("m1", "dcos", 12)], 61_000))).to.deep.equal([
+      "KIND    KEY   OWNER  VERSION  AGE",
+      "status  dcos  m1          12  60 s",
+      "1 fact",
+    ]);
+  });
+
+  it("filters by kind and owner", async () => {
+    const { output } = await run("--kind", "node", "--owner", "n2", "--json");
+    expect(JSON.parse(output)).to.deep.equal([nodeFact("n2")]);
+  });
+
+  it("rejects an unknown kind as a usage error", async () => {
+    const { status, notes } = await run("--kind", "nodes");
+    expect(status).to.equal(2);
+    expect(notes).to.include("Allowed choices are node, assignment, status, task");
+  });
+});
