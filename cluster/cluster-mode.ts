@@ -31,6 +31,7 @@ import type { ClusterMember, KnownMember } from "./membership/member.ts";
 import { listNodeFeatures } from "./membership/node-features.ts";
 import type { OwnAddresses } from "./membership/own-address.ts";
 import type { PeerServices } from "./membership/peer-services.ts";
+import { PROTOCOL } from "./membership/protocol.ts";
 import type { HostLookup, SeedWatch } from "./membership/seed-watch.ts";
 import { parseSeeds } from "./membership/seeds.ts";
 import { PROBE_CALLER, probeCaller } from "./membership/stopped-original.ts";
@@ -158,6 +159,7 @@ export class ClusterMode implements ClusterSource {
       wish: allocationRequest,
       versions,
       bootId: options.bootId,
+      protocol: PROTOCOL,
       features: listNodeFeatures(config),
       ...buildL7Field(config),
       ...(options.nat.own && { nat: options.nat.own }),

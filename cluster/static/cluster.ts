@@ -11,6 +11,7 @@ import { ClusterDefinition } from "../definition/definition.ts";
 import { DRAIN_FEATURE } from "../definition/kinds/drain.ts";
 import { PoolDocuments } from "../definition/pool-documents.ts";
 import type { KnownMember } from "../membership/member.ts";
+import { PROTOCOL } from "../membership/protocol.ts";
 import type { Cluster } from "../networks/cluster.ts";
 import { RpcDispatcher } from "../rpc/dispatcher.ts";
 import type { Rpc } from "../rpc/rpc.ts";
@@ -93,6 +94,7 @@ export class StaticCluster implements ClusterSource {
       wish: STATIC_REQUEST,
       versions: { "dcos-net": VERSION, linux },
       bootId,
+      protocol: PROTOCOL,
       features: [DRAIN_FEATURE],
       ...buildL7Field(config),
     } as const;

@@ -17,6 +17,7 @@ export type NodeInfo = Pick<
   | "versions"
   | "bootId"
   | "keys"
+  | "protocol"
   | "features"
   | "l7"
   | "dcos"

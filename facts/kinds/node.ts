@@ -52,7 +52,8 @@ export interface NodeBody extends NodeMetadata {
   readonly versions: Readonly<Record<string, string>>;
   /** The kernel's boot ID, with which the node's next run detects a reboot. Older releases omit this field. */
   readonly bootId?: string;
-  /** Optional protocols that the node supports. Older releases omit this field. */
+  /** Read it with `readProtocol`. */
+  readonly protocol?: number;
   readonly features?: readonly string[];
   /** Absent in older releases and in static clusters. */
   readonly keys?: NodeKeys;
@@ -234,6 +235,7 @@ const nodeBody = object<NodeBody>({
   bootId: maybe(label),
   publicAddresses: maybe(list(ipText, LIMIT.addresses)),
   dcosClusterId: maybe(label),
+  protocol: maybe(positive),
   features: maybe(textSet(label, LIMIT.features)),
   keys: maybe(
     object<NodeKeys>({

@@ -52,6 +52,9 @@ const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 /** The flow cache is an optimization, and must stay easy to remove. */
 const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.ts)/;
 
+/** Code of any layer calls the converter for the previous release, so that deleting it reveals all of its callers. */
+const CONVERTER = /^history\/previous-release\/(?:peers|release)\.ts$/;
+
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =
   /^(?:agent|bin|cli|containers|dcos|history|lab|diagnosis\/(?:trace|assess|preflight))\b|\/(?:agent|cli)\//;
@@ -105,6 +108,7 @@ export function checkLayers(files: readonly SourceFile[]): string[] {
 function mayImport(path: string, target: string, { typeOnly }: Import): boolean {
   const [from, to] = [topDirectory(path), topDirectory(target)];
   if (target === "package.json") return path === "lib/version.ts";
+  if (CONVERTER.test(target)) return true;
   if (target.startsWith("dist/ui/")) return path.startsWith("web/api/");
   if (from !== to && findLayer(to) <= findLayer(from)) return false;
   if (target.startsWith("overlay/flow-cache/") && !FLOW_CACHE_USERS.test(path)) return false;
