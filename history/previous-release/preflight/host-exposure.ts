@@ -93,21 +93,6 @@ export const HOST_EXPOSURE_CHECKS: readonly UpgradeCheck[] = [
     },
   },
   {
-    name: "connections to unpublished ports on Docker's own bridges",
-    change: "Docker's firewall also applies to the containers of dcos-net",
-    stopsService: true,
-    remedy: "publish the ports, or attach the servers to an overlay",
-    async find({ config, kernel }) {
-      if (config.host_firewall === "off") return [];
-      const { flows, links } = readHostTraffic(kernel);
-      const isRefused = ({ family, from = "", to = "" }: HostFlow): boolean => {
-        const { own, hostBridges, isDockerFiltering } = links[family];
-        return isDockerFiltering && own.includes(from) && isDockerBridge(to, hostBridges);
-      };
-      return summarize(flows.filter(isRefused), describeServer);
-    },
-  },
-  {
     name: "connections to unpublished ports behind the firewall plugin",
     change: "the plugin admits only replies and published ports",
     stopsService: true,
@@ -152,7 +137,7 @@ function listTransit({ kernel }: UpgradeContext, family: Family): string[] {
   const bridges = new Set(kernel.links().flatMap(({ name, kind }) => (kind === "bridge" ? name : [])));
   const isRefused = ({ from = "", to = "" }: HostFlow): boolean => {
     if ([from, to].includes(LOCAL) || own.includes(to) || (from === to && bridges.has(from))) return false;
-    const isToDocker = isDockerBridge(to, hostBridges);
+    const isToDocker = /^(?:docker0$|br-)/.test(to) && !hostBridges.includes(to);
     if (hostBridges.includes(from)) return true;
     if (own.includes(from)) return isToDocker && !isDockerFiltering;
     return !(bridges.has(from) || to.startsWith("virbr") || (isToDocker && isDockerFiltering));
@@ -176,10 +161,6 @@ function listPluginClients({ config, kernel }: UpgradeContext, family: Family): 
     bridges.includes(to) && from !== LOCAL && !bridges.includes(from) && ![from, to].some(isAdmitted);
   const refused = flows.filter((flow) => flow.family === family && isRefused(flow));
   return summarize(refused, describeServer);
-}
-
-function isDockerBridge(link: string, hostBridges: readonly string[]): boolean {
-  return /^(?:docker0$|br-)/.test(link) && !hostBridges.includes(link);
 }
 
 function describeServer({ destination, destinationPort }: HostFlow): string {
