@@ -8,12 +8,11 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { PREVIOUS_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const NAME = "www.example.com";
 /** The last release without the `certificate` command. */
-const OLDER_RELEASE = "a8c58f30";
 const NEW_CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 9";
 const ACME = {
   l7: "on",
@@ -143,9 +142,9 @@ describeLab("the certificate commands", function () {
     expect(await b.refused("dcos-net certificate renew intranet")).to.include("supplied file default.crt");
   });
 
-  it(`renew a certificate with one order while a load balancer runs release ${OLDER_RELEASE}`, async function () {
-    requireRelease(this, OLDER_RELEASE);
-    await restartWithAcme(b, await releasedExecutable(OLDER_RELEASE));
+  it(`renew a certificate with one order while a load balancer runs release ${PREVIOUS_RELEASE}`, async function () {
+    requireRelease(this, PREVIOUS_RELEASE);
+    await restartWithAcme(b, await releasedExecutable(PREVIOUS_RELEASE));
     await awaitShared();
     const [before, issued] = [await readServedKey(a), await countIssued()];
     expect(await a.must(`dcos-net certificate renew ${NAME}`)).to.include("in use on node-a, node-b");

@@ -5,10 +5,9 @@ import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { PREVIOUS_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
-const OLDER_RELEASE = "a8c58f30";
 const PARTITION = "table inet cut { chain in { type filter hook input priority -500; iifname eth0 drop; }; }";
 
 describeLab("operators' changes in a partition", function () {
@@ -88,10 +87,10 @@ describeLab("operators' changes in a partition", function () {
 
   restAtFullLevel();
 
-  it("have the same outcome on a node with an older release, which can change them again", async function () {
-    requireRelease(this, OLDER_RELEASE);
+  it("have the same outcome on a node with the previous release, which can change them again", async function () {
+    requireRelease(this, PREVIOUS_RELEASE);
     await lab.signal(2, "SIGTERM");
-    await lab.start(2, `PATH=${dirname(await releasedExecutable(OLDER_RELEASE))}`);
+    await lab.start(2, `PATH=${dirname(await releasedExecutable(PREVIOUS_RELEASE))}`);
     await lab.agree();
     await isolateThirdNode();
     for (const level of ["debug", "error", "debug"]) await lab.run(3, `config set log_level ${level} --force`);

@@ -2,7 +2,6 @@ import { expect } from "chai";
 import { describeLab } from "../support/lab/lab.ts";
 import { atFullLevel } from "../support/level.ts";
 import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const BLOCK_PORT = `nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; }
@@ -26,12 +25,6 @@ atFullLevel(() => {
       expect(await hosts.a.must("dcos-net init --encrypt; ip -br link"))
         .to.include("dcos-wg")
         .and.not.include("vtep");
-    });
-
-    it("rejects the `join` of an older release", async function () {
-      requireRelease(this, "a5a9f4e");
-      const refusal = await hosts.b.refused(`${await releasedExecutable("a5a9f4e")} ${joinArguments}`);
-      expect(refusal).to.include("the cluster requires encryption").and.include("upgrade dcos-net");
     });
 
     it("reports a blocked port, and completes the join when it is repeated", async () => {

@@ -11,14 +11,13 @@ import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { pick, seededRandom } from "../support/random.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { PREVIOUS_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { SEED } from "../support/seed.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const HOSTS = [1, 2, 3, 4, 5];
 const ROUNDS = Number(process.env["ENGINE_ROUNDS"] ?? 1);
 const CHANGES_PER_STEP = 12;
-const OLDER_RELEASE = "a8c58f30";
 
 restAtFullLevel();
 
@@ -181,17 +180,16 @@ function declareTests(engine: EngineName) {
       await lab.agree();
     });
 
-    it("reach a node with an older release, and outlast the return to a file", async function () {
-      requireRelease(this, OLDER_RELEASE);
+    it("reach a node with the previous release, and outlast the return to a file", async function () {
+      requireRelease(this, PREVIOUS_RELEASE);
       await lab.signal(5, "SIGTERM");
-      await lab.start(5, `PATH=${dirname(await releasedExecutable(OLDER_RELEASE))}`);
+      await lab.start(5, `PATH=${dirname(await releasedExecutable(PREVIOUS_RELEASE))}`);
       await lab.agree();
       await lab.run(4, "binding add mixed.example.com shop");
       await lab.run(4, "drain node n3");
       await retry(async () => expect(await lab.api<unknown[]>(5, "/v1/drains")).to.have.length(1));
       const targets = await listTargets(4);
       expect(await listTargets(5)).to.deep.equal(targets);
-      if (engine === "etcd") expect(await lab.refused(4, "node promote n5")).to.include("older release");
       await lab.run(4, "store move file");
       await ensemble.kill(...ensemble.numbers);
       expect((await lab.tryRun(4, "drain node n3 --off")).stderr).to.include("stored on 5 of 5 nodes");

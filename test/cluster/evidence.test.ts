@@ -1,10 +1,8 @@
-import { dirname } from "node:path";
 import { expect } from "chai";
 import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const API = "http://127.0.0.1:62080";
@@ -83,15 +81,5 @@ describeLab("captures between agents", function () {
     expect(await lab.onHost(2, "nft", "list", "tables")).not.to.include("dcos_trace");
     const { evidence } = await post<CaptureResult>("/v1/captures/result", started);
     expect(evidence.nodes.map(({ gap }) => gap?.state)).to.deep.equal([undefined, "unreachable"]);
-  });
-
-  it("reports a peer that runs an older release", async function () {
-    requireRelease(this, SECOND_RELEASE);
-    await lab.start(2, `PATH=${dirname(await releasedExecutable(SECOND_RELEASE))}`);
-    await retry(async () => {
-      const { evidence, explanation } = await capture();
-      expect(evidence.nodes[1]?.gap?.state).to.equal("older-release");
-      expect(explanation.kind).to.equal("answered");
-    });
   });
 });

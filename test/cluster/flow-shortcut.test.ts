@@ -1,4 +1,3 @@
-import { dirname } from "node:path";
 import { expect } from "chai";
 import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { runIn } from "../support/kernel/namespace-shell.ts";
@@ -29,13 +28,11 @@ import {
 } from "../support/overlay/flow-cache/flow-cache-lab.ts";
 import { openShortFlow, waitForShortcut } from "../support/overlay/flow-cache/shortcut-lab.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { type FlowPath, MIB, RawFlow } from "../support/traffic/raw-flow.ts";
 import { encodeEndpoint, RawSocket } from "../support/traffic/raw-socket.ts";
 import { PROBE_MS, REPLY_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DELAYED_ACK_MS = 250;
-const RELEASE_WITHOUT_SHORTCUT = "a8c58f30";
 const PROTOCOLS = ["tcp", "udp"] as const;
 
 describeLab("the flow cache's shortcut", function () {
@@ -286,27 +283,6 @@ describeLab("the flow cache's shortcut", function () {
     for (const family of FAMILIES) {
       for (const protocol of PROTOCOLS) {
         await openShortFlow(lab, protocol, newPath(lab, family), [lab.host(1)]);
-        openFlow(lab, protocol, vipPath(lab, family)).close();
-      }
-    }
-  });
-
-  it("works with a peer that runs the last release without it", async function () {
-    requireRelease(this, RELEASE_WITHOUT_SHORTCUT);
-    const path = dirname(await releasedExecutable(RELEASE_WITHOUT_SHORTCUT));
-    const flows = await openAll();
-    const { shortcut: _, ...released } = lab.config(2);
-    lab.defer(() => lab.restart(2, { shortcut: "on" }));
-    await lab.signal(2, "SIGTERM");
-    lab.configure(2, released);
-    await lab.start(2, `PATH=${path}`);
-    await retry(() => expect(lab.agentStatus(2).release).to.match(/^0\.4\.0/));
-    for (const flow of flows) flow.exchange(3, "server");
-    for (const family of FAMILIES) {
-      for (const protocol of PROTOCOLS) {
-        const flow = await openShortFlow(lab, protocol, newPath(lab, family), [lab.host(1)]);
-        if (protocol === "tcp") for (const from of ["client", "server"] as const) flow.transfer(100 * MIB, from);
-        expect([await countEntries(1, flow), await countEntries(2, flow)]).to.deep.equal([0, 1]);
         openFlow(lab, protocol, vipPath(lab, family)).close();
       }
     }

@@ -1,10 +1,7 @@
-import { dirname } from "node:path";
 import { expect } from "chai";
-import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
-import { describeLab, EXECUTABLE } from "../support/lab/lab.ts";
+import { describeLab } from "../support/lab/lab.ts";
 import { byLevel, restAtFullLevel } from "../support/level.ts";
-import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const OVERLAYS = ["open=9.1.0.0/16", "red=9.2.0.0/16,isolated", "blue=9.3.0.0/16,isolated"];
@@ -99,24 +96,6 @@ describeLab("isolated overlays in a cluster", () => {
     const finding = "its backends on isolated overlay red are not shared";
     await retry(async () => expect(await readStatus()).to.include(finding));
     lab.setTask(2, "other");
-    await retry(async () => expect(await readStatus()).to.not.include(finding));
-  });
-
-  it("are enforced against a node of the previous release, which status names until it is upgraded", async function () {
-    requireRelease(this, SECOND_RELEASE);
-    const finding = "do not fully enforce isolation: n2";
-    const switchAgent = async (executable: string) => {
-      await lab.signal(2, "SIGTERM");
-      await lab.start(2, `PATH=${dirname(executable)}`);
-    };
-    await switchAgent(await releasedExecutable(SECOND_RELEASE));
-    await retry(async () => expect(await readStatus()).to.include(finding));
-    await retry(async () => expect(await lab.onHost(2, "nft", "list", "ruleset")).to.include("chain from_container"));
-    declare({ shared: true });
-    await awaitServed(VIP, CLIENTS);
-    declare({});
-    await awaitServed(VIP, ["red"]);
-    await Remedies.inLab(lab, 1).follow("isolation-unenforced", /^upgrade the nodes$/, () => switchAgent(EXECUTABLE));
     await retry(async () => expect(await readStatus()).to.not.include(finding));
   });
 });

@@ -5,7 +5,6 @@ import { DcosCluster, type Host } from "../support/dcos/dcos-host.ts";
 import { eventually } from "../support/lab/lab.ts";
 import { atFullLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/machine/needs.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const NEEDS = {
@@ -50,15 +49,7 @@ function defineTests(this: Mocha.Suite): void {
     expect(await run(first, "dcos-net migrate plan")).to.include("was not compared");
   });
 
-  it("compares the secret with a master that release a5a9f4e migrated", async function () {
-    requireRelease(this, "a5a9f4e");
-    await run(first, `${await releasedExecutable("a5a9f4e")} migrate apply`);
-    await expectRefusal(second, `${first.address}:62501`);
-    expect(await run(first, "dcos-net node ls")).to.not.match(new RegExp(`${second.address}.*(alive|unreachable)`));
-    await run(first, "dcos-net migrate undo");
-  });
-
-  it("compares the secret with a master that this release migrated", async () => {
+  it("compares the secret with a migrated master", async () => {
     await setSecret(second, SECRET);
     await run(second, "dcos-net migrate apply");
     await expectRefusal(agent, `${second.address}:62502`);

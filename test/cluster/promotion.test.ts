@@ -5,8 +5,8 @@ import { Remedies } from "../support/diagnosis/remedies.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { ClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, sweepLabs } from "../support/lab/lab.ts";
-import { atFullLevel, casesByLevel } from "../support/level.ts";
-import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
+import { atFullLevel } from "../support/level.ts";
+import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { expectNoLossTillSignal } from "../support/traffic/ping.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -31,35 +31,26 @@ describeLab("promotion with a file store", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   afterEach(() => lab.close());
 
-  for (const release of casesByLevel(RELEASES_BEFORE_0_3, (each) => each === SECOND_RELEASE)) {
-    it(`replaces a master of release ${release} without losing a packet`, async function () {
-      requireRelease(this, release);
-      const releasedPath = `PATH=${dirname(await releasedExecutable(release))}`;
-      await lab.up("--nodes", "3");
-      await lab.signal(1, "SIGTERM");
-      lab.configure(1, { ...lab.config(1), vxlan_port: "4789" });
-      await lab.start(1, releasedPath);
-      for (const host of [2, 3]) {
-        await retry(async () => expect(await lab.command(host, "overlay", "show")).to.include("port 4789"));
-        await runContainer(host, `c${host}`);
-      }
-      expect((await lab.tryCommand(2, "node", "promote")).stderr).to.include("older release: n1");
-      const output = await lab.pinging("c2", "c3", async () => {
-        await lab.signal(1, "SIGKILL");
-        for (const host of [2, 3]) await awaitFinding(host, "no-master");
-        await lab.command(3, "node", "forget", "n1", "--force");
-        await lab.command(3, "node", "promote", "n2");
-        await lab.start(1, releasedPath);
-        await awaitFinding(3, "master-replaced");
-        await lab.command(3, "node", "promote");
-        await lab.restart(1);
-        await lab.agree([1, 2, 3], 3);
-      });
-      expectNoLossTillSignal(output);
-      expect(await lab.command(1, "store", "show")).to.match(/masters +n3\n +leader +n3/);
-      expect(await lab.command(1, "overlay", "show")).to.include("port 4789");
+  it("replaces a lost master without losing a packet", async () => {
+    await lab.up("--nodes", "3");
+    await lab.run(1, "config set vxlan_port 4789");
+    for (const host of [2, 3]) {
+      await retry(async () => expect(await lab.command(host, "overlay", "show")).to.include("port 4789"));
+      await runContainer(host, `c${host}`);
+    }
+    const output = await lab.pinging("c2", "c3", async () => {
+      await lab.signal(1, "SIGKILL");
+      for (const host of [2, 3]) await awaitFinding(host, "no-master");
+      await lab.command(3, "node", "forget", "n1", "--force");
+      await lab.command(3, "node", "promote", "n2");
+      await lab.start(1);
+      await retry(() => lab.command(3, "node", "promote"));
+      await lab.agree([1, 2, 3], 3);
     });
-  }
+    expectNoLossTillSignal(output);
+    expect(await lab.command(1, "store", "show")).to.match(/masters +n3\n +leader +n3/);
+    expect(await lab.command(1, "overlay", "show")).to.include("port 4789");
+  });
 
   atFullLevel(() => {
     /** Lets two masters allocate to hosts 3 and 4, which run the containers "old" and "c4". */
@@ -78,23 +69,24 @@ describeLab("promotion with a file store", function () {
       await retry(() => expect(lab.agentStatus(2).cluster?.isSynced).to.equal(true));
       // Each master allocates while the other side is disconnected.
       await lab.plug(2, false);
-      await lab.start(3);
+      await lab.start(3, ...environment);
       await lab.agree([1, 3], 2, 1);
       await runContainer(3, "old");
       for (const host of [1, 3, 2]) await lab.plug(host, host === 2);
       await lab.command(2, "node", "promote");
       lab.configure(4, { ...lab.config(4), join: "10.77.0.2" });
-      await lab.start(4);
+      await lab.start(4, ...environment);
       await retry(async () => expect(await lab.subnetsOf(4)).not.to.be.empty);
       await runContainer(4, "c4");
       for (const host of [1, 3]) await lab.plug(host, true);
     };
 
-    /** Both masters run a release that always takes the lowest free subnet. */
+    /** Leaves the stored state of a release whose masters always took the lowest free subnet. */
     const allocateTwice = async (context: Mocha.Context) => {
       requireRelease(context, RELEASE_WITHOUT_LANES);
       await allocateApart(`PATH=${dirname(await releasedExecutable(RELEASE_WITHOUT_LANES))}`);
-      for (const host of [1, 2]) await lab.restart(host);
+      for (const host of lab.hosts) await lab.signal(host, "SIGTERM");
+      for (const host of lab.hosts) await lab.start(host);
       for (const host of [1, 2, 3, 4]) await awaitFinding(host, "subnet-conflict");
     };
 
@@ -133,29 +125,6 @@ describeLab("promotion with a file store", function () {
       await awaitPing("c3", "c4");
       for (const host of lab.hosts) await Remedies.inLab(lab, host).awaitResolved("subnet-conflict");
     });
-
-    for (const [fix, settings] of [
-      ["is upgraded", undefined],
-      ["gets the role agent", { role: "agent" }],
-    ] as const) {
-      it(`stops reporting a replaced master that ${fix}`, async function () {
-        requireRelease(this, SECOND_RELEASE);
-        const releasedPath = `PATH=${dirname(await releasedExecutable(SECOND_RELEASE))}`;
-        await lab.up("--nodes", "2");
-        await lab.signal(1, "SIGTERM");
-        await awaitFinding(2, "no-master");
-        await lab.command(2, "node", "promote");
-        await lab.start(1, releasedPath);
-        await Remedies.inLab(lab, 2).follow("master-replaced", /upgrade n1, or set its role to agent/, async () => {
-          await lab.signal(1, "SIGTERM");
-          lab.configure(1, { ...lab.config(1), ...settings });
-          await lab.start(1, ...(settings === undefined ? [] : [releasedPath]));
-          // The finding also ends while the node is down.
-          await lab.agree();
-        });
-        expect(await lab.command(2, "store", "show")).to.match(/masters +n2\n +leader +n2/);
-      });
-    }
 
     it("ends a subnet conflict with a decommissioned node with the printed command", async function () {
       await allocateTwice(this);

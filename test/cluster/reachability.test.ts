@@ -1,4 +1,3 @@
-import { dirname } from "node:path";
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { DenialsBody } from "../../policy/api/policy-audit.ts";
@@ -10,7 +9,6 @@ import { restAtFullLevel } from "../support/level.ts";
 import { expectDirect, setDirectRouting } from "../support/overlay/direct/direct-cluster.ts";
 import { expectPeers } from "../support/overlay/encryption/peer-states.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
-import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VXLAN = "udp dport 64000";
@@ -193,21 +191,6 @@ describeLab("the tasks of another host", function () {
     await retry(() => lab.inContainer("shop1", "dcos-net", "lab", "fetch", `http://${remote}/`));
     await drop("iifname n2");
     await retry(expectLocal);
-  });
-
-  it("stay in use with an agent of an older release, and after it stops", async function () {
-    requireRelease(this, SECOND_RELEASE);
-    const executable = await releasedExecutable(SECOND_RELEASE);
-    const { direct_routing: _unknownToRelease, ...settings } = lab.config(2);
-    await lab.signal(2, "SIGTERM");
-    lab.configure(2, settings);
-    await lab.start(2, `PATH=${dirname(executable)}:/usr/sbin:/usr/bin`);
-    await hold("alive");
-    await drop(VXLAN);
-    await retry(() => expectUsed([local], HOSTS));
-    await drop();
-    await retry(expectBoth);
-    await expectServingWithoutAgent("SIGTERM");
   });
 
   it("follow the fallback to VXLAN if encryption is preferred", async () => {

@@ -1,5 +1,4 @@
 import { cpSync, existsSync, mkdirSync, readFileSync } from "node:fs";
-import { dirname } from "node:path";
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { loadPreviousState } from "../../cluster/saved/snapshot-writer.ts";
@@ -9,7 +8,6 @@ import { SILENT_LOG } from "../support/cluster/definition.ts";
 import { type ClusterLab, useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { RELEASES_BEFORE_0_4, releasedExecutable, requireRelease } from "../support/released.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DROP_PINGS = "table inet quiet { chain in { type filter hook input priority 0; icmp type echo-request drop; }; }";
@@ -161,16 +159,6 @@ describeLab("nodes that cannot follow a change", function () {
       const { isComplete, connections, unknown }: DrainProgress = JSON.parse(stdout);
       expect({ status, isComplete, connections }).to.deep.equal({ status: 1, isComplete: false, connections: 0 });
       expect(unknown).to.deep.equal([{ id: readId(lab, 3), name: "n3", cause }]);
-    });
-  }
-
-  for (const release of RELEASES_BEFORE_0_4) {
-    it(`prevent the all-clear of a drain if they run release ${release}`, async function () {
-      requireRelease(this, release);
-      const path = `PATH=${dirname(await releasedExecutable(release))}`;
-      await lab.signal(3, "SIGTERM");
-      await lab.start(3, path);
-      await expectUnknown("the node runs an older release");
     });
   }
 

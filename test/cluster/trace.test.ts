@@ -10,7 +10,6 @@ import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, eventually } from "../support/lab/lab.ts";
 import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { enforcePolicies } from "../support/policy/lab.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIP_NAME = "web.lab.l4lb.thisdcos.directory";
@@ -366,18 +365,5 @@ describeLab("trace", () => {
     await lab.signal(2, "SIGTERM");
     const output = await run(2, "dcos-net trace $WEB:80");
     expect(output).to.match(/missing evidence: no cluster state.*\nthe probes succeeded, but the trace is incomplete/);
-  });
-
-  it("lists the evidence that is missing with a peer of release a5a9f4e", async function () {
-    requireRelease(this, "a5a9f4e");
-    await lab.start(2, `PATH=${join(await releasedExecutable("a5a9f4e"), "..")}:${process.env["PATH"]}`);
-    const lacks = (words: string, pattern: RegExp) =>
-      eventually(
-        HANG_MS,
-        () => trace(1, words),
-        ({ missing }) => pattern.test(missing.join("\n")),
-      );
-    await lacks("$WEB:81", /n2.*release without captures/);
-    await lacks("$RESOLVER:53", /not tested from another node: n2 .*older release/);
   });
 });

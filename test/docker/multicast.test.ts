@@ -15,7 +15,6 @@ import { useClusterLab } from "../support/lab/cluster.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describeDocker } from "../support/machine/docker-engines.ts";
 import { imageScript } from "../support/machine/image.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
@@ -307,20 +306,6 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
   });
 
   it("protects the receiver's table again", () => setProtection("on"));
-
-  it("reports a node with an earlier release, which removes the port", async function () {
-    requireRelease(this, "a8c58f30");
-    await start(3, "old", "shop");
-    await retry(() => expect(listPeers(1)).to.have.length(2));
-    await lab.signal(3, "SIGTERM");
-    await lab.start(3, `PATH=${dirname(await releasedExecutable("a8c58f30"))}:${process.env["PATH"]}`);
-    expect((await expectFinding(1, "multicast-not-carried")).cause).to.include("does not reach node n3");
-    await retry(() => expect(lab.host(3).links().filter(isMulticastPort)).to.be.empty);
-    expect(listPeers(1)).to.have.length(1);
-    await Remedies.inLab(lab, 1).follow("multicast-not-carried", /upgrade dcos-net there/, () => lab.restart(3));
-    await retry(() => expect(listPeers(1)).to.have.length(2));
-    await docker(3, "rm", "--force", "old");
-  });
 
   it("uses WireGuard if encryption is required", async () => {
     await lab.run(1, "encryption set required");

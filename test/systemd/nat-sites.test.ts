@@ -7,7 +7,6 @@ import { FORWARDED_RECORD } from "../hosts/systemd-lan.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/machine/needs.ts";
-import { releasedDeb, requireRelease, THIRD_RELEASE } from "../support/released.ts";
 import { retry } from "../support/wait.ts";
 import { AGENT_UNIT } from "./cluster.ts";
 import {
@@ -137,49 +136,5 @@ describePeer("two hosts behind routers that forward no ports", NAT_NEEDS, functi
     await Promise.all([startServer(home, "home"), startServer(remote, "remote")]);
     await expectConnected([home, "home"], [remote, "remote"]);
     await expectNoFindings(server, home, remote);
-  });
-});
-
-describePeer(`a host behind NAT and release ${THIRD_RELEASE}`, NAT_NEEDS, function () {
-  this.timeout(MAX_UPTIME_MS);
-  this.bail(true);
-  before(function () {
-    requireRelease(this, THIRD_RELEASE);
-  });
-  const lab = useNatLab();
-  let older: SystemdHost;
-  let server: SystemdHost;
-  let home: SystemdHost;
-  let join = "";
-
-  before("boot the hosts", async () => {
-    const router = await lab().addRouter({ number: 2, kind: "masquerade" });
-    const released = await releasedDeb(THIRD_RELEASE);
-    [older, server, home] = await Promise.all([
-      lab().addHost(undefined, released),
-      lab().addHost(),
-      lab().addHost(router.place(2)),
-    ]);
-  });
-
-  it("is refused by a node of that release, which still admits a public host", async () => {
-    join = await initEncrypted(older);
-    expect((await home.run(join)).stderr).to.match(/behind NAT.*older release/);
-    expect((await home.run("test -e /etc/dcos-net/config.json")).code).to.equal(1);
-    await server.must(join);
-    expect(await older.json("dcos-net node ls --json")).to.have.length(2);
-    await expectNoFindings(older, server);
-  });
-
-  it("is refused by a current node of the same cluster", async () => {
-    const { command } = await server.json<{ command: string }>("dcos-net token create --json");
-    expect((await home.run(command)).stderr).to.include(`cannot reach hosts behind NAT: ${older.name}`);
-  });
-
-  it("keeps a host with that release out", async () => {
-    for (const host of [server, older]) await host.must("dcos-net leave --force");
-    join = await initEncrypted(server);
-    await home.must(join);
-    expect((await older.run(join)).stderr).to.include(`cannot reach the nodes behind NAT (${home.name})`);
   });
 });

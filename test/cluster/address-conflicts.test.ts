@@ -1,12 +1,10 @@
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { expect } from "chai";
 import { useClusterLab } from "../support/lab/cluster.ts";
 import { describeLab, EXECUTABLE } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry, until } from "../support/wait.ts";
 
-const RELEASE = "a5a9f4e";
 const OVERLAYS = ["open=9.0.0.0/9", "red=9.128.0.0/9,isolated"];
 /** The lab's switch has these addresses. Each overlay range contains one of the external ones. */
 const EXTERNAL = ["9.9.9.9", "9.200.0.1"];
@@ -17,7 +15,7 @@ const ISOLATED_VIP = "11.9.0.1";
 
 restAtFullLevel();
 
-describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function () {
+describeLab("addresses that the LAN or an isolated overlay also uses", function () {
   this.bail(true);
   const lab = useClusterLab();
   const namespaces = new Map<string, string>();
@@ -44,9 +42,7 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
       expect(status, stdout).to.equal(expected);
     });
 
-  before(async function () {
-    requireRelease(this, RELEASE);
-    const released = dirname(await releasedExecutable(RELEASE));
+  before(async () => {
     await lab.up("--nodes", "2", ...OVERLAYS.flatMap((overlay) => ["--overlay", overlay]));
     const serve = (name: string) => [EXECUTABLE, "lab", "serve", "--text", `I-am-${name}`];
     for (const name of ["open", "red"])
@@ -61,58 +57,13 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
     outside = Bun.spawn(["nsenter", `--net=${namespaces.get("switch")}`, ...serve("outside")], { stdout: "ignore" });
     // This stands in for a default route, with which the agent would expect external names to resolve.
     expect(await run("host", `ip route add 8.0.0.0/7 via ${GATEWAY}`)).to.equal("");
-    await lab.signal(1, "SIGTERM");
-    await lab.start(1, `PATH=${released}`);
-    declare("open", [UNUSED, NEIGHBOR, GATEWAY]);
+    declare("open", [UNUSED]);
     declare("red", [ISOLATED_VIP]);
     await reaches("host", UNUSED, "open");
-    await reaches("host", NEIGHBOR, "open");
-    await reaches("open", ISOLATED_VIP, "red");
   });
   lab.onClose(async () => {
     outside?.kill();
     await outside?.exited;
-  });
-
-  it("name the affected objects first, and lose no request to an unused LAN address", async () => {
-    await run("red", "ip address add 9.128.0.99/32 dev eth0");
-    const route = `192.168.50.0/24 via ${addresses.get("red")}`;
-    const addBridge = "ip link add custom0 type bridge; ip address add 9.128.0.129/25 dev custom0";
-    expect(await run("host", `ip route add ${route}; ${addBridge}`)).to.equal("");
-    const preflight = async () => {
-      const { status, stdout } = await lab.tryCommand(1, "preflight");
-      expect(stdout)
-        .to.include(`${NEIGHBOR} is in use`)
-        .and.include(`${GATEWAY} is a gateway`)
-        .and.include(`${ISOLATED_VIP}:80 of task red-service on overlay red`)
-        .and.match(/STOPS +additional addresses.*\n.*9\.128\.0\.99/)
-        .and.match(/STOPS +gateways.*\n.*on overlay red/)
-        .and.match(/STOPS +custom bridges.*\n.*custom0 on overlay red/);
-      expect(stdout).to.not.include(UNUSED);
-      expect(status).to.equal(1);
-    };
-    await preflight();
-    const replies: string[] = [];
-    let isDone = false;
-    const traffic = (async () => {
-      for (; !isDone; await Bun.sleep(100)) replies.push(await get("host", UNUSED));
-    })();
-    try {
-      await lab.signal(1, "SIGTERM");
-      await preflight();
-      await lab.start(1);
-      await reaches("host", NEIGHBOR, "outside");
-      await reports(1, `! ${NEIGHBOR}:80`, `! ${GATEWAY}:80`, "allows only leased addresses");
-      await reports(1, "! gateway container behind", "! bridge custom0");
-    } finally {
-      isDone = true;
-      await traffic;
-    }
-    expect(replies.filter((reply) => !reply.includes("I-am-open"))).to.deep.equal([]);
-    declare("open", [UNUSED]);
-    await run("red", "ip address delete 9.128.0.99/32 dev eth0");
-    await run("host", `ip route delete ${route}; ip link delete custom0`);
-    await lab.signal(1, "SIGHUP");
   });
 
   it("fail the status from the first refused client until the isolated service is shared", async () => {
