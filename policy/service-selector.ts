@@ -1,5 +1,5 @@
 import { formatService } from "../inventory/workload.ts";
-import { DIRECTIONS, type Identity, type Policy, type Selector } from "./model.ts";
+import type { Identity, Policy, Selector } from "./model.ts";
 
 // The values of the selector key `service`: `db` in any group, `db.hello`, or `*.hello` for a whole group.
 
@@ -36,14 +36,6 @@ export function formatServiceValue({ service, serviceGroup: group }: Identity): 
 /** Returns the values if a selector requires one of a list of services. */
 export function listRequiredServices({ service }: Selector): readonly string[] | undefined {
   return service === undefined || service.negated || service.values.some(isWholeGroup) ? undefined : service.values;
-}
-
-/** Older releases cannot read such a policy. */
-export function usesServiceKey(policy: Policy): boolean {
-  const peers = DIRECTIONS.flatMap((direction) => policy[direction] ?? []).flatMap((rule) => rule.peers ?? []);
-  const ends = [...peers, ...policy.tests.flatMap(({ from, to }) => [from, to])];
-  const selectors = ends.flatMap((end) => (end !== undefined && "selector" in end ? end.selector : []));
-  return [policy.tasks, ...selectors].some(({ service }) => service !== undefined);
 }
 
 /** Lists the services that enforced policies protect by name. */

@@ -21,7 +21,6 @@ import type { IndexedSubject } from "../subjects.ts";
 import { runTests, type TestResult, type TestTopology } from "../tests.ts";
 import { type Executors, findWarnings } from "../warnings.ts";
 import type { PolicyChange, PolicyStore } from "./policy-store.ts";
-import { requireServiceSupport } from "./service-support.ts";
 import type { SharedSubjects } from "./subjects.ts";
 
 export interface ChangeContext extends Pick<Services, "log" | "clock"> {
@@ -48,7 +47,6 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
   for (;;) {
     const before = store.current();
     const { change, changes, after } = planChange(store, applied, request);
-    requireServiceSupport(source.facts.view.snapshot(), change.put);
     const review = await reviewPolicies(context, applied, after, deadline);
     // The tests must cover the policies that the change is combined with.
     if (store.current() !== before) continue;

@@ -40,7 +40,6 @@ export class ConnectionTracker {
   #last: { readonly site: Site; readonly policies: readonly Policy[]; readonly bridges: Set<string> } | undefined;
   /** The bridges whose second adoption has not succeeded yet. */
   #pending: { readonly bridges: ReadonlySet<string>; isDue: boolean } | undefined;
-  #hasRepairedFlush = false;
   #cancelAdoption: Cancel | undefined;
 
   constructor(context: FeatureContext, self: string, listWorkloads: () => Iterable<Subject>) {
@@ -85,11 +84,6 @@ export class ConnectionTracker {
     return isFlushed;
   }
 
-  /** Returns true if conntrack may have reversed entries because of a flush. */
-  wasFlushed(): boolean {
-    return this.#hasRepairedFlush || (this.#last !== undefined && this.#isMarkerMissing());
-  }
-
   /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
   noteChange(delta: SubjectDelta): void {
     const nodes = this.#staleFlows.note(delta);
@@ -104,7 +98,6 @@ export class ConnectionTracker {
   async adopt(site: Site, policies: readonly Policy[], areTracked: boolean): Promise<void> {
     const [last, isFlushed] = [this.#last, this.#restoreMarker()];
     // The marker is also missing before the first policy.
-    this.#hasRepairedFlush ||= isFlushed && (last !== undefined || areTracked);
     if (isFlushed && last !== undefined) this.#context.log.info("conntrack flush detected");
     if (!isFlushed && last?.site === site && last.policies === policies) return;
     const networks = site.networks.filter(({ name }) => policies.some(({ tasks }) => couldSelectOn(tasks, name)));

@@ -1,18 +1,12 @@
-import { POLICY_FEATURE } from "../../cluster/definition/kinds/policy.ts";
-import { supportsDefinition } from "../../cluster/definition/support.ts";
+import { isInDcosMode } from "../../cluster/membership/protocol.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import type { NodeEnforcement } from "../api/policies.ts";
 
-const MOVE_TASKS = "until then, keep the selected tasks off the node";
 const PROBLEMS = {
-  "older-release": {
-    cause: "the node runs a release without network policies",
-    remedy: `upgrade the node; ${MOVE_TASKS}`,
-  },
   "dcos-mode": {
     cause: "the node runs in the DC/OS mode, which does not use nftables",
-    remedy: `migrate the node to the full mode; ${MOVE_TASKS}`,
+    remedy: "migrate the node to the full mode; until then, keep the selected tasks off the node",
   },
   unreachable: {
     cause: "the node is unreachable, so it keeps its last rules and receives no changes",
@@ -45,7 +39,7 @@ export function listEnforcement(nodes: Snapshot["nodes"], revision: string): Nod
 }
 
 function classify({ fact: { body }, liveness }: NodeView, revision: string): NodeEnforcement["state"] {
-  if (body.features?.includes(POLICY_FEATURE) !== true) return supportsDefinition(body) ? "dcos-mode" : "older-release";
+  if (isInDcosMode(body)) return "dcos-mode";
   // The rules of an unreachable node no longer follow the tasks, even if its revision is current.
   if (liveness !== "alive") return "unreachable";
   if (body.policy?.problem !== undefined) return "failed";

@@ -1,6 +1,5 @@
 import { hasTable, listTable } from "../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { MesosContainerObservations } from "../../agent/contracts/containers.ts";
 import { RESTRICTS_INGRESS } from "../../agent/contracts/packet-path.ts";
 import { REFUSALS } from "../../agent/contracts/refusals.ts";
@@ -35,13 +34,9 @@ export const policyFeature: Feature = {
   name: "policy",
   needs: [clusterFeature],
   async start(context) {
-    const { get, find, demand, isStatic, config, kernel } = context;
+    const { get, find, demand, isStatic } = context;
     const { source } = get(clusterFeature);
     const policies = (): readonly Policy[] => find(policyEngineFeature)?.current().policies ?? [];
-    if (!isStatic && !isDcosMode(config)) {
-      const { serveLegacyFlows } = await import("./legacy-flows.ts");
-      context.own(serveLegacyFlows(kernel, source, () => find(policyEngineFeature)?.wasFlushed() === true));
-    }
     const policy: PolicyState = {
       observe: () => find(policyEngineFeature)?.observe(),
       observeAudit: () => find(policyEngineFeature)?.audit.observe(),

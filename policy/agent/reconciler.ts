@@ -24,7 +24,6 @@ import type { Policy, PolicySet, Subject } from "../model.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
-import { FirstTableGate } from "./first-table.ts";
 import { listGuardRequests, policyPidPath } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
 import type { SharedSubjects, SubjectLease } from "./subjects.ts";
@@ -46,8 +45,6 @@ export interface ReconcilerOptions {
   readonly policies: PolicySource;
   readonly workloads: SharedSubjects;
   readonly report: (enforcement: Enforcement) => void;
-  /** Called while the first table waits for other nodes, after this node has announced its host ports. */
-  readonly onAnnounced: () => void;
   /** Called after the table was removed together with the last policy. */
   readonly onRemoved: () => void;
 }
@@ -59,7 +56,6 @@ export class PolicyReconciler {
   readonly #table: PolicyTable;
   readonly #lease: SubjectLease;
   readonly #connections: ConnectionTracker;
-  readonly #firstTable: FirstTableGate;
   readonly #controller: Controller;
   readonly #stopPolling: Cancel;
   readonly #startedAt: number;
@@ -101,7 +97,6 @@ export class PolicyReconciler {
     this.#table.reclaim(context.log);
     const listWorkloads = () => this.#lease.index.all();
     this.#connections = new ConnectionTracker(context, this.#source.self.id, listWorkloads);
-    this.#firstTable = new FirstTableGate(this.#source.self.id, clock);
     this.#lease = workloads.acquire();
     this.#controller = startController(clock, {
       name: "table",
@@ -127,10 +122,6 @@ export class PolicyReconciler {
 
   request(): void {
     this.#controller.request();
-  }
-
-  wasFlushed(): boolean {
-    return this.#connections.wasFlushed();
   }
 
   overlayApplied(): void {
@@ -176,7 +167,7 @@ export class PolicyReconciler {
       return;
     }
     const topology = this.#readTopology();
-    this.#isWaiting = topology === undefined || policies.length === 0 || !this.#canReplaceTable(policies);
+    this.#isWaiting = topology === undefined || policies.length === 0 || !this.#canReplaceTable();
     if (topology === undefined || this.#isWaiting) return this.#reportWaiting();
     await this.#connections.adopt(topology.site, policies, this.#isInherited);
     this.#workloads ??= [...this.#lease.index.all()];
@@ -239,23 +230,15 @@ export class PolicyReconciler {
   }
 
   /** A table that is computed from an incomplete view refuses allowed connections, or lacks a policy. */
-  #canReplaceTable(wanted: readonly Policy[]): boolean {
+  #canReplaceTable(): boolean {
     const { context, policies } = this.#options;
     // After a reboot or a flush, any table is better than none, and containers cannot start without one.
     this.#isInherited &&= hasTable(context, POLICY_TABLE);
     const isKnown = policies.isComplete() && this.#source.current()?.isComplete === true;
     if (!this.#isInherited)
-      return this.#isAgentStarting || this.#isOverdue || !this.#isWaiting || this.#knowsWorkloads(wanted);
+      return this.#isAgentStarting || this.#isOverdue || !this.#isWaiting || this.#lease.index.isComplete;
     // If a local task source stays down, the saved view still has the tasks on which the inherited table is based.
     return isKnown && (this.#lease.index.isComplete || (this.#isOverdue && this.#hasSavedView));
-  }
-
-  #knowsWorkloads(policies: readonly Policy[]): boolean {
-    const { index } = this.#lease;
-    if (!index.isComplete) return false;
-    if (this.#firstTable.isOpen(policies, this.#source.facts.view.snapshot().nodes, index.isCurrent)) return true;
-    this.#options.onAnnounced();
-    return false;
   }
 
   get #isOverdue(): boolean {

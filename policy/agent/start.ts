@@ -55,8 +55,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   /** Exists while a policy or the policy table does. Otherwise there are no timers and no index. */
   #reconciler: PolicyReconciler | undefined;
   #hasCheckedTable = false;
-  /** Other nodes delay their first table until this node publishes a state, even if it has no rules yet. */
-  #hasAnnounced = false;
   #enforcement: Enforcement = { revision: "" };
   /** The monotonic time at which each node fell behind. */
   #behindSince = new Map<string, number>();
@@ -183,11 +181,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     return selecting.some(({ ingress }) => ingress !== undefined);
   }
 
-  /** Returns true if conntrack was flushed while policies were in effect. */
-  wasFlushed(): boolean {
-    return this.#reconciler?.wasFlushed() === true;
-  }
-
   usesTable(): boolean {
     // The rules of the previous run must stay if the policies cannot be loaded.
     return this.#reconciler !== undefined || !this.#hasCheckedTable;
@@ -214,12 +207,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const onRemoved = (): void => {
       void this.#reconciler?.stop();
       this.#reconciler = undefined;
-      this.#hasAnnounced = false;
-      this.#publish();
-    };
-    const onAnnounced = (): void => {
-      if (this.#hasAnnounced) return;
-      this.#hasAnnounced = true;
       this.#publish();
     };
     const report = (enforcement: Enforcement): void => {
@@ -231,7 +218,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
       policies: this,
       workloads: this.workloads,
       report,
-      onAnnounced,
       onRemoved,
     });
   }
@@ -250,7 +236,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const problem = this.#enforcement.problem ?? (unreadable === undefined ? undefined : { cause: unreadable, remedy });
     const limit = (text: string): string => text.slice(0, LIMIT.text);
     const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
-    const isIdle = revision === "" && problem === undefined && !this.#hasAnnounced;
+    const isIdle = revision === "" && problem === undefined;
     this.#source.publishFields({ policy: isIdle ? undefined : { ...this.#enforcement, ...published } });
   }
 }

@@ -51,7 +51,7 @@ export interface PolicyChangeBody extends PolicyReview {
   readonly receipt?: Receipt;
 }
 
-export const NODE_STATES = ["enforcing", "behind", "failed", "unreachable", "older-release", "dcos-mode"] as const;
+export const NODE_STATES = ["enforcing", "behind", "failed", "unreachable", "dcos-mode"] as const;
 
 export interface NodeEnforcement {
   readonly id: string;

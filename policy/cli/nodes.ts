@@ -28,7 +28,7 @@ export function shouldEnforce({ state }: NodeEnforcement): boolean {
 
 /** Returns true if the node would leave containers unrestricted, whichever policies it is given. */
 export function cannotEnforce({ state, isEscaped }: NodeEnforcement): boolean {
-  return state === "older-release" || state === "dcos-mode" || (state === "failed" && !isEscaped);
+  return state === "dcos-mode" || (state === "failed" && !isEscaped);
 }
 
 export function formatNodeProblems(nodes: readonly NodeEnforcement[]): string[] {

@@ -17,7 +17,7 @@ export type Party =
   /** An overlay address that no known container held. */
   | { readonly kind: "unknown"; readonly address: string };
 
-/** The records of older releases have no `service` and no `serviceGroup`. */
+/** `service` and `serviceGroup` are absent in some stored records. */
 export interface WorkloadParty extends Selectable {
   readonly kind: "task" | "container" | "attachment";
   readonly framework: string;

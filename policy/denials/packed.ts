@@ -1,5 +1,5 @@
 import { LIMIT } from "../../facts/limit.ts";
-import { COMPOSE_PROJECT } from "../../inventory/identity.ts";
+import { restoreProject } from "../../history/previous-release/traffic.ts";
 import {
   flag,
   integer,
@@ -74,16 +74,8 @@ const addressParty = object<{ kind: "external" | "unknown"; address: string }>({
 const party: Parser<Party> = (value, at) => {
   const kind = readField(value, "kind");
   if (kind === "external" || kind === "unknown") return addressParty(value, at);
-  return kind === "node" ? nodeParty(value, at) : regroup(workloadParty(value, at));
+  return kind === "node" ? nodeParty(value, at) : restoreProject(workloadParty(value, at));
 };
-
-/** In the records of release 0.5.0, the label `dcos.framework` replaces a Compose container's project as its group. */
-function regroup(party: WorkloadParty): WorkloadParty {
-  const { serviceGroup, labels } = party;
-  const project = labels[COMPOSE_PROJECT];
-  const isRelabeled = serviceGroup !== undefined && serviceGroup === labels["dcos.framework"];
-  return project && isRelabeled ? { ...party, serviceGroup: project } : party;
-}
 
 const packedDenial = object<PackedDenial>({
   outcome: oneOf("refused", "audited"),

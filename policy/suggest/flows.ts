@@ -35,7 +35,6 @@ const MAX_EXTERNAL_ADDRESSES = 64;
 export function* listFlows(
   policies: readonly Policy[],
   denials: readonly Denial[],
-  hasServiceKey: boolean,
 ): Generator<Flow | OmittedTraffic | undefined> {
   const audited = denials.filter(({ outcome }) => outcome === "audited");
   /** The connections to each undeclared high port between two services, and the external peers of each port. */
@@ -69,7 +68,7 @@ export function* listFlows(
     const scope =
       decision.outcome === "audited" ? policies.find(({ name }) => name === decision.policies[0]) : undefined;
     const reason = scope && findObjection(denial);
-    yield reason === undefined ? scope && toFlow(denial, scope, hasServiceKey) : { denial, reason };
+    yield reason === undefined ? scope && toFlow(denial, scope) : { denial, reason };
   }
 }
 
@@ -89,13 +88,13 @@ function expectsRefusal({ tasks, tests }: Policy, denial: Denial): boolean {
   );
 }
 
-function toFlow(denial: Denial, scope: Policy, hasServiceKey: boolean): Flow | OmittedTraffic {
+function toFlow(denial: Denial, scope: Policy): Flow | OmittedTraffic {
   const { protocol, port, declared } = denial;
   if (!hasPorts(protocol)) return { denial, reason: "only a rule without ports allows this protocol" };
   if (port === 0) return { denial, reason: "no service can listen on port 0" };
   const own = subjectOf(denial);
-  const service = "labels" in own ? identifyService(own, hasServiceKey) : undefined;
-  const peer = toPeer(peerOf(denial), hasServiceKey);
+  const service = "labels" in own ? identifyService(own) : undefined;
+  const peer = toPeer(peerOf(denial));
   if (peerOf(denial).kind === "unknown") return { denial, reason: "no known container had the address" };
   if (service === undefined || peer === undefined)
     return { denial, reason: "a container has only a generated name; give it a name or the label app" };
@@ -123,11 +122,11 @@ function isVisitor({ direction, client, declared }: Denial): boolean {
   return direction === "ingress" && client.kind === "external" && declared?.isPublished === true;
 }
 
-function toPeer(party: Party, hasServiceKey: boolean): Peer | undefined {
+function toPeer(party: Party): Peer | undefined {
   if (party.kind === "node") return { kind: "nodes" };
   if (!("labels" in party))
     return { kind: "addresses", ranges: [formatPrefix(hostPrefix(parseIp(party.address)))], except: [] };
-  const service = identifyService(party, hasServiceKey);
+  const service = identifyService(party);
   return service && { kind: "tasks", selector: service.selector };
 }
 

@@ -24,9 +24,9 @@ export function exactly(value: string): Match {
 }
 
 /** Returns undefined if the workload is known only by a name that the next instance will not have. */
-export function identifyService(party: WorkloadParty, hasServiceKey = true): Service | undefined {
+export function identifyService(party: WorkloadParty): Service | undefined {
   const { kind, framework, name, labels } = party;
-  const byService = hasServiceKey ? selectByService(party) : undefined;
+  const byService = selectByService(party);
   // The runtime has named the service itself.
   if (byService !== undefined && party.service !== name) return byService;
   const byLabels = (keys: readonly string[], prefix: readonly string[]): Service => ({
@@ -49,7 +49,7 @@ export function identifyService(party: WorkloadParty, hasServiceKey = true): Ser
   return byService ?? { selector, title: `${framework}-${name}` };
 }
 
-/** Returns undefined for the record of an older release, and for a name that would be read as a wildcard. */
+/** Returns undefined for a stored record without a service, and for a name that would be read as a wildcard. */
 function selectByService({ service, serviceGroup: group }: WorkloadParty): Service | undefined {
   if (service === undefined || group === undefined || service.includes("*") || GENERATED.test(service))
     return undefined;

@@ -16,8 +16,6 @@ export interface SuggestInput {
   /** Whether the result ends the audit. It then contains every audit policy, in the mode `enforce`. */
   readonly enforce: boolean;
   readonly topology: TestTopology;
-  /** True if some node cannot read the selector key `service`. */
-  readonly hasOlderNodes?: boolean;
 }
 
 export interface Suggestion {
@@ -38,7 +36,7 @@ const MAX_NAME_LENGTH = 56;
 export function* suggestPolicies(input: SuggestInput): Generator<void, Suggestion> {
   const flows: Flow[] = [];
   const omitted: OmittedTraffic[] = [];
-  for (const item of listFlows(input.policies, input.denials, input.hasOlderNodes !== true)) {
+  for (const item of listFlows(input.policies, input.denials)) {
     if (item !== undefined && "reason" in item) omitted.push(item);
     else if (item !== undefined) flows.push(item);
     yield;

@@ -20,7 +20,7 @@ export interface TableSet extends DirectSet {
 
 /** A match or an action. */
 export interface Statement extends DirectStatement {
-  /** Identifies the statement in digests instead of its text. The names of released chains depend on it. */
+  /** Identifies the statement in digests instead of its text. Chain names depend on it, so it must not change. */
   readonly identity?: string;
   /** The objects that must exist as long as the statement does. */
   readonly chain?: Chain;

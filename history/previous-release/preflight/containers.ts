@@ -9,10 +9,10 @@ import { memoWeak } from "../../../lib/collections/memo.ts";
 import type { PolicyListBody } from "../../../policy/api/policies.ts";
 import { parsePolicy } from "../../../policy/document.ts";
 import type { Policy } from "../../../policy/model.ts";
-import { listSelectionChanges } from "../../../policy/selection.ts";
 import { formatSubject } from "../../../policy/selector.ts";
 import { listSubjects } from "../../../policy/subjects.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
+import { listSelectionChanges } from "./selection-changes.ts";
 
 // Only a container's own host can tell its labels from those of its image, so these checks cover only this host.
 

@@ -21,7 +21,6 @@ import { toDocument } from "../../format.ts";
 import { suggestPolicies } from "../../suggest/suggest.ts";
 import { toTopology } from "../change.ts";
 import type { CheckContext } from "../check.ts";
-import { listNodesWithoutServiceKey } from "../service-support.ts";
 import type { PolicySource } from "../source.ts";
 import type { SharedSubjects } from "../subjects.ts";
 import { answerDenials, type Gathered, gatherDenials, LIST_DENIALS } from "./gather.ts";
@@ -97,7 +96,6 @@ export class PolicyAudit implements AuditOperations {
       policies: this.#policies.current().policies,
       denials: entries.map(({ denial }) => denial),
       enforce,
-      hasOlderNodes: listNodesWithoutServiceKey(this.#source.facts.view.snapshot()).length > 0,
       topology: toTopology(this.#source.current()?.cluster, this.#context.config),
     });
     const { policies, omitted, failedTests } = await runSliced(steps, this.#context.clock);

@@ -86,7 +86,6 @@ export async function gatherDenials(
 }
 
 function findKnownGap({ state, problem }: NodeEnforcement): Gap | undefined {
-  if (state === "older-release" || state === "dcos-mode")
-    return { state: "not-enforcing", cause: problem?.cause ?? "" };
+  if (state === "dcos-mode") return { state: "not-enforcing", cause: problem?.cause ?? "" };
   return state === "unreachable" ? { state: "no-response", cause: "the node is unreachable" } : undefined;
 }

@@ -54,7 +54,7 @@ export const POLICY_RULES: readonly DiagnosisRule<PolicyObservations>[] = [
   },
   reportNodes("policy-failed", ({ state, isEscaped }) => state === "failed" && !isEscaped),
   reportNodes("policy-behind", ({ state, isRecent }) => state === "behind" && !isRecent),
-  reportNodes("policy-unsupported", ({ state }) => state === "older-release" || state === "dcos-mode"),
+  reportNodes("policy-unsupported", ({ state }) => state === "dcos-mode"),
 ];
 
 /** Returns a rule that yields one finding for all nodes that have the same problem. */

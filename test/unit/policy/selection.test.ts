@@ -1,8 +1,9 @@
 import { expect } from "chai";
+import { listSelectionChanges } from "../../../history/previous-release/preflight/selection-changes.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import { parsePolicy } from "../../../policy/document.ts";
 import { DIRECTIONS, type Direction, type Identity, type Policy, type Selectable } from "../../../policy/model.ts";
-import { findSelection, listDeciding, listSelectionChanges } from "../../../policy/selection.ts";
+import { findSelection, listDeciding } from "../../../policy/selection.ts";
 import { matchesPeer, RANK, rankSelector, selects } from "../../../policy/selector.ts";
 import { listIdentityTerms, listSelectorTerms } from "../../../policy/table/terms.ts";
 import { byLevel } from "../../support/level.ts";

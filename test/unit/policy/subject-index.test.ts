@@ -141,7 +141,7 @@ describe("subject index", () => {
     expect(index.at("9.0.1.6")?.node).to.equal("b");
   });
 
-  it("keeps labels when an older release sends a later report without them, in either order", () => {
+  it("keeps labels when a later report lacks them, in either order", () => {
     const labelled = task("m", "db", ["9.0.1.6"], 1000, { observer: "master", at: 5, identity: { groups: ["x"] } });
     const old = task("b", "db", ["9.0.1.7"], 1000, { at: 9 });
     for (const facts of [

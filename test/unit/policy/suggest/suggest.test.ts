@@ -6,7 +6,6 @@ import { type Denial, decideDenial, type Party } from "../../../../policy/denial
 import { parsePolicy } from "../../../../policy/document.ts";
 import { formatPolicy, toDocument } from "../../../../policy/format.ts";
 import type { Policy } from "../../../../policy/model.ts";
-import { usesServiceKey } from "../../../../policy/service-selector.ts";
 import { suggestPolicies } from "../../../../policy/suggest/suggest.ts";
 import { runTests } from "../../../../policy/tests.ts";
 import { denial, party } from "../../../support/policy/denials.ts";
@@ -102,8 +101,6 @@ describe("policy suggestions", () => {
       ingress: [{ from: [{ framework: "shop", name: "*" }, { service: "web.shop" }], ports: ["tcp/5432"] }],
     });
     expect(denials.map((each) => decideDenial(applied, each).outcome)).to.deep.equal(["allowed", "allowed", "allowed"]);
-    const input = { policies: [parsePolicy(AUDIT)], denials, enforce: false, topology, hasOlderNodes: true };
-    expect(finish(suggestPolicies(input)).policies.map(usesServiceKey)).to.deep.equal([false]);
   });
 
   it("never selects tasks that were not audited", () => {

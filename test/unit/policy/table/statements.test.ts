@@ -18,7 +18,7 @@ import {
 } from "../../../../policy/table/statements.ts";
 
 describe("the policy table's statements", () => {
-  it("give a chain the name that it has in earlier releases", () => {
+  it("give a chain a stable name", () => {
     const target = { name: "next", rules: [] };
     const { name } = sharedChain("ingress", [
       [isProtocol("tcp"), between(SERVER_PORT, 80, 80), inSet([CLIENT[4]], KNOWN[4]), accept],

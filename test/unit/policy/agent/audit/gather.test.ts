@@ -46,7 +46,7 @@ describe("the denials of the cluster", () => {
       down: "unreachable",
       full,
       garbled: () => ({ hasTable: true, packed: { parties: [], denials: [{ ...denial(), client: 0, server: 0 }] } }),
-      old: "older-release",
+      migrated: "dcos-mode",
       slow: () => Promise.reject(new NoResponseError("timeout", "call", "no response within 5 s")),
     });
     expect(entries).to.have.length(MAX_DENIALS);
@@ -54,7 +54,7 @@ describe("the denials of the cluster", () => {
       "down no-response",
       "full overflowed",
       "garbled no-response",
-      "old not-enforcing",
+      "migrated not-enforcing",
       "slow no-response",
     ]);
   });
