@@ -29,7 +29,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
   needs: [guardFeature, clusterFeature],
   settings: OVERLAY_SETTINGS,
   checks: async ({ config: { overlay_mtu: mtu }, log }) => [
-    // Earlier releases start with such a value, so it is not an error.
+    // An error would stop the agent of a host whose stored settings have such a value.
     () => mtu > 0 && mtu < MIN_MTU && log.warn("odd settings", { problem: `overlay_mtu: ${mtu} is below ${MIN_MTU}` }),
   ],
   async start(context) {

@@ -83,8 +83,7 @@ export interface NetworkNode {
   readonly name: string;
   readonly subnet: string | undefined;
   readonly subnet6: string | undefined;
-  /** `unsupported` means that the node runs an older release, which cannot use a closed network. */
-  readonly state: "ok" | "configuring" | "failed" | "unreachable" | "unknown" | "unsupported";
+  readonly state: "ok" | "configuring" | "failed" | "unreachable" | "unknown";
   readonly containers: number | undefined;
   readonly problem: string | undefined;
 }
@@ -98,11 +97,9 @@ export interface NetworkResult {
   readonly dryRun: boolean;
   /** Names of the nodes that have not confirmed the change. */
   readonly pendingOn: readonly string[];
-  /** Names of the nodes that run an older release and cannot use the closed network. Absent if there are none. */
-  readonly unsupportedOn?: readonly string[];
   /** Set in the result of an `ensure` request. False if the network already existed. */
   readonly created?: boolean;
-  /** Absent after a dry run, an `ensure` request, or if the leader runs an older release. */
+  /** Absent after a dry run or an `ensure` request. */
   readonly receipt?: Receipt;
 }
 

@@ -4,7 +4,6 @@ import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, type Line, show, table, verdict } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
-import { NetError } from "../../lib/error.ts";
 import { isNomadInstalled } from "../../lib/host/nomad.ts";
 import { formatList } from "../../lib/log.ts";
 import type { LocalNetworkEntry, NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";
@@ -46,7 +45,6 @@ export function addNetwork(program: Command, app: App): void {
     .description("show a network and each node's subnets")
     .argument("<name>", "network name")
     .action((name: string, options: ApiOptions) => inspectNetwork(app, name, options));
-  // Without a name, `show` is a released synonym of `ls`.
   withApi(network.command("show"))
     .description("same as `inspect`; without a name, same as `ls`")
     .argument("[name]", "network name")
@@ -75,18 +73,9 @@ export function addNetwork(program: Command, app: App): void {
 async function listNetworks(app: App, options: ApiOptions): Promise<void> {
   const entries = (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[];
   // Programs expect every entry of the JSON list to be an overlay.
-  const local = options.json === true ? [] : await listLocalNetworks(app, options);
+  const local =
+    options.json === true ? [] : ((await queryAgent(app, options, "/v1/local-networks")) as LocalNetworkEntry[]);
   show(app.out, options.json === true, entries, () => formatNetworks(entries, local));
-}
-
-async function listLocalNetworks(app: App, options: ApiOptions): Promise<LocalNetworkEntry[]> {
-  try {
-    return (await queryAgent(app, options, "/v1/local-networks")) as LocalNetworkEntry[];
-  } catch (error) {
-    // An agent before 0.5.0 does not have the route.
-    if (error instanceof NetError && error.code === "unsupported") return [];
-    throw error;
-  }
 }
 
 async function inspectNetwork(app: App, name: string, options: ApiOptions): Promise<void> {
@@ -139,13 +128,8 @@ async function change(app: App, action: keyof typeof VERBS, name: string, option
   if (options.open === true) given["closed"] = false;
   if (options.project === false) given["project"] = "";
   const result = (await queryAgent(app, options, "/v1/networks", { action, name, ...given })) as NetworkResult;
-  show(app.out, options.json === true, result, ({ network, dryRun, pendingOn, unsupportedOn }) => [
+  show(app.out, options.json === true, result, ({ network, dryRun, pendingOn }) => [
     `${VERBS[action][dryRun ? 1 : 0]} network ${network.name}: ${formatRanges(network)}, ${describeAccess(network)}`,
-    ...(unsupportedOn === undefined
-      ? []
-      : [
-          `These nodes run an older release, and cannot use the network until you upgrade them: ${formatList(unsupportedOn)}`,
-        ]),
     ...(pendingOn.length === 0
       ? []
       : [

@@ -1,11 +1,9 @@
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
-import { listRanges } from "../../cluster/networks/ranges.ts";
 import type { OverlayScope } from "../../cluster/networks/scope.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { fdbKey, neighborKey, prefixKey, routeKey } from "../../kernel/object-keys.ts";
 import { formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
-import { covers } from "../../lib/net/address-runs.ts";
 import { WIREGUARD_DEVICE } from "../encryption/model.ts";
 import { createPrefixLister } from "../encryption/peers.ts";
 import { inferEncryption, isEncryptedPeer } from "../encryption/routing.ts";
@@ -31,19 +29,6 @@ export function buildOverlayView(
   const desired = computeDesiredState({ ...input, allocated, scope, encryption });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
-}
-
-/**
- * Leaves out the rejecting routes for unused overlay addresses, which differ between releases. All releases with
- * `required` encryption reject the whole ranges.
- */
-export function withoutRangeRejections(view: TraceInput): TraceInput {
-  if (view.desired.encryption?.mode === "required") return view;
-  const ranges = listRanges(view.cluster.overlays);
-  const peers = view.plan.peers.filter(
-    (step) => !("route" in step && step.route.unreachable && ranges.some((range) => covers(range, step.route.dst))),
-  );
-  return { ...view, plan: { ...view.plan, peers } };
 }
 
 /**

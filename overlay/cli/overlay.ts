@@ -9,7 +9,6 @@ import { formatCount, type Line, show, table, verdict } from "../../agent/cli/ou
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
 import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
-import { readStatus } from "../../agent/status/status-file.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { type ClusterNode, type Overlay, vtepName } from "../../cluster/networks/cluster.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
@@ -26,7 +25,7 @@ import { isEmpty, type Plan } from "../plan.ts";
 import { subnetGateway } from "../table.ts";
 import { type TraceInput, type TraceStep, traceAddress } from "../trace.ts";
 import { findOverlayAddress, parseAddressOrName } from "./destination.ts";
-import { buildOverlayView, buildPeerViews, withoutRangeRejections } from "./overlay-view.ts";
+import { buildOverlayView, buildPeerViews } from "./overlay-view.ts";
 
 interface Options {
   readonly nodes?: string;
@@ -57,22 +56,6 @@ export function addOverlay(program: Command, app: App): void {
 }
 
 async function loadView(app: App, options: Options): Promise<TraceInput> {
-  const view = await compareKernel(app, options);
-  return hasEarlierAgent(app) ? withoutRangeRejections(view) : view;
-}
-
-/** Returns true between the installation of this executable and the restart of an agent from before 0.4.0. */
-function hasEarlierAgent(app: App): boolean {
-  try {
-    const status = readStatus(app.files, app.settings().config.run_dir);
-    return status !== undefined && status.release === undefined;
-  } catch {
-    // `dcos-net status` reports an unreadable file. The comparison with the kernel does not need it.
-    return false;
-  }
-}
-
-async function compareKernel(app: App, options: Options): Promise<TraceInput> {
   const { config } = readEffectiveSettings(app.files, app.settings());
   const encryption = readSavedEncryption(app.files, config.state_dir);
   const scope = overlayScopeOf(config);

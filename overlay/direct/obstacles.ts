@@ -10,7 +10,7 @@ const OBSTACLES = {
 /** A property of a node's uplink that keeps one address family in the tunnel, in both directions. */
 export type UplinkObstacle = keyof typeof OBSTACLES;
 
-/** Ignores the keywords of later releases. */
+/** Ignores unknown keywords. */
 export function findUplinkObstacle(keywords: readonly string[], family: Family): UplinkObstacle | undefined {
   return keywords.filter(isKnown).find((keyword) => OBSTACLES[keyword].family === family);
 }

@@ -82,8 +82,7 @@ export function selectPaths(input: PathInput): PathSelection {
 
 function findObstacle(peer: ClusterNode, { ranges, uplink, announcementOf }: PathInput): string | undefined {
   if (!isOnLink(uplink, peer.address)) return `not in a subnet of ${uplink.dev}`;
-  if (announcementOf(peer.name) === undefined)
-    return "direct_routing is off there, its agent has stopped, or the release is older";
+  if (announcementOf(peer.name) === undefined) return "direct_routing is off there, or its agent has stopped";
   return ranges.some((range) => findSubnet(peer, range)) ? undefined : "no eligible network has a subnet on both nodes";
 }
 

@@ -11,7 +11,6 @@ export type PeerState = (typeof PEER_STATES)[number];
 export type PeerReason =
   | "local-problem"
   | "removed"
-  | "old-release"
   | "dcos-mode"
   | "no-key"
   | "key-refused"
@@ -38,7 +37,7 @@ export interface NodeEncryptionStatus {
   readonly name: string;
   readonly alive: boolean;
   readonly self?: true;
-  /** The mode that the node last reported as in effect. Absent if the node does not support encryption. */
+  /** The mode that the node last reported as in effect. Absent for a node in the DC/OS mode. */
   readonly mode?: string;
   readonly implementation?: string;
   /** The WireGuard public key, if its signature is valid. */

@@ -40,7 +40,6 @@ export function listStalePorts(wanted: readonly WantedPort[], links: readonly Li
 /** The port comes up last, so that {@link listStalePorts} finds an unfinished one. */
 export function createPort(kernel: Kernel, { network, bridge, udpPort }: WantedPort): void {
   const { port: dev, vni, name } = network;
-  // With this alias, an earlier release removes the port, which it could not maintain.
   const alias = `${OWNER_ALIAS} multicast ${name}`;
   const options = { vni, port: udpPort, learning: false, ttl: COPY_TTL, keepsNeighborsLocal: true };
   kernel.apply([{ do: "link.add", link: { kind: "vxlan", name: dev, alias, mtu: bridge.mtu, ...options } }]);

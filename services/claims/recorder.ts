@@ -26,7 +26,7 @@ interface Rivalry {
 }
 
 /**
- * Publishes this node's holdings. A node records an accepted bid of its own tasks that no node has recorded yet, and
+ * Publishes this node's holdings. A node records a local task's accepted bid that no node has recorded yet, and
  * keeps the holding wherever the service's tasks move.
  */
 export class ClaimRecorder {
@@ -46,7 +46,7 @@ export class ClaimRecorder {
     options.publisher.flush();
   }
 
-  /** Returns true if the next pass has work to do. Most claims need no holding, so they are not even remembered. */
+  /** Returns true if a reconciliation is needed. Most claims need no holding, so they are not even remembered. */
   notice(key: string): boolean {
     const bids = this.#options.ownership.listBids(key);
     if (bids.every((bid) => bid.isCommon && bid.refusal === undefined && bid.holdings.length === 0)) return false;
@@ -106,7 +106,7 @@ export class ClaimRecorder {
   #begin(bid: KnownBid, { bids, isContested, isInvolved }: Rivalry): number | undefined {
     const isWanted = isContested ? isInvolved : bid.localTasks > 0 && !bid.isCommon;
     if (!isWanted || bid.refusal !== undefined || bid.holdings.length > 0) return undefined;
-    // This node's clock can be behind that of an earlier holder.
+    // This node's clock can be behind an earlier holder's clock.
     const earlier = bids.reduce((last, { since }) => (Number.isFinite(since) ? Math.max(last, since) : last), 0);
     return Math.max(this.#options.clock.now(), earlier + 1);
   }

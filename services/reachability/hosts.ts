@@ -135,7 +135,7 @@ function decideState(
   if (underlay === false || (before === "silent" && isCurrent && isDoubted)) return "silent";
   if (tunnel === false) return underlay === true || (isCurrent && before !== "silent") ? "host-only" : "silent";
   if (underlay === "pending") return before;
-  // Without a tunnel, an outage cannot be told from a reboot. The tasks must then answer themselves.
+  // Without a tunnel, an outage looks like a reboot. The tasks must then answer themselves.
   return isCurrent || before === "serving" ? "serving" : "host-only";
 }
 

@@ -32,7 +32,7 @@ export interface TargetScope {
 
 /**
  * Returns undefined if the container cannot be probed, and `replaced` if its static address has moved to another node.
- * A task can declare any address, so only those of its own node are probed.
+ * A task can declare any address, so only its node's addresses are probed.
  */
 export function selectTarget(fact: HostedFact, scope: TargetScope): TaskTarget | "replaced" | undefined {
   const { node, cluster } = scope;

@@ -1,3 +1,4 @@
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import {
@@ -15,7 +16,6 @@ import { type OverlaySpec, overlayKind } from "../../../cluster/definition/kinds
 import type { UsedRange } from "../../../cluster/networks/free-range.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import { parseVipSettings, vipRanges } from "../../../cluster/networks/vip-pools.ts";
-import { ignoresOverlay, publishedContainers } from "../../../cluster/view/published-containers.ts";
 import { type Family, formatIp, formatPrefix, hostPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { formatList } from "../../../lib/log.ts";
@@ -49,7 +49,7 @@ export function describeRequest({ action, name }: NetworkRequest): string {
 
 /** Returns the number of containers that a node last published for an overlay. */
 export function publishedCount({ facts }: ChangeSource, node: string, overlay: string): number | undefined {
-  return publishedContainers(facts.view.snapshot(), node, overlay);
+  return facts.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers;
 }
 
 /** Throws a NetError `conflict` if DC/OS defines the overlay, because the leader would revert any change. */
@@ -91,25 +91,13 @@ export class NetworkChanges {
     const network = { name, ...spec };
     if (dryRun) return { network, dryRun, pendingOn: [] };
     log.info("network changed", { action, ...network });
-    const isAwaited = (id: string): boolean => {
-      const view = source.facts.view.snapshot();
-      return view.nodes.get(id)?.liveness === "alive" && !ignoresOverlay(view, id, name);
-    };
     const [receipt] = await Promise.all([
       change.confirm(),
-      this.#waitFor(() => !this.#listPending(request).some(isAwaited)),
+      this.#waitFor(() => !this.#listPending(request).some((id) => this.#isAlive(id))),
     ]);
     const unready = action === "delete" ? [] : await this.#waitUntilReady(name, spec);
-    const view = source.facts.view.snapshot();
-    const older = new Set(
-      [...view.nodes].flatMap(([id, { fact }]) =>
-        fact.body.wish.allocateSubnet && ignoresOverlay(view, id, name) ? id : [],
-      ),
-    );
-    const listNames = (ids: ReadonlySet<string>) => [...ids].map((id) => nodeName(source, id)).sort();
-    const unsupportedOn = listNames(older);
-    const pendingOn = listNames(new Set([...this.#listPending(request), ...unready]).difference(older));
-    return { network, dryRun, pendingOn, ...(unsupportedOn.length > 0 && { unsupportedOn }), receipt };
+    const pending = new Set([...this.#listPending(request), ...unready]);
+    return { network, dryRun, pendingOn: [...pending].map((id) => nodeName(source, id)).sort(), receipt };
   }
 
   stop(): void {
@@ -140,6 +128,10 @@ export class NetworkChanges {
     });
   }
 
+  #isAlive(id: string): boolean {
+    return this.#options.source.facts.view.snapshot().nodes.get(id)?.liveness === "alive";
+  }
+
   #enqueue<T>(tried: string, work: () => Promise<T>): Promise<T> {
     const { clock } = this.#options;
     const deadline = clock.monotonic() + MAX_QUEUE_MS;
@@ -158,7 +150,7 @@ export class NetworkChanges {
     const { tried } = change;
     const { source, config } = this.#options;
     const { action, name } = request;
-    if (action === "create" && config.migration_mode === "dcos") {
+    if (action === "create" && isDcosMode(config)) {
       const said = "in the DC/OS mode, Mesos creates the networks";
       throw new NetError("unsupported", { tried, said, remedy: DCOS_REMEDY });
     }
@@ -186,7 +178,7 @@ export class NetworkChanges {
       nodes,
       tried,
     });
-    if (spec.closed && config.migration_mode === "dcos") {
+    if (spec.closed && isDcosMode(config)) {
       throw new NetError("unsupported", { tried, said: "the DC/OS mode does not support closed networks" });
     }
     const inEffect = toSpecs(network).overlays.get(name);
@@ -227,13 +219,8 @@ export class NetworkChanges {
       // The leader removes only a disabled overlay. Disabling it also makes each node publish its container count.
       await this.#apply(name, { ...applied, enabled: false }, change);
       const holders = this.#listHolders(name, tried);
-      // A node with an older release does not answer container count requests, and its published count may be stale. If
-      // such a node is alive, wait for the full timeout so that it can publish a current count. It has no
-      // containers on a closed network.
-      const isCurrent = (id: string) =>
-        respondingNodes.has(id) ||
-        ignoresOverlay(source.facts.view.snapshot(), id, name) ||
-        source.facts.view.snapshot().nodes.get(id)?.liveness !== "alive";
+      // The published count of a live node that did not respond may be stale, so that node gets the full timeout.
+      const isCurrent = (id: string): boolean => respondingNodes.has(id) || !this.#isAlive(id);
       await this.#waitFor(() => holders.every((id) => isCurrent(id) && publishedCount(source, id, name) === 0));
       await this.#requireUnused(request, tried);
     } catch (error) {

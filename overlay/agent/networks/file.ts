@@ -10,7 +10,7 @@ import type { OverlayNetwork } from "../../../cluster/allocation/network.ts";
 import { networkInEffect } from "../../../cluster/allocation/network-ranges.ts";
 import { requireNoObstacles } from "../../../cluster/allocation/reconfigure.ts";
 import type { Registry } from "../../../cluster/allocation/registry.ts";
-import { type ChangeSource, isSynced, requireLeader } from "../../../cluster/change-support.ts";
+import { type ChangeSource, isSynced } from "../../../cluster/change-support.ts";
 import { isDcosOverlay } from "../../../cluster/definition/kinds/dcos.ts";
 import { overlayKind } from "../../../cluster/definition/kinds/overlay.ts";
 import { LocalEdits } from "../../../cluster/definition/local-edits.ts";
@@ -167,8 +167,6 @@ export class NetworkFile {
     const applied = toSpecs(network).overlays;
     for (const [name, spec] of overlays) {
       const tried = `change network ${name}`;
-      // A master with an older release could not read the allocation store.
-      if (spec?.closed) requireLeader(source, tried);
       if (spec !== undefined)
         requireUnusedAddresses(source, name, applied.get(name)?.static ?? [], spec.static ?? [], tried);
       if (!changesAccess(applied.get(name), spec)) continue;

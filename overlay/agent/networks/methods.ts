@@ -17,7 +17,6 @@ export const CHANGE_NETWORK = defineMethod({
     network: v.object({ name: text, ...OVERLAY_FIELDS, static: v.exactOptional(v.pipe(v.array(text), v.readonly())) }),
     dryRun: v.boolean(),
     pendingOn: v.pipe(v.array(text), v.readonly()),
-    unsupportedOn: v.exactOptional(v.pipe(v.array(text), v.readonly())),
     created: v.exactOptional(v.boolean()),
     receipt: v.exactOptional(
       v.object({

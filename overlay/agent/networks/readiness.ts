@@ -1,5 +1,4 @@
 import type { ChangeSource } from "../../../cluster/change-support.ts";
-import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { NetworkDelay } from "../../../cnm-driver/reconcile.ts";
 import type { Family } from "../../../lib/address.ts";
@@ -14,7 +13,7 @@ import { FIND_DELAY } from "./methods.ts";
 /** Each poll opens a TLS connection to each node that is not ready. */
 const MIN_POLL_MS = 20;
 
-type Caller = Pick<ChangeSource, "rpc" | "facts">;
+type Caller = Pick<ChangeSource, "rpc">;
 
 export interface NetworkQuery {
   readonly name: string;
@@ -67,16 +66,12 @@ export async function addDelays(source: Caller, details: NetworkDetails): Promis
   return { ...details, nodes };
 }
 
-/** Omits the nodes that run an older release or do not respond. Their published status applies instead. */
+/** Omits the nodes that do not respond. Their published status applies instead. */
 async function queryDelays(
-  { rpc, facts }: Caller,
-  ids: readonly string[],
+  { rpc }: Caller,
+  nodes: readonly string[],
   query: NetworkQuery,
 ): Promise<Map<string, NetworkDelay>> {
-  const nodes = ids.filter((id) => {
-    const body = facts.view.snapshot().nodes.get(id)?.fact.body;
-    return body !== undefined && supportsDefinition(body);
-  });
   const results = await Promise.allSettled(nodes.map((id) => rpc.call(id, FIND_DELAY, query)));
   return new Map(
     nodes.flatMap((id, index) => {

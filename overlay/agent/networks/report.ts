@@ -4,8 +4,6 @@ import { networkInEffect } from "../../../cluster/allocation/network-ranges.ts";
 import { findOverlayAssignment } from "../../../cluster/allocation/overlay-entries.ts";
 import { type ChangeSource, nodeName } from "../../../cluster/change-support.ts";
 import { type OverlaySpec, overlayKind, vtepKind } from "../../../cluster/definition/kinds/overlay.ts";
-import { supportsDefinition } from "../../../cluster/definition/support.ts";
-import { ignoresOverlay } from "../../../cluster/view/published-containers.ts";
 import { findStatus } from "../../../facts/find-status.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { NetError } from "../../../lib/error.ts";
@@ -18,7 +16,6 @@ export function networkNotFoundError(tried: string): NetError {
 /** Describes the networks from this node's view, without contacting the leader. */
 export class NetworkReport {
   readonly #source: ChangeSource;
-  readonly #isStatic: boolean;
   /**
    * Memoized. The function does not read `_records`; that argument only invalidates the cache when a record changes.
    */
@@ -26,19 +23,8 @@ export class NetworkReport {
     resolveNetwork(this.#source.definition, network),
   );
 
-  constructor(source: ChangeSource, isStatic: boolean) {
+  constructor(source: ChangeSource) {
     this.#source = source;
-    this.#isStatic = isStatic;
-  }
-
-  /** Returns the names of the nodes that have a subnet in a closed network but run an older release. */
-  olderNodes(): string[] {
-    if (this.#isStatic) return [];
-    const { nodes, assignments } = this.#source.facts.view.snapshot();
-    if (assignments.get(this.#source.self.id)?.body.closed === undefined) return [];
-    return [...nodes.values()]
-      .flatMap(({ fact: { body } }) => (body.wish.allocateSubnet && !supportsDefinition(body) ? body.name : []))
-      .sort();
   }
 
   conflicts(): ResolvedNetwork["conflicts"] {
@@ -81,8 +67,7 @@ export class NetworkReport {
   }
 
   #listNodes(overlay: string): NetworkNode[] {
-    const view = this.#source.facts.view.snapshot();
-    const { assignments, statuses, nodes } = view;
+    const { assignments, statuses, nodes } = this.#source.facts.view.snapshot();
     return [...assignments].flatMap(([id, { body }]): NetworkNode | [] => {
       const { subnet, subnet6, refusal } = findOverlayAssignment(body, overlay) ?? {};
       if ((subnet ?? subnet6 ?? refusal) === undefined) return [];
@@ -90,11 +75,6 @@ export class NetworkReport {
       const reported = refusal === undefined ? (status?.state ?? "unknown") : "failed";
       const state = nodes.get(id)?.liveness === "alive" ? reported : "unreachable";
       const name = nodeName(this.#source, id);
-      // The node facts of a static cluster are synthesized, and do not show the release.
-      if (!this.#isStatic && ignoresOverlay(view, id, overlay)) {
-        const problem = "the node runs an older release, which cannot use closed networks";
-        return { id, name, subnet, subnet6, state: "unsupported", containers: 0, problem };
-      }
       return { id, name, subnet, subnet6, state, containers: status?.containers, problem: refusal ?? status?.error };
     });
   }

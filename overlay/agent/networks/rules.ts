@@ -6,8 +6,6 @@ export interface NetworkObservation {
   /** The entries of overlay_network_file that are not in effect. `problem` is set if the leader rejected them. */
   readonly file?: { readonly path: string; readonly entries: readonly string[]; readonly problem?: string } | undefined;
   readonly conflicts?: readonly { readonly overlay: string | undefined; readonly problem: string }[];
-  /** Names of the nodes that cannot use the cluster's closed networks. */
-  readonly olderNodes?: readonly string[];
   /** The static addresses that several nodes have. `holders` describes the containers, starting with the winner. */
   readonly duplicates?: readonly { readonly address: string; readonly holders: readonly string[] }[];
 }
@@ -37,19 +35,6 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
             remedy:
               "fix the reported problem, or undo your changes to the file and run `systemctl reload dcos-net-agent`",
           };
-    },
-  },
-  {
-    kind: "network-unsupported",
-    severity: "notice",
-    *find({ networks }) {
-      const names = networks?.olderNodes ?? [];
-      if (names.length === 0) return;
-      yield {
-        object: "closed networks",
-        cause: `these nodes run an older release and cannot use closed networks: ${formatList(names)}`,
-        remedy: "upgrade the nodes",
-      };
     },
   },
   {

@@ -34,7 +34,7 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   const { source, config, kernel, files, clock, isStatic, docker } = options;
   const changes = new NetworkChanges(options);
   const file = isStatic ? undefined : new NetworkFile(options, () => changes.isBusy);
-  const report = new NetworkReport(source, isStatic);
+  const report = new NetworkReport(source);
   let applied: AppliedOverlay | undefined;
   options.own(
     source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
@@ -65,13 +65,13 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
       return {
         file: file?.unapplied,
         conflicts: report.conflicts(),
-        olderNodes: report.olderNodes(),
         duplicates: findDuplicateAddresses(source, applied?.cluster.overlays ?? []),
       };
     },
     checkStaticAddress: (network, address) => checkStaticAddress(options, network, address),
     list: () => report.list(),
-    inspect: async (name) => addDelays(source, report.inspect(name)),
+    // The nodes of a static cluster cannot query each other.
+    inspect: async (name) => (isStatic ? report.inspect(name) : addDelays(source, report.inspect(name))),
     change: (request) => (request.action === "ensure" ? ensureNetwork(ensureContext, request) : forward(request)),
   };
   return {

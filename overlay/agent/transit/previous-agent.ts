@@ -7,7 +7,7 @@ import { tryOr } from "../../../lib/error.ts";
 
 /**
  * Returns true if an agent has needed forwarding since the boot, and nothing shows that another program has enabled it.
- * An upgraded host has no record of that.
+ * Use this only if the host has no record of who enabled forwarding.
  */
 export function mayHaveEnabledForwarding(kernel: Kernel, family: Family): boolean {
   const hasOverlay = kernel

@@ -3,7 +3,7 @@ import type { Receipt } from "../../../cluster/definition/changes/operator-chang
 import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
 import { identityKind } from "../../../cluster/definition/kinds/identity.ts";
 import { PeerKeys, type VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";
-import { supportsEncryption } from "../../../cluster/encryption/support.ts";
+import { isInDcosMode } from "../../../cluster/membership/protocol.ts";
 import { isMasqueraded } from "../../../cluster/nat/support.ts";
 import type { NatPath } from "../../../cluster/networks/applied.ts";
 import type { NodeEncryption } from "../../../facts/kinds/node.ts";
@@ -226,7 +226,7 @@ export class EncryptionController {
     const unencrypted = [...(report?.peers ?? [])].flatMap(([id, { route, isAnswering }]) => {
       const node = nodes.get(id);
       const body = node?.liveness === "alive" ? node.fact.body : undefined;
-      const isExpected = body !== undefined && supportsEncryption(body) && body.encryption?.problem === undefined;
+      const isExpected = body !== undefined && !isInDcosMode(body) && body.encryption?.problem === undefined;
       const isSeparated = this.#input?.nat?.paths.get(id)?.kind === "separated";
       return isExpected &&
         !isSeparated &&

@@ -8,7 +8,6 @@ export interface EncryptionObservations {
 
 /** A missing route or probe response is a consequence of the peer's encryption state. */
 const CONSEQUENCES = ["tunnel-silent", "tunnel-lossy", "tunnel-narrow", "detour"];
-const UNSUPPORTED: readonly PeerReason[] = ["old-release", "dcos-mode"];
 /** Other rules report a peer that is down or removed, and a problem of this node. */
 const OTHER_REASONS: readonly PeerReason[] = ["no-key", "peer-problem", "one-way", "switching"];
 
@@ -38,10 +37,10 @@ export const ENCRYPTION_RULES: readonly DiagnosisRule<EncryptionObservations>[] 
     },
   },
   peerRule("nat-separated", ["separated"], ["cut-off"]),
-  peerRule("encryption-unsupported", UNSUPPORTED, ["plaintext"]),
+  peerRule("encryption-unsupported", ["dcos-mode"], ["plaintext"]),
   peerRule("encryption-key-refused", ["key-refused"], ["plaintext", "cut-off"]),
   peerRule("peer-plaintext", OTHER_REASONS, ["plaintext"]),
-  peerRule("peer-cut-off", [...UNSUPPORTED, ...OTHER_REASONS], ["cut-off"]),
+  peerRule("peer-cut-off", ["dcos-mode", ...OTHER_REASONS], ["cut-off"]),
 ];
 
 /** The fault is on the peer, so this node stays healthy, as it does if the peer is down. */

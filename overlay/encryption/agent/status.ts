@@ -1,7 +1,7 @@
 import { isDcosNodeId } from "../../../cluster/allocation/dcos-id.ts";
 import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
 import type { KeyRefusal, VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";
-import { supportsEncryption } from "../../../cluster/encryption/support.ts";
+import { isInDcosMode } from "../../../cluster/membership/protocol.ts";
 import type { NatPath } from "../../../cluster/networks/applied.ts";
 import type { NodeBody } from "../../../facts/fact.ts";
 import { formatList } from "../../../lib/log.ts";
@@ -11,7 +11,7 @@ import type { EncryptionStatus, NodeEncryptionStatus, PeerEncryption, PeerReason
 import type { EncryptionContext } from "./context.ts";
 
 const MAX_NAMES_SHOWN = 5;
-const LASTING_REASONS: readonly PeerReason[] = ["old-release", "dcos-mode", "peer-problem"];
+const LASTING_REASONS: readonly PeerReason[] = ["dcos-mode", "peer-problem"];
 const REFUSALS: Readonly<Record<Exclude<KeyRefusal, "removed">, string>> = {
   untrusted: "has no valid pinned identity, so its tunnel key is refused",
   "bad-signature": "has a tunnel key that its pinned identity did not sign, so the key is refused",
@@ -77,7 +77,7 @@ export function buildEncryptionStatus(source: StatusSource, inputs: StatusInputs
 }
 
 function describeFact(body: NodeBody | undefined): Pick<NodeEncryptionStatus, "mode" | "implementation"> {
-  if (body === undefined || !supportsEncryption(body)) return {};
+  if (body === undefined || isInDcosMode(body)) return {};
   const { mode = "off", implementation } = body.encryption ?? {};
   return { mode, ...(implementation && { implementation }) };
 }
@@ -92,9 +92,7 @@ function explainNode({ id, name, alive, body }: KnownNode, keys: VerifiedKeys): 
   const check = `run \`dcos-net status\` on ${name}`;
   if (refusal === "removed")
     return { reason: "removed", cause: `${name} was removed`, remedy: "stop the agent on that host" };
-  if (body === undefined ? isDcosNodeId(id) : !supportsEncryption(body)) {
-    if (body !== undefined && body.dcos?.mode !== "dcos")
-      return { reason: "old-release", cause: `${name} runs an older release`, remedy: `upgrade dcos-net on ${name}` };
+  if (body === undefined ? isDcosNodeId(id) : isInDcosMode(body)) {
     const remedy = "convert the host to a full node, or remove it from the cluster";
     return { reason: "dcos-mode", cause: `${name} uses the tunnel of DC/OS`, remedy };
   }

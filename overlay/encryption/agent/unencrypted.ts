@@ -1,4 +1,4 @@
-import { TUNNELED_BACKENDS_FEATURE } from "../../../cluster/encryption/support.ts";
+import { readProtocol } from "../../../cluster/membership/protocol.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { listRanges } from "../../../cluster/networks/ranges.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -29,9 +29,7 @@ export function listUnencrypted({ inventory, nodes }: Snapshot, cluster: Cluster
     const known = new Set([...(body?.tunnelSources ?? []), ...(body?.encryption?.otherAddresses ?? [])]);
     return [...known.difference(tunneled)].map((address) => ({ address, node: body?.name ?? node.name }));
   });
-  const outdated = [...nodes.values()].flatMap(({ fact: { body } }) =>
-    body.features?.includes(TUNNELED_BACKENDS_FEATURE) ? [] : body.name,
-  );
+  const outdated = [...nodes.values()].flatMap(({ fact: { body } }) => (readProtocol(body) >= 2 ? [] : body.name));
   return {
     ...(mode === "required" && { outdatedNodes: outdated.sort(compareText).slice(0, MAX_LISTED) }),
     services: services.slice(0, MAX_LISTED),

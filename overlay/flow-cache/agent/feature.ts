@@ -33,7 +33,6 @@ declare module "../../../agent/config/schema.ts" {
 
 declare module "../../../agent/status/status-file.ts" {
   interface AgentStatus {
-    /** Older releases omit these fields. */
     readonly flowCache?: FlowCacheReport;
     readonly shortcut?: ShortcutReport;
     readonly flowCacheTraffic?: Readonly<FlowCacheTraffic>;

@@ -127,8 +127,8 @@ export class TunnelGuard {
   }
 
   /**
-   * Removes the filter unless a tenant or the operator requires it. After a rollback, an earlier release would not
-   * update the filter, and would cut off every node that joins later.
+   * Removes the filter unless a tenant or the operator requires it. Without the agent, the filter would become
+   * outdated, and would cut off every node that joins later.
    */
   async stop(): Promise<void> {
     this.#stopPolling();

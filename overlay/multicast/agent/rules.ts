@@ -65,7 +65,7 @@ function explain(network: DividedNetwork): { readonly obstacle: string; readonly
     case "unsupported":
       return {
         obstacle: `multicast does not reach node ${formatList(network.nodes, MAX_LISTED)}`,
-        remedy: "upgrade dcos-net there",
+        remedy: "migrate that node from the DC/OS mode to the full mode",
       };
     case "collision":
       return {

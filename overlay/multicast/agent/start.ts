@@ -1,7 +1,7 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { removeLink } from "../../../agent/host/remove-link.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
-import { MULTICAST_FEATURE } from "../../../cluster/membership/node-features.ts";
+import { isInDcosMode } from "../../../cluster/membership/protocol.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Link, LinkAddress } from "../../../kernel/kernel.ts";
@@ -107,7 +107,10 @@ export class RunningMulticast implements RunningFeature {
       self,
       isEnabled: config.multicast_limit > 0,
       listMembers: (network) => this.#members.listNodes(network),
-      supportsMulticast: (id) => nodes.get(id)?.fact.body.features?.includes(MULTICAST_FEATURE) === true,
+      supportsMulticast(id) {
+        const body = nodes.get(id)?.fact.body;
+        return body !== undefined && !isInDcosMode(body);
+      },
     });
     const ports = listWantedPorts(carried, this.#readHost().links, cluster.port);
     this.#apply(ports, cluster.port, listTunnelDevices(cluster.vni));

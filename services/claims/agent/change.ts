@@ -31,8 +31,7 @@ type BindingRequest = v.InferOutput<typeof bindingRequest>;
 /** Changes the groups of a binding, and waits until the reachable nodes have stored the change. */
 export async function changeBinding(
   source: ChangeSource & { readonly facts: { readonly view: Pick<FactView, "ownership"> } },
-  log: Log,
-  httpPort: number,
+  { log, httpPort, isStatic }: { readonly log: Log; readonly httpPort: number; readonly isStatic: boolean },
   body: unknown,
 ): Promise<BindingChange> {
   const { definition } = source;
@@ -69,11 +68,9 @@ export async function changeBinding(
   const receipt = await change.confirm();
   const stored = new Set(receipt.storedOn);
   const { nodes } = source.facts.view.snapshot();
-  // Every release that enforces bindings also publishes its reserved addresses.
-  const isOlder = (id: string): boolean => nodes.get(id)?.fact.body.reserved === undefined;
-  const listNames = (test: (id: string) => boolean): string[] =>
-    [...nodes.keys()].flatMap((id) => (id !== source.self.id && test(id) ? nodeName(source, id) : [])).sort();
-  const pendingOn = listNames((id) => !stored.has(id) && !isOlder(id));
+  const missing = [...nodes.keys()]
+    .flatMap((id) => (id === source.self.id || stored.has(id) ? [] : nodeName(source, id)))
+    .sort();
   const paths = listBindings(definition.list(bindingKind)).filter((each) => each.target.startsWith(`${key}/`));
   return {
     target: key,
@@ -81,8 +78,8 @@ export async function changeBinding(
     before,
     losses: formatLosses(losses),
     paths,
-    pendingOn,
-    unsupportedOn: listNames(isOlder),
+    pendingOn: isStatic ? [] : missing,
+    unsupportedOn: isStatic ? missing : [],
     receipt,
   };
 }

@@ -14,7 +14,7 @@ import { createBidReader } from "../bids.ts";
 import { ClaimRecorder } from "../recorder.ts";
 import { CLAIM_RULES } from "./rules.ts";
 
-/** The maximum wait for this node's task sources. Until they respond, its tasks are those of the previous run. */
+/** The maximum wait for this node's task sources. Until they respond, it has the previous run's tasks. */
 const SOURCE_TIMEOUT_MS = 5000;
 const SYNC_POLL_MS = 500;
 

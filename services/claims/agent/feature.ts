@@ -29,7 +29,7 @@ export const bindingsFeature: Feature = {
   name: "bindings",
   needs: [clusterFeature],
   async start(context) {
-    const { kernel, state, retries, log } = context;
+    const { config, kernel, state, retries, log, isStatic } = context;
     const { source } = context.get(clusterFeature);
     const { definition } = source;
     let probed: ProbedAddresses | undefined = context.config.l4lb === "off" ? undefined : { used: [], unused: [] };
@@ -48,7 +48,7 @@ export const bindingsFeature: Feature = {
     };
     publish();
     const change = async (body: unknown) =>
-      (await import("./change.ts")).changeBinding(source, log, context.config.l7_http_port, body);
+      (await import("./change.ts")).changeBinding(source, { log, isStatic, httpPort: config.l7_http_port }, body);
     const publishProbed = (next: ProbedAddresses): void => {
       if (Bun.deepEquals(next, probed)) return;
       probed = next;

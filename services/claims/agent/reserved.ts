@@ -40,7 +40,7 @@ export function selectReserved(host: HostAddresses): NodeReserved {
   };
 }
 
-/** Lists the next hops outside the cluster, starting with those of the default routes. */
+/** Lists the next hops outside the cluster, starting with the default gateways. */
 export function listGateways(routes: readonly Route[], overlayRanges: readonly ReservedRange[]): string[] {
   const gateways = routes
     .filter(({ protocol, gateway }) => gateway !== undefined && protocol !== ROUTE_PROTOCOL)

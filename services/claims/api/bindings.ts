@@ -12,7 +12,7 @@ export interface BindingChange extends Binding {
   readonly paths: readonly Binding[];
   /** Names of the nodes that did not respond. They receive the change when they reconnect. */
   readonly pendingOn: readonly string[];
-  /** Names of the nodes that run an older release, which ignores bindings. */
+  /** Names of the other nodes of a static cluster, which do not receive the change. */
   readonly unsupportedOn: readonly string[];
   readonly receipt: Receipt;
 }

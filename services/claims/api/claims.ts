@@ -74,7 +74,7 @@ export function listRefusedClaims(state: ClaimState, includesBound = false): Ref
       cause: explainRefusal(claim, refusal),
       detail: isServed ? "" : detail,
       remedy: isDropped
-        ? `if ${reservation.owner} lost its label by mistake, restore it; otherwise, ${remedy}`
+        ? `if ${reservation.owner} lost its label unintentionally, restore it; otherwise, ${remedy}`
         : remedy,
     };
   });
@@ -106,7 +106,7 @@ function findReservation(bids: readonly KnownBid[], { inventory, now }: ClaimSta
 
 function formatEnd(end: number, now: number): string {
   if (end === Number.MAX_VALUE) return "an operator decides";
-  // Only the agent that has recorded a holding can end it, and that agent can be absent.
+  // Only the agent that has recorded a holding can release it, and that agent can be absent.
   return end > now ? new Date(end).toISOString().replace(/\.\d+/, "") : "the agent that recorded it releases it";
 }
 

@@ -82,7 +82,7 @@ async function change(app: App, request: object, options: WriteOptions): Promise
       ...(pendingOn.length === 0 ? [] : [`these nodes apply the change when they reconnect: ${pendingOn.join(", ")}`]),
       ...(unsupportedOn.length === 0
         ? []
-        : [`these nodes run an older release and ignore bindings: ${unsupportedOn.join(", ")}`]),
+        : [`a static cluster does not share bindings with these nodes: ${unsupportedOn.join(", ")}`]),
     ],
   );
 }

@@ -13,7 +13,7 @@ export const COUNT_CONNECTIONS = defineMethod({
   response: v.object({ l4: count, l7: count }),
 });
 
-/** A separate method, so that a node that can count only by node is reported as an older release. */
+/** Counts the connections from one node's load balancers to drained tasks. */
 export const COUNT_TASK_CONNECTIONS = defineMethod({
   name: "drain.count-tasks",
   request: v.object({ tasks: v.pipe(v.array(v.string()), v.readonly()) }),

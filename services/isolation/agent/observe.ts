@@ -1,4 +1,4 @@
-import { ISOLATION_FEATURE } from "../../../cluster/membership/node-features.ts";
+import { isInDcosMode } from "../../../cluster/membership/protocol.ts";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { overlayRange } from "../../../cluster/networks/subnet.ts";
 import type { NodeView } from "../../../facts/view.ts";
@@ -16,12 +16,7 @@ export function observeIsolation(
   nodes: Iterable<NodeView>,
   rows: Iterable<VipRow>,
 ): IsolationObservation {
-  const [olderNodes, dcosNodes]: [string[], string[]] = [[], []];
-  for (const { fact } of nodes) {
-    const { name, dcos, features } = fact.body;
-    if (dcos?.mode === "dcos") dcosNodes.push(name);
-    else if (features?.includes(ISOLATION_FEATURE) !== true) olderNodes.push(name);
-  }
+  const dcosNodes = [...nodes].flatMap(({ fact: { body } }) => (isInDcosMode(body) ? body.name : []));
   const mixedVips = new Map<string, readonly string[]>();
   for (const row of rows) {
     const audiences = row.service.backends.length < 2 ? [] : listAudiences(isolated, row);
@@ -29,7 +24,6 @@ export function observeIsolation(
     if (mixedVips.size === MAX_MIXED_VIPS) break;
   }
   return {
-    olderNodes: olderNodes.sort(),
     dcosNodes: dcosNodes.sort(),
     mixedVips: [...mixedVips].map(([vip, overlays]) => ({ vip, overlays })),
   };

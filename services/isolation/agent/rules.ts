@@ -4,8 +4,6 @@ import { formatList } from "../../../lib/log.ts";
 
 /** The state of isolation in a cluster that has an isolated overlay. */
 export interface IsolationObservation {
-  /** Names of the nodes that run a release with incomplete isolation rules. */
-  readonly olderNodes: readonly string[];
   /** Names of the nodes in the DC/OS mode, which has no isolation rules. */
   readonly dcosNodes: readonly string[];
   /** Virtual IPs whose backends admit different clients. `overlays` names those that have an unshared backend. */
@@ -24,15 +22,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
     kind: "isolation-unenforced",
     severity: "notice",
     *find({ isolation }) {
-      const { olderNodes = [], dcosNodes = [] } = isolation ?? {};
-      if (olderNodes.length > 0) {
-        yield {
-          object: "isolated overlays",
-          cause: `these nodes run an older release and do not fully enforce isolation: ${formatList(olderNodes)}`,
-          remedy: "upgrade the nodes",
-          impact: "other networks can reach isolated containers through these nodes, and their tasks cannot be shared",
-        };
-      }
+      const { dcosNodes = [] } = isolation ?? {};
       if (dcosNodes.length > 0) {
         yield {
           object: "isolated overlays on DC/OS hosts",

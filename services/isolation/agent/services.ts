@@ -114,7 +114,7 @@ export class IsolationServices {
     try {
       this.#readServices(dataplane);
     } catch {
-      // Isolation must not wait for a broken data plane. The next pass of the virtual IPs reports the error.
+      // Isolation must not wait for a broken data plane. The virtual IP reconciler reports the error.
     }
   }
 

@@ -96,7 +96,7 @@ export class RunningReachability implements RunningFeature {
       publishSilentPeers: (silentPeers) => source.publishFields({ silentPeers }),
       isRestricted: (address) => RESTRICTS_INGRESS.read(context.state)?.(address) === true,
       onError: (error) => {
-        // The overlay adds the tunnel's address in its next pass, and another check reports a lost host address.
+        // The overlay's reconciler adds the tunnel's address, and another check reports a lost host address.
         if (!hasErrno(error, "EADDRNOTAVAIL")) this.#problem = messageOf(error);
       },
     });

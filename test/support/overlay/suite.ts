@@ -130,7 +130,7 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(ranges()).to.deep.equal([]);
   });
 
-  it("replaces the route with which 0.3.0 rejected a whole range, and keeps the subnet of a removed node", () => {
+  it("replaces a route that rejects a whole range, and keeps the subnet of a removed node", () => {
     const range = parsePrefix("9.0.0.0/8");
     const route = { dst: range, unreachable: true, priority: 4_000_000_000, protocol: 171 };
     host.kernel.apply([{ do: "route.add", route }]);

@@ -1,13 +1,10 @@
 import { expect } from "chai";
 import { type ChangeSource, noLeaderError } from "../../../../../cluster/change-support.ts";
-import { DEFINITION_FEATURE } from "../../../../../cluster/definition/support.ts";
 import type { AppliedOverlay } from "../../../../../cluster/networks/applied.ts";
 import { clusterFromFacts } from "../../../../../cluster/view/facts-cluster.ts";
-import { publishedContainers } from "../../../../../cluster/view/published-containers.ts";
 import type { ClosedOverlay } from "../../../../../facts/fact.ts";
 import { FactView } from "../../../../../facts/view.ts";
 import { type EnsureContext, ensureNetwork } from "../../../../../overlay/agent/networks/ensure.ts";
-import { NetworkReport } from "../../../../../overlay/agent/networks/report.ts";
 import type { EnsureRequest } from "../../../../../overlay/api/networks.ts";
 import { memoryDefinition } from "../../../../support/cluster/definition.ts";
 import { nodeFact } from "../../../../support/cluster/facts.ts";
@@ -16,14 +13,10 @@ import { rejectionOf } from "../../../cluster/allocation/fixture.ts";
 
 const BACK = { name: "back", v4: "10.1.0.0/20 24 0", internal: true, project: "shop" };
 
-/** Creates node "a", in a cluster whose node "old" runs an older release. */
+/** Creates node "a". */
 function createNode(forwardToLeader: EnsureContext["forwardToLeader"] = () => Promise.reject(noLeaderError("create"))) {
   const view = new FactView();
-  const [own, old] = [nodeFact("a"), nodeFact("old")];
-  view.apply([
-    { type: "put", fact: { ...own, body: { ...own.body, features: [DEFINITION_FEATURE] } } },
-    { type: "put", fact: { ...old, body: { ...old.body, addresses: ["10.0.0.2"] } } },
-  ]);
+  view.apply([{ type: "put", fact: nodeFact("a") }]);
   const definition = memoryDefinition("a");
   const source = { self: { id: "a" }, definition, facts: { view }, master: () => undefined } as unknown as ChangeSource;
   const clock = fakeClock();
@@ -99,19 +92,5 @@ describe("ensuring a network", () => {
     const node = createNode();
     node.assign("a", [{ ...BACK, v4: "10.1.0.0/20 24 full" }]);
     expect((await rejectionOf(node.ensure())).message).to.include("all 16 subnets");
-  });
-});
-
-describe("a node with an older release", () => {
-  it("is reported as unable to use a closed network, and does not block its removal", () => {
-    const { view, source, assign } = createNode();
-    const report = new NetworkReport(source, false);
-    expect(report.olderNodes()).to.deep.equal([]);
-    assign("a", [BACK]);
-    assign("old", [{ ...BACK, v4: "10.1.0.0/20 24 1" }]);
-    expect(report.olderNodes()).to.deep.equal([nodeFact("old").body.name]);
-    expect(report.inspect("back").nodes.map(({ state }) => state)).to.deep.equal(["unknown", "unsupported"]);
-    expect(["a", "old"].map((id) => publishedContainers(view.snapshot(), id, "back"))).to.deep.equal([undefined, 0]);
-    expect(new NetworkReport(source, true).olderNodes()).to.deep.equal([]);
   });
 });

@@ -7,7 +7,7 @@ import type { PeerReport } from "../../../../../overlay/encryption/model.ts";
 import { requireReadyForRequired } from "../../../../../overlay/encryption/status.ts";
 import { nodeFact } from "../../../../support/cluster/facts.ts";
 
-const READY = { features: ["encryption"], encryption: { mode: "preferred", publicKey: "key" } };
+const READY = { encryption: { mode: "preferred", publicKey: "key" } };
 const WORKING: PeerReport = { route: "wireguard", isAnswering: true, returnRoute: "wireguard", lastHandshake: 1 };
 
 interface Situation {
@@ -48,10 +48,9 @@ describe("the encryption status", () => {
     ["plaintext switching", { peer: { route: "vxlan" } }],
     ["plaintext no-response", { peer: NO_TUNNEL }],
     ["plaintext down", { peer: NO_TUNNEL, status: "unreachable" }],
-    ["plaintext old-release", { peer: NO_TUNNEL, body: {} }],
     ["plaintext dcos-mode", { peer: NO_TUNNEL, body: { dcos: { mode: "dcos" } } }],
     ["cut-off no-response", { mode: "required", peer: { isAnswering: false } }],
-    ["cut-off no-key", { mode: "required", peer: { ...NO_TUNNEL, route: "none" }, body: { features: ["encryption"] } }],
+    ["cut-off no-key", { mode: "required", peer: { ...NO_TUNNEL, route: "none" }, body: {} }],
   ];
   for (const [expected, situation] of states) {
     it(`is "${expected}" for ${JSON.stringify(situation)}`, () => {
@@ -62,10 +61,9 @@ describe("the encryption status", () => {
 
   const withField = (fields: object) => ({ ...READY, encryption: { ...READY.encryption, ...fields } });
   const refusals: readonly (readonly [string, Situation])[] = [
-    ["b runs an older release", { body: {}, status: "unreachable" }],
     ["b uses the tunnel of DC/OS", { body: { dcos: { mode: "dcos" } } }],
-    ["b has no tunnel key yet", { body: { features: ["encryption"] } }],
-    ["b is unreachable and has no tunnel key", { body: { features: ["encryption"] }, status: "unreachable" }],
+    ["b has no tunnel key yet", { body: {} }],
+    ["b is unreachable and has no tunnel key", { body: {}, status: "unreachable" }],
     ["b cannot encrypt: no module", { body: withField({ problem: "no module" }) }],
     ["b has not set up WireGuard yet", { body: withField({ mode: "off" }) }],
     ["b does not reach a through WireGuard", { body: withField({ unencrypted: ["a"] }) }],
