@@ -24,7 +24,7 @@ import type { VipRow } from "./row.ts";
 const PRIORITY = RULE_PRIORITIES.fence;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
 const RULE_PROTOCOL = 2;
-/** After a rollback, release 0.4.0 removes the routes with this metric. It would keep others as the routes of names. */
+/** The metric of the fence's routes. A route with another metric is replaced. */
 const METRIC = 2048;
 
 export interface Fence {

@@ -28,7 +28,7 @@ export class TaskAddresses {
     return [...removed, ...added].flatMap(listAddresses);
   }
 
-  /** A container without a task reserves no address, because older nodes would still serve the virtual IP. */
+  /** A container without a task reserves no address, and all nodes must agree on that. */
   describe(address: string, inventory: Inventory): string | undefined {
     if (this.#hosts.has(address)) return "the address of a host that runs tasks";
     const [first] = inventory

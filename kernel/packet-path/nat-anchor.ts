@@ -7,7 +7,7 @@ import { addChain, addRule } from "./rules/commands.ts";
 import { hasStatus } from "./rules/statements.ts";
 import type { Table } from "./rules/syntax.ts";
 
-/** A saved ruleset of an earlier release contains `dcos_nat`, and would fail to load if this table had that name. */
+/** Some saved rulesets contain `dcos_nat`, and would fail to load if this table had that name. */
 const TABLE: Table = { family: "inet", name: "dcos_nat_anchor" };
 
 /**

@@ -143,11 +143,6 @@ export function fenceResources(host: FenceHost): ManagedResource[] {
   return [{ what, isProtection: true, remove: () => removeFence(host) }];
 }
 
-/** Release 0.4.0 saved the addresses of names. An upgrade keeps the file, because a rollback makes use of it. */
-export function removeSavedAddresses({ config, files }: FenceHost): void {
-  files.remove(`${config.run_dir}/l4lb-addresses.jsonl`);
-}
-
 export function removeFence(host: FenceHost): void {
   if (applyFence(host.kernel, NO_FENCE, () => true)) releaseDevice(host);
 }

@@ -8,7 +8,6 @@ import { releaseIpvsToDcos } from "../dataplanes/ipvs-release.ts";
 import { createDataplaneFactories } from "../dataplanes/openers.ts";
 import { IPVS_TABLE, L4LB_TABLE } from "../dataplanes/table-names.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
-import { removeSavedAddresses } from "./fence.ts";
 import { removeDataplane } from "./remove-dataplane.ts";
 
 /** Lists each data plane that this node has recorded as used or that has objects in the kernel. */
@@ -30,7 +29,6 @@ export function vipResources({
       what: `virtual IPs in data plane ${kind}`,
       remove() {
         removeDataplane({ config, kernel, files }, kind);
-        removeSavedAddresses({ config, kernel, files });
         used.delete(kind);
       },
     }));

@@ -31,7 +31,7 @@ import { backendName, type Service } from "../service.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import { Vips } from "../vips.ts";
 import { AddressMonitor, type AddressMonitorOptions } from "./address-monitor.ts";
-import { FenceReconciler, removeFence, removeSavedAddresses } from "./fence.ts";
+import { FenceReconciler, removeFence } from "./fence.ts";
 import type { DataplaneFollower } from "./inputs.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
@@ -61,7 +61,6 @@ type RemovalDependencies = Omit<
 export function removeVips(dependencies: RemovalDependencies): void {
   removeOtherDataplanes(dependencies, new UsedDataplanes(dependencies.files, dependencies.config.state_dir), undefined);
   removeFence(dependencies);
-  removeSavedAddresses(dependencies);
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */

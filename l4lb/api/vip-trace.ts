@@ -25,8 +25,8 @@ export interface TracedService {
     readonly port: number;
     readonly weight: number;
     readonly task: string;
-    /** The tasks' instance names. Absent in older releases. */
-    readonly workload?: string;
+    /** The tasks' instance names. */
+    readonly workload: string;
     /** Set if other networks can use the backend even on an isolated overlay. */
     readonly shared?: true;
     /** Set if the backend is a host port. */

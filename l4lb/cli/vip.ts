@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { type Cell, formatAge, type Line, show, table, verdict } from "../../agent/cli/output.ts";
-import { fetchWorkloads, findReplicas, ignoreUnknownWorkload } from "../../agent/cli/workloads.ts";
+import { fetchWorkloads, findReplicas } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { formatReplica, shortenId } from "../../inventory/workload.ts";
@@ -64,12 +64,12 @@ async function fetchServiceVips(app: App, options: ApiOptions, word: string): Pr
   return vips.filter(({ backend }) => backend.some(({ tasks }) => tasks.some(({ task }) => ids.has(task))));
 }
 
-/** Maps container IDs to names. Other task IDs are readable, and need no query. An older agent returns no names. */
+/** Maps container IDs to names. Other task IDs are readable, and need no query. */
 async function fetchContainerNames(app: App, options: ApiOptions, vips: readonly VipEntry[]): Promise<TaskNames> {
   const tasks = vips.flatMap(({ backend }) => backend.flatMap((each) => each.tasks));
   if (tasks.every(({ task }) => shortenId(task) === task)) return new Map();
   const filters = { runtime: "docker", all: "true" };
-  const workloads = await fetchWorkloads(app, options, "/v1/workloads", filters).catch(ignoreUnknownWorkload);
+  const workloads = await fetchWorkloads(app, options, "/v1/workloads", filters);
   return new Map(workloads.map((each) => [each.runtimeId, formatReplica(each)]));
 }
 

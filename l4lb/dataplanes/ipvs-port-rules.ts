@@ -1,5 +1,5 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
-import { IPVS_PORT_TABLE, LOCAL_TABLE, RULE_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
+import { IPVS_PORT_TABLE, RULE_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
 import { FAMILIES, type Family, hostPrefix, type Ip } from "../../lib/address.ts";
 import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../../lib/dcos/names.ts";
 import { hasErrno } from "../../lib/error.ts";
@@ -56,28 +56,6 @@ export class IpvsPortRules {
   /** Returns one error or undefined per service. The next `reconcile` removes an unused route. */
   delete(keys: readonly ServiceKey[]): (Error | undefined)[] {
     return this.#attempt(keys.map((key) => ({ do: "rule.delete", rule: buildRule(key) })));
-  }
-
-  hasRules(): boolean {
-    return this.#readRules().length > 0;
-  }
-
-  /** Replaces the rules with local routes for the whole addresses, which releases before 0.3.0 maintain. */
-  convertToRoutes(): void {
-    const defaults = this.kernel.routes({ table: IPVS_PORT_TABLE, local: true });
-    this.kernel.apply(
-      this.#readRules().map(({ ip }): Operation => {
-        const source = defaults.find(({ dst }) => dst.ip.family === ip.family)?.source;
-        const route = {
-          ...this.#buildRoute(ip.family),
-          dst: hostPrefix(ip),
-          table: LOCAL_TABLE,
-          ...(source && { source }),
-        };
-        return { do: "route.replace", route };
-      }),
-    );
-    this.reconcile([]);
   }
 
   /** An object that is already in the requested state is not an error. */

@@ -48,8 +48,7 @@ export function isValidationFailure(failure: CertificateFailure): boolean {
   return ["dns", "challenge"].includes(readCause(failure));
 }
 
-/** Earlier releases publish only the CA's message, and later releases may publish other causes. */
-function readCause({ cause, said }: CertificateFailure): FailureCause {
-  if (cause === undefined) return /external ?account/i.test(said) ? "binding-required" : "other";
+/** The cause is absent in some stored facts, and a peer may publish an unknown one. */
+function readCause({ cause = "other" }: CertificateFailure): FailureCause {
   return Object.hasOwn(REMEDIES, cause) ? (cause as FailureCause) : "other";
 }

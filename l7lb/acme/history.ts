@@ -38,7 +38,7 @@ export class KeyHistory {
     return this.#entries.getOrInsertComputed(name, () => {
       const fingerprint = findCertificateFor(name, this.read(name))?.fingerprint ?? "";
       const saved = this.#storage.historyFile(name).readOr(() => undefined) ?? EMPTY;
-      // After a rollback, the earlier release renews certificates without updating their history.
+      // The certificate and its history are separate files, so the history can describe another certificate.
       return saved.fingerprint === fingerprint ? saved : { ...EMPTY, fingerprint, replaced: saved.replaced };
     });
   }

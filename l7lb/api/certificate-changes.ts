@@ -1,6 +1,5 @@
 import { type ChangeSource, requireSynced } from "../../cluster/change-support.ts";
 import { renewalKind } from "../../cluster/definition/kinds/renewal.ts";
-import { olderReleaseError } from "../../cluster/definition/support.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { findClosestMatch } from "../../lib/text/nearest.ts";
@@ -122,18 +121,11 @@ function isInUse({ state }: CertificateEntry): boolean {
   return state !== "unused";
 }
 
-/** Throws a NetError unless a load balancer can act on a request for the hostname. */
+/** Throws a NetError unless a load balancer manages the hostname with ACME. */
 function findAcmeEntries(inventory: CertificateInventory, name: string, tried: string): CertificateEntry[] {
   const entries = inventory.certificates.filter((each) => each.name === name && each.source === "acme");
   if (entries.length === 0) throw explainUnmanaged(inventory, name, tried);
-  const nodes = entries.flatMap((each) => each.nodes);
-  const older = new Set(inventory.silentNodes.flatMap(({ id, reason }) => (reason === "unsupported" ? id : [])));
-  if (nodes.some(({ id }) => !older.has(id))) return entries;
-  throw olderReleaseError(
-    nodes.map((node) => node.name),
-    tried,
-    "upgrade at least one of these load balancers",
-  );
+  return entries;
 }
 
 function findSupplied({ certificates }: CertificateInventory, name: string): CertificateEntry | undefined {

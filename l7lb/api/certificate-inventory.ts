@@ -1,6 +1,5 @@
 import type { ChangeSource } from "../../cluster/change-support.ts";
 import { renewalKind } from "../../cluster/definition/kinds/renewal.ts";
-import { supportsDefinition } from "../../cluster/definition/support.ts";
 import type { CertificateFact } from "../../facts/kinds/certificate.ts";
 import type { NodeView } from "../../facts/view.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -58,10 +57,7 @@ export async function collectCertificates(source: ChangeSource): Promise<Certifi
     }
   };
   await Promise.all(Array.from({ length: MAX_CONCURRENT_QUERIES }, work));
-  const known = new Map(reported.filter(({ state }) => state === "valid").map((each) => [each.fingerprint, each]));
-  const inferred = silentNodes.flatMap((node) =>
-    (facts.get(node.id) ?? []).map((fact) => inferEntry(node, fact, known)),
-  );
+  const inferred = silentNodes.flatMap((node) => (facts.get(node.id) ?? []).map((fact) => inferEntry(node, fact)));
   return {
     certificates: mergeEntries([...reported, ...inferred]),
     silentNodes: silentNodes.sort(compareNames),
@@ -82,9 +78,7 @@ async function queryNode(
     const lacksMethod = error instanceof NetError && error.code === "unsupported";
     // This node serves the method only if it runs a load balancer.
     if (id === self.id && lacksMethod) return { certificates: [], usesAcme: false };
-    const lacksRpc = id !== self.id && view !== undefined && !supportsDefinition(view.fact.body);
-    if (lacksMethod || lacksRpc)
-      return { reason: "unsupported", problem: "the node runs an older release, or its load balancer has not started" };
+    if (lacksMethod) return { reason: "unsupported", problem: "the node's load balancer has not started" };
     return { reason: "error", problem: messageOf(error) };
   }
 }
@@ -96,18 +90,9 @@ function applyRequest({ definition }: ChangeSource, certificate: LocalCertificat
   return rest.source === "acme" && rest.state !== "unused" && isBehind ? { ...rest, state: "ordering" } : certificate;
 }
 
-function inferEntry(
-  { id, name, reason }: SilentNode,
-  { body }: CertificateFact,
-  valid: ReadonlyMap<string | undefined, CertificateEntry>,
-): CertificateEntry {
-  const nodes = [{ id, name }];
-  const same = reason === "unsupported" ? valid.get(body.has?.fingerprint) : undefined;
-  return {
-    ...(same ?? { name: body.name, source: "acme", state: "unknown", ...body.has }),
-    nodes,
-    ...(body.has && { holders: [id] }),
-  };
+function inferEntry({ id, name }: NamedNode, { body }: CertificateFact): CertificateEntry {
+  const held = body.has && { ...body.has, holders: [id] };
+  return { name: body.name, source: "acme", state: "unknown", ...held, nodes: [{ id, name }] };
 }
 
 function mergeEntries(entries: readonly CertificateEntry[]): CertificateEntry[] {

@@ -25,7 +25,7 @@ export interface PlacementProblem {
   readonly remedy: string;
 }
 
-/** Returns undefined if the node has layer 7 disabled or runs an older release. */
+/** Returns undefined if the node has layer 7 disabled. */
 export function toPoolNode({ fact: { key: id, body } }: NodeView): PoolNode | undefined {
   return body.l7 && { id, name: body.name, addresses: body.addresses, ...body.l7 };
 }

@@ -1,5 +1,4 @@
 import type { ApiState } from "../../agent/http/state.ts";
-import type { Snapshot } from "../../facts/view.ts";
 import { tryOr } from "../../lib/error.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { formatList } from "../../lib/log.ts";
@@ -19,7 +18,7 @@ import {
 import { isDocumentReport } from "../edge-lb/report.ts";
 import { overlaps } from "../listeners.ts";
 import type { Listener, Pool } from "../pool.ts";
-import { findPlacementProblem, findPublishedPorts, isAssigned, toPoolNode } from "./pool-nodes.ts";
+import { findPlacementProblem, isAssigned, toPoolNode } from "./pool-nodes.ts";
 
 export type PlanState = Pick<ApiState, "pools" | "facts" | "self">;
 
@@ -85,29 +84,19 @@ export function planPool(state: PlanState, name: string, document: string): Pool
 }
 
 function listCandidates({ facts, pools }: PlanState, pool: string): Candidate[] {
-  const snapshot = facts();
   const others = [...pools()].flatMap(([name, stored]) =>
     name === pool ? [] : [{ name, stored, listeners: listListeners(stored.document) }],
   );
-  const balancers = new Set(listBalancers(snapshot).map(({ node }) => node));
-  const candidates = [...snapshot.nodes].flatMap(([id, view]) => {
-    const { name, addresses } = view.fact.body;
-    // A node of an older release publishes only its load balancers, and serves every pool.
-    const node = toPoolNode(view) ?? (balancers.has(id) && { id, name, addresses, roles: [], attributes: {} });
-    if (node === false) return [];
+  const candidates = [...facts().nodes.values()].flatMap((view) => {
+    const node = toPoolNode(view);
+    if (node === undefined) return [];
     const isAlive = view.liveness === "alive";
     return [{ ...node, isAlive, others: others.filter(({ stored }) => isAssigned(stored, node)) }];
   });
   return candidates.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function listBalancers({ inventory }: Snapshot): { readonly node: string; readonly pool: string }[] {
-  return [...inventory.registrations.values()].flatMap(({ owner, body: { id, name, framework } }) =>
-    framework.name === "dcos-net" && id === `pool.${name}` ? [{ node: owner, pool: name }] : [],
-  );
-}
-
-/** Earlier releases accepted any placement fields, so an error is only a warning while no node applies them. */
+/** Invalid placement fields are only a warning while no node applies them, because stored definitions can have them. */
 function tryReadPlacement(document: string, nodes: readonly PoolNode[], warnings: string[]): Placement | undefined {
   try {
     return readPlacement(JSON.parse(document));
@@ -156,41 +145,20 @@ export function explainReservedName(state: PlanState, name: string): string | un
   if (name === ADMIN_ROUTER) return `the name ${name} is reserved for the Admin Router pool`;
   const isLabelPool =
     [...(L7_STATE.read(state)?.pools() ?? [])].some((report) => report.name === name && !isDocumentReport(report)) ||
-    [...state.facts().nodes.values()].some(({ fact }) => fact.body.l7?.labelPool === name) ||
-    listLegacyLabelPools(state).some(({ pool }) => pool === name);
+    [...state.facts().nodes.values()].some(({ fact }) => fact.body.l7?.labelPool === name);
   return isLabelPool ? `the name ${name} is reserved for the pool that serves task labels (l7_groups)` : undefined;
 }
 
-/** An older release does not name its label pool, which is the load balancer that has never had a definition. */
-function listLegacyLabelPools({ facts, pools }: PlanState): ReturnType<typeof listBalancers> {
-  const snapshot = facts();
-  return listBalancers(snapshot).filter(
-    ({ node, pool }) => snapshot.nodes.get(node)?.fact.body.l7 === undefined && !pools().has(pool),
-  );
-}
-
 /**
- * Checks the label pools of this node and of older releases, which never release a port. The other nodes report a
- * conflict in their results, because only they know which of their open ports labels use.
+ * Checks this node's label pool. The other nodes report a conflict in their results, because only they know which of
+ * their open ports labels use.
  */
 function findLabelConflicts(state: PlanState, listeners: readonly Listener[], targets: readonly PoolNode[]): string[] {
-  const facts = state.facts();
-  const labelPools = listLegacyLabelPools(state);
-  const found = targets.flatMap((node) => {
-    if (node.id === state.self.id) {
-      const local = [...(L7_STATE.read(state)?.pools() ?? [])].filter((report) => !isDocumentReport(report));
-      const used = local.flatMap(({ pool }) => listUsedFrontends(pool()));
-      return findSharedPorts(listeners, used).map((port) => ({ node, text: `task labels use port ${port}` }));
-    }
-    const open = labelPools.flatMap(
-      ({ node: id, pool }) => (id === node.id && findPublishedPorts(facts, id, pool)) || [],
-    );
-    const shared = open.filter((port) => listeners.some((listener) => listener.port === port));
-    return shared.map((port) => ({ node, text: `the label pool uses port ${port}` }));
-  });
-  return [...Map.groupBy(found, ({ text }) => text)].map(
-    ([text, entries]) => `${text} on ${formatNames(entries.map(({ node }) => node))}`,
-  );
+  const self = targets.find(({ id }) => id === state.self.id);
+  if (self === undefined) return [];
+  const local = [...(L7_STATE.read(state)?.pools() ?? [])].filter((report) => !isDocumentReport(report));
+  const used = local.flatMap(({ pool }) => listUsedFrontends(pool()));
+  return findSharedPorts(listeners, used).map((port) => `task labels use port ${port} on ${self.name}`);
 }
 
 /** Omits the shared listeners that no label uses, because the label pool releases their ports. */

@@ -44,7 +44,7 @@ export function restrictPools({ pools }: Pick<ApiState, "pools">, caller: Caller
 
 export interface WrittenPool extends DocumentDifference {
   readonly name: string;
-  /** The action that was taken. The field name is part of the released format. */
+  /** The action that was taken. The field name is part of the API. */
   readonly did: "created" | "updated" | "deleted" | "nothing";
   /** The names of the nodes that the pool is placed on. */
   readonly nodes: readonly string[];
@@ -60,7 +60,7 @@ export type WriteState = PlanState & Pick<ApiState, "openChange" | "writePool" |
 
 /** Clients in other languages send these values for a flag that is not set. */
 const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
-/** Only for `force`. Earlier releases made a real change if `dryRun` had one of these values. */
+/** Only `force` accepts these values. For `dryRun`, they are an error. */
 const SET: readonly unknown[] = [1, "1", "true", "True", "yes", "on"];
 const optionalFlag = v.optional(
   v.pipe(

@@ -69,10 +69,8 @@ export function assessReplacement(
   const able = live.filter(({ reason }) => reason !== "unsupported");
   // One node's failure can be local, so the order has failed only if no other node can still succeed.
   if (able.every(({ entry }) => entry.state === "failed")) {
-    const {
-      problem = "all of its load balancers are unreachable or run an older release",
-      remedy = `start one of them, or upgrade one and run \`dcos-net certificate renew ${name}\``,
-    } = able[0]?.entry ?? {};
+    const { problem = "all of its load balancers are unreachable or have not started", remedy = "start one of them" } =
+      able[0]?.entry ?? {};
     return outcome("failed", `${problem}; ${remedy}`);
   }
   const behind = live.filter(({ entry }) => entry.state !== "valid" || !isUpdated(entry)).map(({ node }) => node);

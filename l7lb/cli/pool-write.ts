@@ -20,9 +20,7 @@ import { RELOAD_EFFECT } from "../edge-lb/difference.ts";
 import { unwrapDefinitions } from "../edge-lb/document.ts";
 import { formatNodeResults, isFailing } from "./pool-results.ts";
 
-/** An agent of an older release returns only the required fields. */
-type WriteResult = Pick<WrittenPool, "name" | "did" | "live" | "reload"> &
-  Partial<WrittenPool> & { readonly results?: readonly NodeResult[] };
+type WriteResult = WrittenPool & { readonly results?: readonly NodeResult[] };
 
 const FILE_HELP = "pool definition in JSON or YAML, or - for standard input";
 
@@ -89,7 +87,7 @@ async function write(app: App, options: WriteOptions, requests: readonly object[
 }
 
 function formatResult(result: WriteResult): string[] {
-  const { name, did, live, reload, nodes = [], warnings = [], notes = [], results = [] } = result;
+  const { name, did, live, reload, nodes, warnings, notes, results = [] } = result;
   const done = did === "nothing" ? `pool ${name} would change` : `pool ${name} ${did}`;
   const section = (heading: string, changes: readonly string[]): string[] =>
     changes.length === 0 ? [] : [heading, ...changes.map((change) => `  ${change}`)];

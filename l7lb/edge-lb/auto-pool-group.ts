@@ -159,7 +159,7 @@ function parseRule(reader: GroupReader, text: string, protocol: Protocol, isShar
   };
 }
 
-/** In Edge-LB, the presence of a label enables its feature. Earlier releases of dcos-net required a boolean. */
+/** In Edge-LB, the presence of a label enables its feature. dcos-net also accepts a boolean. */
 function parseSwitch(text: string): boolean | undefined {
   if (/^(?:|true|t|yes|y)$/i.test(text)) return true;
   return /^(?:false|f|no|n|off|0)$/i.test(text) ? false : undefined;
@@ -215,7 +215,7 @@ export function findUnknownLabels(labels: Labels): LabelProblem[] {
     const suggestion = findClosestMatch(label, known);
     const remedy = suggestion === undefined ? "remove the label" : `did you mean ${suggestion}?`;
     if (/\.frontend\.(?:rules|protocol|redirectToHttps)$/.test(suggestion ?? ""))
-      return [{ label, problem: "is not an auto pool label", remedy, closes: true, isMisspelled: true }];
+      return [{ label, problem: "is not an auto pool label", remedy, closes: true }];
     return [{ label, problem: "is not an auto pool label and is ignored", remedy, closes: false }];
   });
 }

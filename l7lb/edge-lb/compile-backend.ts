@@ -178,7 +178,7 @@ export function compileHttpOptions({ host, path = {}, request = {}, response = {
   };
 }
 
-/** Invalid paths are an error only if they apply to requests, because earlier releases ignored them otherwise. */
+/** Invalid paths are an error only if they apply to requests, because stored definitions can have unused ones. */
 function parseRewrite(fromPath: string, toPath: string | undefined, isRequired: boolean): HttpOptions["rewrite"] {
   const parse = () => ({ from: values.parsePath(fromPath), to: toPath ? values.parsePath(toPath) : "/" });
   return isRequired ? withFieldPath("path", parse) : parseOrReport("note", "path", () => undefined, parse);

@@ -171,8 +171,8 @@ export class Invalid {
 }
 
 /**
- * Makes a field optional and returns an Invalid instead of throwing. Earlier releases stored such fields without
- * validation, and those definitions must remain readable.
+ * Makes a field optional and returns an Invalid instead of throwing. Some stored definitions have invalid values in
+ * such fields, and must remain readable.
  */
 function tolerated<T>(parser: Parser<T>): Maybe<T | Invalid> {
   return optional<T | Invalid>((value, at) => {

@@ -7,7 +7,7 @@ import { compileMatcher, type Matcher } from "./match.ts";
 import { compilePattern } from "./pattern.ts";
 import { type Report, reportBelow } from "./remark.ts";
 
-/** Compiles the `servers` of a V1 backend. Invalid entries are skipped, because earlier releases stored them unread. */
+/** Compiles the `servers` of a V1 backend. Invalid entries are skipped, because stored definitions can have them. */
 export function compileV1Servers(servers: readonly ServerDocument[], isTrusted: boolean, report: Report): Matcher[] {
   return servers.flatMap((server, index) => {
     const reportServer = reportBelow(`servers[${index}]`, report);

@@ -68,7 +68,7 @@ export function findMisspelledAccessLabels(labels: Labels, index: number, portCo
         ? name.index === index
         : !labels[`HAPROXY_${index}_${name.suffix}`]?.trim();
     const found = isForPort ? auditLabel(label, text, portCount) : undefined;
-    return found?.isNote === false ? { ...found, closes: true, isMisspelled: true } : [];
+    return found?.isNote === false ? { ...found, closes: true } : [];
   });
 }
 

@@ -47,8 +47,6 @@ export interface LabelProblem {
   readonly remedy: string;
   /** If true, the port is disabled, because ignoring the label would allow more access than intended. */
   readonly closes: boolean;
-  /** True if the port is disabled because of the label's name. */
-  readonly isMisspelled?: boolean;
   /** True for a harmless difference, which does not affect the node's status. */
   readonly isNote?: boolean;
   /** True for a note if clients get other responses than from marathon-lb. */

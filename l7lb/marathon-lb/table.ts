@@ -47,8 +47,8 @@ export interface TableChange {
   readonly pool: boolean;
 }
 
-/** A problem without the fields that only a comparison with marathon-lb or an earlier release needs. */
-export type TableProblem = Omit<ApplicationProblem, "changesTraffic" | "conflictsWith" | "isMisspelled">;
+/** A problem without the fields that only `l7 check` needs. */
+export type TableProblem = Omit<ApplicationProblem, "changesTraffic" | "conflictsWith">;
 
 type Configuration = Pick<ApplicationState, "labels" | "definition">;
 
@@ -152,8 +152,7 @@ export class LabelTable {
   }
 
   *problems(): Generator<TableProblem> {
-    for (const { changesTraffic: _, conflictsWith: __, isMisspelled: ___, ...problem } of this.detailedProblems())
-      yield problem;
+    for (const { changesTraffic: _, conflictsWith: __, ...problem } of this.detailedProblems()) yield problem;
   }
 
   *detailedProblems(): Generator<ApplicationProblem> {

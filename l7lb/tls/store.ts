@@ -64,8 +64,8 @@ export class CertificateStore {
   #problems: readonly FileProblem[] = [];
   /** The client CA certificates in PEM format. */
   #clientCas = "";
-  /** The files with colons in their names that an earlier release left in the store. */
-  readonly #legacyFiles: readonly string[];
+  /** Some stores have files whose names are encoded with colons. They are read, but never written. */
+  readonly #colonFiles: readonly string[];
   #operatorHostnames: ReadonlySet<string> = new Set();
   #servedHostnames: ReadonlySet<string> = new Set();
   #nextChange = Number.POSITIVE_INFINITY;
@@ -74,7 +74,7 @@ export class CertificateStore {
   constructor(options: CertificateStoreOptions) {
     this.#options = options;
     this.#validator = new CertificateValidator(options);
-    this.#legacyFiles = options.files.list(options.directory).filter((name) => name.indexOf(":") > 0);
+    this.#colonFiles = options.files.list(options.directory).filter((name) => name.indexOf(":") > 0);
   }
 
   /** The path of the crt-list file, which maps hostnames to certificates. */
@@ -102,7 +102,7 @@ export class CertificateStore {
     const oversized = [...this.#stored].filter(([path, { text }]) => isTooLong(path, text));
     const clients = this.#clientCas === "" ? [] : [Bun.hash(this.#clientCas).toString(16)];
     // HAProxy cannot delete a crt-list entry at runtime if its path contains a colon.
-    const fixedEntries = this.#options.directory.includes(":") ? this.#lines : this.#legacyFiles;
+    const fixedEntries = this.#options.directory.includes(":") ? this.#lines : this.#colonFiles;
     const list = fixedEntries.length === 0 ? [] : [Bun.hash(fixedEntries.join()).toString(16)];
     // A worker that starts in the meantime loads outdated files.
     const unsaved = this.#saveError === undefined ? [] : ["unsaved"];
@@ -262,9 +262,9 @@ export class CertificateStore {
     const changed = identities.filter(({ file, pem }) => this.#read(this.#pathFor(file)) !== pem);
     const files = new Set([...[...changed, ...problems].map(({ file }) => file), ...unrelated]);
     return [...files].flatMap((file) => {
-      const legacyName = encodeName(file, ":");
-      const legacyPath = this.#legacyFiles.includes(legacyName) && `${this.#options.directory}/${legacyName}`;
-      const text = this.#read(this.#pathFor(file)) ?? (legacyPath ? this.#read(legacyPath) : undefined);
+      const colonName = encodeName(file, ":");
+      const colonPath = this.#colonFiles.includes(colonName) && `${this.#options.directory}/${colonName}`;
+      const text = this.#read(this.#pathFor(file)) ?? (colonPath ? this.#read(colonPath) : undefined);
       if (text === undefined) return [];
       // Only a default certificate may lack hostnames, and a link may have made this file the default.
       const [identity] = findIdentities(new Map([["default.pem", { text }]])).identities;
@@ -309,7 +309,7 @@ export class CertificateStore {
 
 /**
  * Maps a source file to a unique name that needs no quoting. The name always ends in `.pem`, because HAProxy treats a
- * file with an extension such as `.key` as one part of another certificate. Earlier releases used a colon as the mark.
+ * file with an extension such as `.key` as one part of another certificate.
  */
 function encodeName(file: string, mark: "+" | ":"): string {
   const plain = file.replace(/[^\w.-]/gu, (character) =>

@@ -1,5 +1,4 @@
 import type { ApiState } from "../../agent/http/state.ts";
-import { supportsDefinition } from "../../cluster/definition/support.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { isPoolTask, type RegisteredTask } from "../../inventory/task.ts";
 import { describeBalancers } from "../../l7lb/api/balancer-description.ts";
@@ -17,10 +16,7 @@ import type { Coverage } from "./shape.ts";
 const GATHER_LIMIT_MS = 8000;
 /** Validating and comparing one server takes about a twentieth of this time. */
 const PAUSE_PER_SERVER_MS = 0.1;
-const UNSUPPORTED = {
-  state: "unsupported",
-  cause: "the node runs an older release, or its load balancer has not started",
-};
+const UNSUPPORTED = { state: "unsupported", cause: "the node's load balancer has not started" };
 const UNREACHABLE = { state: "no-response", cause: "the node is unreachable" };
 
 export interface BalancerNode {
@@ -114,7 +110,7 @@ export async function readBalancers(state: ApiState): Promise<Balancers> {
 const hasL7 = ({ fact }: NodeView): boolean => fact.body.l7 !== undefined;
 const isPool = ({ body }: RegisteredTask): boolean => isPoolTask(body);
 
-/** Older releases reveal their load balancer only by its task. The result is sorted by name. */
+/** A node that runs only the Admin Router pool has no `l7` field. The result is sorted by name. */
 function listBalancerNodes({ nodes, inventory }: Snapshot): BalancerNode[] {
   const ids = new Set(
     [...nodes.select(hasL7).map(({ fact }) => fact), ...inventory.registrations.select(isPool)].map(
@@ -131,7 +127,7 @@ async function gather(state: ApiState, peers: readonly BalancerNode[]): Promise<
   const { nodes } = state.facts();
   const queried = peers.map((node) => ({
     ...node,
-    gap: nodes.get(node.id)?.liveness === "alive" ? findVersionGap(nodes.get(node.id)) : UNREACHABLE,
+    gap: nodes.get(node.id)?.liveness === "alive" ? undefined : UNREACHABLE,
   }));
   const options = { clock: systemClock, limitMs: GATHER_LIMIT_MS, unsupported: UNSUPPORTED };
   const gaps = await queryNodes(queried, options, async ({ id, name }) => {
@@ -143,9 +139,4 @@ async function gather(state: ApiState, peers: readonly BalancerNode[]): Promise<
   });
   merger.sort();
   return { merger, gaps };
-}
-
-/** A release without peer RPC would only let the call time out. */
-function findVersionGap(node: NodeView | undefined): typeof UNSUPPORTED | undefined {
-  return node !== undefined && supportsDefinition(node.fact.body) ? undefined : UNSUPPORTED;
 }

@@ -15,7 +15,7 @@ const NEARLY_FULL = 0.9;
 export function listPools(overlay: OverlayEntry, status: StatusBody | undefined): AddressPool[] {
   const { subnet, mesosBridge, dockerBridge, project, gateway } = overlay;
   const { containers = 0, docker } = status ?? {};
-  // A flat network has no halves, and older releases report only the sum.
+  // A flat network has no halves, and some stored facts have only the sum.
   if (subnet === undefined || gateway !== undefined || (containers > 0 && docker === undefined))
     return [{ runtime: "Containers", used: containers }];
   const size = Math.max(0, 2 ** (31 - parsePrefix(subnet).length) - RESERVED_ADDRESSES);

@@ -242,7 +242,7 @@ export interface EndedWorkload {
   readonly key: string;
   readonly id: string;
   readonly name: string;
-  /** Absent in the history that an earlier release has saved. */
+  /** Absent in some stored records. */
   readonly group?: string;
   readonly addresses: readonly string[];
   /** The name or address of the workload's node. */

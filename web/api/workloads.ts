@@ -71,8 +71,6 @@ export async function workloadsView(state: ApiState, query: URLSearchParams): Pr
     node: (entry) => snapshot.nodes.get(entry.node)?.fact.body.name ?? "",
     address: ({ address = "" }) => address,
     group: (entry) => entry.group,
-    // Links from earlier releases sort by this name.
-    framework: (entry) => entry.group,
   });
   const page = paginateRows(sorted, window, ({ id }) => snapshot.inventory.get(id));
   const rows = page.rows.flatMap((each) => (each ? toWorkloadRow(each, snapshot, verdicts) : []));

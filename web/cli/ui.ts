@@ -8,7 +8,7 @@ import { splitWords } from "../../lib/text/words.ts";
 
 /** The ways to reach the web UI. */
 interface PageAddresses {
-  /** The URL on this host. The field name is part of the released format. */
+  /** The URL on this host. The field name is part of the API. */
   readonly here: string;
   /** An SSH command that makes the same URL work on another host. */
   readonly ssh: string;

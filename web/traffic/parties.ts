@@ -1,7 +1,7 @@
 import { formatTrafficParty } from "../../diagnosis/traffic/format.ts";
 import type { Pair, TrafficParty, TrafficReport } from "../../diagnosis/traffic/report.ts";
 
-// In the web UI, `external` means only "outside the cluster". The released API also uses the word for the default
+// In the web UI, `external` means only "outside the cluster". The HTTP API also uses the word for the default
 // load balancer pool, for that pool's task, and as the kind of the node's own DNS addresses.
 
 const DEFAULT_POOL = "external";

@@ -157,8 +157,8 @@ export class ManagedTable {
   }
 
   /**
-   * Ends this process's protection. Call this before the process exits: the protection ends anyway, and neither earlier
-   * releases nor nft 1.0.6 can handle the table's flags.
+   * Ends this process's protection. Call this before the process exits: the protection ends anyway, and nft 1.0.6
+   * cannot handle the table's flags.
    */
   release(): void {
     if (this.#writer.isProtected()) this.unprotect();

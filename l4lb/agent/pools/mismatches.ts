@@ -1,5 +1,4 @@
 import type { Config } from "../../../agent/config/config.ts";
-import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import { parseVipSettings } from "../../../cluster/networks/vip-pools.ts";
 import type { VipFact } from "../../../facts/fact.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -21,8 +20,7 @@ type Mismatch = NonNullable<VipPoolObservations["poolMismatches"]>[number];
 
 /**
  * Detects nodes whose virtual IP pool differs from this node's pool. The check looks for virtual IPs that other nodes
- * have claimed outside this node's pool. This method also works for nodes that run an older release, because every
- * release publishes its claims.
+ * have claimed outside this node's pool.
  */
 export class PoolMismatches {
   readonly #clock: Clock;
@@ -44,8 +42,7 @@ export class PoolMismatches {
       if (node?.liveness !== "alive" || claim.node === self) continue;
       const since = this.#firstSeen.get(id) ?? now;
       firstSeen.set(id, since);
-      const { body } = node.fact;
-      if (now - since >= GRACE_MS || !supportsDefinition(body)) mismatches.push({ ...claim, name: body.name });
+      if (now - since >= GRACE_MS) mismatches.push({ ...claim, name: node.fact.body.name });
     }
     this.#firstSeen = firstSeen;
     return mismatches.slice(0, MAX_REPORTED);

@@ -14,7 +14,7 @@ export const VIP_POOL_RULES: readonly DiagnosisRule<VipPoolObservations>[] = [
         yield {
           object: `${key} on node ${name}`,
           cause: `${name} allocated the virtual IP ${address}, which is outside this node's pool, so the virtual IP's name resolves to different addresses on the two nodes`,
-          remedy: `upgrade ${name}, or set ${key} to ${JSON.stringify(pool)} there and restart its agent`,
+          remedy: `set ${key} to ${JSON.stringify(pool)} on ${name}, and restart its agent`,
           owner: node,
         };
       }

@@ -31,8 +31,7 @@ export interface IdleVip {
   readonly unhealthy: number;
   /** Number of tasks drained by an operator. */
   readonly drained: number;
-  /** Absent in the status of release a5a9f4e. */
-  readonly stopping?: number;
+  readonly stopping: number;
   /** Number of unreachable tasks. */
   readonly lost: number;
   /** IDs of the nodes whose unreachable tasks remain backends, because the virtual IP has no other task. */
@@ -142,7 +141,7 @@ function diagnoseKeptBackends(
   };
 }
 
-function diagnoseIdleVip({ tasks, unhealthy, drained, stopping = 0, lost }: IdleVip): {
+function diagnoseIdleVip({ tasks, unhealthy, drained, stopping, lost }: IdleVip): {
   readonly cause: string;
   readonly remedy: string;
 } {

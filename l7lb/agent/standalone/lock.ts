@@ -1,8 +1,6 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import { testLock } from "../../../agent/run-dir.ts";
 import type { FileLock } from "../../../lib/storage/files.ts";
-import { labelPoolName } from "../settings.ts";
-import { listStandaloneProcesses } from "./processes.ts";
 
 // The standalone command `dcos-net l7 marathon-lb` can use the same directories as an agent. The command locks its
 // pool, so that the agent does not stop the pool's HAProxy as obsolete.
@@ -18,11 +16,9 @@ export function lockStandalone(host: Directories, pool: string): FileLock {
   return host.files.lock(lockPath(host, pool), LOCK_WAIT_MS);
 }
 
-/** Releases before 0.3.0 take no lock, so their processes are recognized by their command lines. */
 export function isStandalone(host: Directories, pool: string): boolean {
   // An error must not count as `false`, which would stop a running load balancer.
-  if (testLock(host.files, lockPath(host, pool))) return true;
-  return listStandaloneProcesses(host.config.run_dir).map(labelPoolName).includes(pool);
+  return testLock(host.files, lockPath(host, pool));
 }
 
 function lockPath({ config }: Directories, pool: string): string {

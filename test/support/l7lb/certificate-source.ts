@@ -1,20 +1,19 @@
 import type { ChangeSource } from "../../../cluster/change-support.ts";
-import { DEFINITION_FEATURE } from "../../../cluster/definition/support.ts";
 import { LIST_CERTIFICATES, type LocalCertificate } from "../../../l7lb/api/certificate-query.ts";
 import { NetError } from "../../../lib/error.ts";
 import { memoryDefinition } from "../cluster/definition.ts";
 
 export const ISSUED: LocalCertificate = { name: "www.example.com", source: "acme", state: "valid", fingerprint: "A" };
 
-/** The reports by node. A node that is `down` or `older` has only a fact for {@link ISSUED}. */
-export type Balancers = Readonly<Record<string, readonly LocalCertificate[] | "down" | "older">>;
+/** The reports by node. A node that is `down` or `starting` has only a fact for {@link ISSUED}. */
+export type Balancers = Readonly<Record<string, readonly LocalCertificate[] | "down" | "starting">>;
 
 /** Returns the cluster as a node without a load balancer sees it. */
 export function certificateSource(balancers: Balancers, revoke: (node: string) => void = () => {}): ChangeSource {
   const entries = Object.entries(balancers);
   const nodes = new Map(
     entries.map(([name, report]) => {
-      const fact = { body: { name, l7: {}, features: [DEFINITION_FEATURE] } };
+      const fact = { body: { name, l7: {} } };
       return [name, { fact, liveness: report === "down" ? "unreachable" : "alive" }];
     }),
   );

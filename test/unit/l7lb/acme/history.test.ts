@@ -122,7 +122,7 @@ describe("ordering an ACME certificate again", () => {
     });
   }
 
-  it("takes no order for a certificate that an earlier release fetched during a rollback", async () => {
+  it("takes no order for a certificate that is newer than its history", async () => {
     await cluster.settle(1);
     await cluster.stop("b");
     cluster.renew(1);

@@ -58,7 +58,7 @@ describe("ACME order coordination", () => {
     expect(stepOf(certificateBody({ has: short }), other("a", { has: aged(5) }))).to.equal("rest");
   });
 
-  it("cooperates with earlier releases, but not with another directory on the same host", () => {
+  it("cooperates with a fact that names no directory, but not with another directory on the same host", () => {
     const own = certificateBody({ directory: "1" });
     expect(stepOf(own, other("a", { has: aged(0) }))).to.equal("fetch a");
     expect(stepOf(own, other("a", { has: aged(0), directory: "2" }))).to.equal("order");

@@ -15,13 +15,13 @@ describe("AcmeStorage", () => {
 
   beforeEach(() => {
     files = new FakeDisk().files();
-    // The layout of earlier releases.
+    // Some stored directories have no `url` file.
     files.makeDirectory("/acme/ca.example/certificates");
     files.write(`/acme/ca.example/certificates/${NAME}.pem`, PEM);
     files.write("/acme/ca.example/account.pem", "released key");
   });
 
-  it("uses the files of earlier releases, and another account key for each key ID", async () => {
+  it("uses a directory that records no URL, and another account key for each key ID", async () => {
     const storage = open("https://ca.example/dir");
     expect([storage.read(NAME), await storage.loadAccountKey("")]).to.deep.equal([PEM, "released key"]);
     const keys = [];

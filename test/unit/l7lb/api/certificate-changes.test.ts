@@ -18,7 +18,6 @@ describe("certificate renewal and revocation requests", () => {
     "did you mean ww.example.com?": { a: [{ ...ISSUED, name: "ww.example.com" }] },
     "the supplied file all.pem": { a: [SUPPLIED, { ...ISSUED, state: "unused" }] },
     "no matching entry": { a: [{ name, source: "none", state: "missing", problem: "no matching entry" }] },
-    "an older release: a": { a: "older" },
   };
   for (const [message, balancers] of Object.entries(REJECTED)) {
     it(`fail without a change and report "${message}"`, async () => {
@@ -54,10 +53,9 @@ describe("certificate renewal and revocation requests", () => {
     ["pending", "a node has not received the request", { a: [RENEWED], b: [ISSUED] }],
     ["pending", "only an earlier order has failed", { a: [{ ...FAILED, generation: 0 }] }],
     ["pending", "another node can still succeed", { a: [FAILED], b: [{ ...FAILED, state: "ordering" }] }],
-    ["pending", "an older release has the old certificate", { a: [RENEWED], b: "older" }],
-    ["replaced", "an older release has the new certificate", { a: [{ ...ISSUED, generation: 1 }], b: "older" }],
+    ["pending", "a load balancer has not started", { a: [RENEWED], b: "starting" }],
     ["replaced", "only an unreachable node is behind", { a: [RENEWED], b: "down" }],
-    ["failed", "the order has failed on each node", { a: [FAILED], b: "older" }],
+    ["failed", "the order has failed on each node", { a: [FAILED], b: "starting" }],
     ["failed", "all load balancers are unreachable", { a: "down" }],
   ];
   for (const [state, condition, balancers] of OUTCOMES) {

@@ -102,13 +102,12 @@ describe("the nodes of a pool", () => {
     expect(record?.value).to.deep.include({ nodes: ["a"] });
   });
 
-  it("include a load balancer of an older release, whose label ports are reported", async () => {
+  it("exclude a node that runs only the Admin Router pool", async () => {
     const { write, publish, join } = setUp({ a: ["*"] });
-    join("old");
-    publish("old", "external", [80]);
+    join("master");
+    publish("master", "admin-router", [80]);
     const { nodes, warnings } = await write("create", buildDefinition("web", [80], { role: "*" }));
-    expect(nodes).to.deep.equal(["a", "old"]);
-    expect(warnings.join()).to.include("without l7_pool_roles: old").and.include("port 80");
+    expect([nodes, warnings]).to.deep.equal([["a"], []]);
   });
 
   it("need valid constraints only if a node applies them", async () => {
@@ -164,10 +163,8 @@ describe("the status of a pool on a node that does not serve it", () => {
 
 describe("a reserved pool name", () => {
   it("is rejected on any node, even with force", async () => {
-    const { state, write, join, publish } = setUp({ a: PUBLIC });
-    join("old");
-    publish("old", "internal", [80]);
-    for (const name of ["admin-router", "external", "internal"]) {
+    const { state, write } = setUp({ a: PUBLIC });
+    for (const name of ["admin-router", "external"]) {
       const error = await rejectionOf(write("create", buildDefinition(name, [81]), { force: true }));
       expect(error).to.include({ code: "invalid", remedy: "choose another name" });
     }
@@ -182,15 +179,6 @@ describe("a reserved pool name", () => {
     expect(nodes.map(({ ports }) => ports)).to.deep.equal([[]]);
     expect(warnings.join()).to.include("reserved");
     expect(await writePool(state, { action: "delete", name: "external" })).to.include({ did: "deleted" });
-  });
-
-  it("does not include a deleted pool that is still stopping", async () => {
-    const { state, write, join, publish } = setUp({});
-    join("old");
-    await write("create", buildDefinition("web", [81]));
-    publish("old", "web", [81]);
-    await writePool(state, { action: "delete", name: "web" });
-    expect(await write("create", buildDefinition("web", [81]))).to.include({ did: "created" });
   });
 });
 

@@ -33,7 +33,7 @@ describe("reviewDefinition", () => {
     expect(warnings.map(({ remedy }) => remedy)).to.deep.equal(["did you mean marathon?"]);
   });
 
-  // Earlier releases accepted all of these definitions.
+  // Stored data can contain any of these definitions.
   const WARNINGS: readonly (readonly [at: string, PoolParts])[] = [
     [`${BACKEND}.customCheck.sslHelloChk`, { backend: { customCheck: { sslHelloChk: "yes" } } }],
     [`${BACKEND}.customCheck.miscStr`, { backend: { customCheck: { miscStr: "external-check command /bin/true" } } }],

@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import type { ApiState } from "../../../../agent/http/state.ts";
-import { DEFINITION_FEATURE } from "../../../../cluster/definition/support.ts";
 import type { NodeFact } from "../../../../facts/fact.ts";
 import { limitDescription } from "../../../../l7lb/api/balancer-description.ts";
 import type { BalancerDescription } from "../../../../l7lb/api/balancer-query.ts";
@@ -46,7 +45,7 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
     for (const id of Object.keys(responses)) {
       const fact = cluster.state.facts().nodes.get(id)?.fact as NodeFact;
       const l7 = { roles: [], attributes: {}, templates: false };
-      const body = { ...fact.body, name: id, l7, features: [DEFINITION_FEATURE] };
+      const body = { ...fact.body, name: id, l7 };
       cluster.view.apply([{ type: "put", fact: { ...fact, version: 2, body } }]);
     }
     const call = async (node: string, { name }: { readonly name: string }): Promise<never> => {
@@ -74,7 +73,7 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
     expect(await listRows(state)).to.deep.equal([["shop.marathon", "failing", cause, 3]]);
   });
 
-  it("names each node that is unreachable, older or cut short", async () => {
+  it("names each node that is unreachable, starting or cut short", async () => {
     addApplication("shop");
     addApplication("wiki");
     const unsupported = new NetError("unsupported", { tried: "call", said: "no such method" });
@@ -87,7 +86,7 @@ describe("layer 7 in the web UI of a node without a load balancer", () => {
     expect((await l7View(state, query())).coverage.gaps).to.deep.equal([
       "a1: 2 items did not fit in the response; run `dcos-net l7 ls` on the node",
       "a2: the node is unreachable",
-      "a3: the node runs an older release, or its load balancer has not started",
+      "a3: the node's load balancer has not started",
     ]);
     expect((await overviewView(state, query())).routeCoverage.gaps).to.have.length(3);
   });

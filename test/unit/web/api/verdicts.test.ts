@@ -114,7 +114,7 @@ describe("the states in the web UI", () => {
     });
   });
 
-  it("splits address usage by runtime, unless an older release reports only the sum", () => {
+  it("splits address usage by runtime, unless a stored fact has only the sum", () => {
     const flags = { isolated: false, enabled: true, mesosBridge: true, dockerBridge: true };
     const overlay = { name: "dcos", subnet: "9.0.1.0/24", ...flags };
     const status = { overlay: "dcos", state: "ok", containers: 130 } as const;
