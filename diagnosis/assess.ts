@@ -3,7 +3,6 @@ import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "
 import { readProcessState } from "../agent/host/process.ts";
 import { isRunDirLocked } from "../agent/run-dir.ts";
 import { type AgentStatus, statusAgeMs } from "../agent/status/status-file.ts";
-import { VIP_RULES, type VipObservations } from "../l4lb/agent/rules/vips.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { findUnwritableDirectories, readDescriptorUsage } from "./agent/host.ts";
 import type { AgentObservation, HostResources, Observations } from "./observations.ts";
@@ -16,7 +15,7 @@ export interface AgentHealth {
   readonly healthy: boolean;
   /** True if the node has completed its setup and participates in the cluster, even if it has other problems. */
   readonly isReady: boolean;
-  /** A one-line summary of each finding. The field name appears in released JSON output, so it must not change. */
+  /** A one-line summary of each finding. The field name is part of the API. */
   readonly news: readonly string[];
   readonly findings: readonly Finding[];
 }
@@ -33,10 +32,10 @@ export function assessHealth(
 ): AgentHealth {
   const observed = {
     ...seen,
-    ...(status && { self: status.node, ...legacyObservations(status) }),
+    ...(status && { self: status.node }),
     agent: observeAgent(status, runDir, now),
   };
-  const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
+  const findings = diagnose(observed, () => now, CORE_RULES);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
   const { isAlive, silentMs = 0 } = observed.agent;
   const isCurrent = isAlive && silentMs < HANGS_AFTER_MS;
@@ -85,35 +84,4 @@ function observeAgent(status: AgentStatus | undefined, runDir: string, now: numb
     runDir,
     ...(state !== undefined && { state }),
   };
-}
-
-/** Derives observations from the status of an older agent that does not report findings. */
-function legacyObservations({
-  findings,
-  failure,
-  failuresInARow,
-  lastSuccess,
-  warnings,
-  clusterProblem,
-  vips,
-}: AgentStatus) {
-  if (findings !== undefined) return {};
-  return {
-    overlay: {
-      failuresInARow,
-      warnings,
-      refusals: [],
-      repairs: [],
-      hasSucceeded: lastSuccess !== undefined || clusterProblem !== undefined,
-      ...(failure !== undefined && { failure: { said: failure } }),
-    },
-    cluster: {
-      isSettled: true,
-      hasAssignment: true,
-      hasDuplicateNodeId: false,
-      others: 0,
-      ...(clusterProblem !== undefined && { problem: clusterProblem }),
-    },
-    ...(vips && { vips: { ...(vips.failure && { problem: vips.failure }), labels: vips.problems, idle: [] } }),
-  } satisfies Observations & VipObservations;
 }

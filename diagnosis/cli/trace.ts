@@ -73,10 +73,7 @@ async function runTrace(app: App, options: Options, selector: string): Promise<v
   const context = await fetchTraceContext(app, options);
   let tasks: Promise<TaskEntry[]> | undefined = context.hasAgent ? undefined : Promise.resolve([]);
   const listTasks = () => {
-    const list = (all?: string) =>
-      queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", { all }, (page) => page.tasks);
-    // An agent of an older release rejects the parameter.
-    tasks ??= list("true").catch(() => list());
+    tasks ??= queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", { all: "true" }, (page) => page.tasks);
     return tasks;
   };
   const findWorkloads = async (name: string) =>

@@ -69,9 +69,6 @@ const CIRCUMSTANCES = [
   "qdisc",
   "xdp",
   "tc-ingress",
-  // Only release 0.3.0 reports these.
-  "tc-filter",
-  "ipsec-policy",
 ] as const;
 export const CONDITIONS = [...FAULTS, ...CIRCUMSTANCES] as const;
 
@@ -126,7 +123,7 @@ export interface NodeCapture {
 
 /** The reason that a node has no capture. */
 export interface CaptureGap {
-  readonly state: "older-release" | "unreachable" | "busy" | "failed";
+  readonly state: "unreachable" | "busy" | "failed";
   readonly cause: string;
 }
 

@@ -10,7 +10,7 @@ export const REMOTE_RULES: readonly DiagnosisRule<Observations>[] = [
     severity: "degraded",
     suppresses: ["tunnel-silent", "tunnel-lossy", "traffic-fails", "client-fails"],
     *find({ remoteFindings = [], paths = [] }) {
-      for (const reported of remoteFindings.map(completeOlderReport)) {
+      for (const reported of remoteFindings) {
         const { node, name, object, cause, remedy, since } = reported;
         const found = { object: `${name}: ${object}`, cause, remedy: `on ${name}: ${remedy}`, since, owner: node };
         // Only a fault of the tunnel explains lost probes.
@@ -30,18 +30,6 @@ export function toReport(finding: Finding): Omit<RemoteFinding, "node" | "name">
   const { object, cause, remedy, since, area, subjects, blocks } = finding;
   const task = subjects.find(({ type }) => type === "task")?.id;
   return { object, cause, remedy, since: Date.parse(since), area, ...(task && { task }), ...(blocks && { blocks }) };
-}
-
-/**
- * Older releases publish only text, whose wording can no longer change. They name a task as `task ID (ADDRESS)`, and
- * report a task only for a fault of its application.
- */
-function completeOlderReport(reported: RemoteFinding): RemoteFinding {
-  const { object, cause, area } = reported;
-  if (area !== undefined) return reported;
-  if (object === "firewall" && / drops .*\btunnel\b/.test(cause)) return { ...reported, blocks: "tunnel" };
-  const task = /^task (.+) \([^()]+\)$/.exec(object)?.[1];
-  return task === undefined ? reported : { ...reported, area: "application", task };
 }
 
 function classify({ area, task }: RemoteFinding): Pick<RuleMatch, "area" | "subjects"> {

@@ -1,5 +1,5 @@
 import { randomInt } from "node:crypto";
-import { findNodeByAddress, type NodeEntry } from "../../agent/http/nodes.ts";
+import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import { NO_ANSWER } from "../../kernel/sockets/client.ts";
 import type { ProbeResult } from "../../kernel/sockets/probe.ts";
 import { formatIp } from "../../lib/address.ts";
@@ -18,7 +18,7 @@ import { traceRepeatedly } from "./repeat.ts";
 import { buildNoRouteHop, findRoute } from "./route.ts";
 import { compareSourcePorts } from "./source-ports.ts";
 
-/** The number of nodes to try, because a node can be unreachable or run an older release. */
+/** The number of nodes to try, because a node can be unreachable. */
 const MAX_PROBING_NODES = 3;
 
 /** Builds the hop for a first attempt. Repeats a failed attempt in a capture to find the cause. */
@@ -84,15 +84,11 @@ export async function traceIngress(context: TraceContext, connection: Connection
       return [await buildHop(context, { ...connection, hop: "ingress" }, client)];
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
-      obstacle = describePeerError(peer, error);
+      obstacle = describeAgentError(error);
     }
   }
   if (obstacle !== undefined) missing.add(`${connection.name} was not tested from another node: ${obstacle}`);
   return [];
-}
-
-function describePeerError({ hostname }: NodeEntry, error: NetError): string {
-  return error.code === "unsupported" ? `${hostname} or this node runs an older release` : describeAgentError(error);
 }
 
 interface Client {

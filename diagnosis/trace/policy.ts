@@ -26,7 +26,7 @@ export function describeRefused({ policies = [] }: Hop, traffic: string): string
   return `${traffic} are refused by network ${formatPolicyNames(policies)} (see \`${command}\`)`;
 }
 
-/** Returns no path for an unknown name. An older agent and a static cluster have no policies. */
+/** Returns no path for an unknown name. A static cluster has no policies. */
 async function fetchPaths(query: QueryAgent, check: CheckQuery): Promise<readonly CheckedPath[]> {
   const body = await query(`/v1/policy/check?${new URLSearchParams({ ...check })}`).catch(asNetError);
   return body instanceof NetError ? [] : (body as CheckBody).paths;

@@ -123,7 +123,6 @@ function namesEndpoint(object: string, address: string, port: number): boolean {
 function findPathFinding({ nodes, findings }: TraceContext, address: string): Finding | undefined {
   const node = findNodeByAddress(nodes, address);
   if (node === undefined || node.self === true) return undefined;
-  // An agent of an older release reports no area or subjects.
   return findings.find(
     ({ kind, blocks, severity, area, subjects, object }) =>
       severity === "failing" &&

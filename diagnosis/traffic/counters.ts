@@ -33,7 +33,7 @@ export class TrafficCounters {
   readonly #options: CountersOptions;
   readonly #table: ManagedTable;
   readonly #layout: CounterTable;
-  /** Identifies the layout that this release expects. */
+  /** Identifies the layout that this program expects. */
   readonly #layoutHash: string;
   #checkpoint: Checkpoint | undefined;
   #input: TableInput | undefined;

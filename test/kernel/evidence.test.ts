@@ -390,7 +390,7 @@ describe("kernel evidence", () => {
     agents.n2.stopServing();
     network.run("n2", "ip6tables-nft -P FORWARD DROP");
     const { evidence, explanation } = await capture({ to: WEB[6] });
-    expect(evidence.nodes[1]?.gap?.state).to.equal("older-release");
+    expect(evidence.nodes[1]?.gap?.state).to.equal("failed");
     expect(explanation.cause).to.match(/last seen on node n1, leaving through eth0$/);
   });
 

@@ -48,7 +48,7 @@ describe("the NAT anchor", () => {
     release();
   });
 
-  it("does not keep a ruleset with the anchor of an earlier release from loading", function () {
+  it("does not keep a ruleset with a table named dcos_nat from loading", function () {
     const { ruleset, release } = setUp(this);
     ruleset.load("flush ruleset\ntable inet dcos_nat  {\n flags owner\n chain tracking { ct status dnat; }\n}");
     release();

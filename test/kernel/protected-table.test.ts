@@ -188,7 +188,7 @@ describe("a protected table", () => {
     expect([managed.isProtected(), tables(), chains()]).to.deep.equal([true, "table inet t", ["next"]]);
   });
 
-  it("is a plain table after its release, which earlier releases and saved rulesets can replace", () => {
+  it("is a plain table after its release, which other programs and saved rulesets can replace", () => {
     open().release();
     restart();
     expect(shell("{ echo flush ruleset; nft list ruleset; } | nft -f -").stderr.toString()).to.equal("");

@@ -208,7 +208,7 @@ describe("the fence around virtual IPs", () => {
     expect(await findLinks(...packets)).to.deep.equal(["minuteman", "eth0", "minuteman"]);
   });
 
-  it("replaces the routes that release 0.4.0 kept for ended names", async () => {
+  it("replaces leftover routes for single addresses of a pool", async () => {
     start("socket", { names: [] }).fence.stop();
     const old = ["11.0.0.1", "fd01:c::1"].map(
       (each) => `ip route add ${each} dev minuteman table 62173 proto ${VIP_ROUTE_PROTOCOL}`,

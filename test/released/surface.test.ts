@@ -5,8 +5,15 @@ import { PREVIOUS_RELEASE } from "../support/released.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
-/** These log events and findings needed a retired setting or an older peer, so no program can miss them. */
-const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked", "member not answered"];
+/** These log events, findings and peer methods needed a retired setting or an older peer, so they cannot occur. */
+const IMPOSSIBLE = [
+  "passphrase not stretched",
+  "isolation-blocked",
+  "member not answered",
+  "master-replaced",
+  "network-unsupported",
+  "policy.udp-flows",
+];
 /** The changelog has an upgrade step for each. */
 const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
 

@@ -33,7 +33,7 @@ const findings: FeatureFindings<CanaryObservations> = {
 
 declare module "../../../agent/status/status-file.ts" {
   interface AgentStatus {
-    /** The paths that traffic has verified. Older releases omit this field. */
+    /** The paths that traffic has verified. */
     readonly canary?: CanaryReport;
   }
 }

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { CANARY_FEATURE } from "../../../cluster/membership/node-features.ts";
+import { isInDcosMode } from "../../../cluster/membership/protocol.ts";
 import type { Cluster, ClusterNode } from "../../../cluster/networks/cluster.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
@@ -60,7 +60,7 @@ export class CanaryPeers {
   /** Returns undefined unless the node is alive and can have a canary on the network. */
   describe(cluster: Cluster, node: ClusterNode, network: string): CanaryPeer | undefined {
     const fact = this.#source.facts.view.snapshot().nodes.get(node.name)?.fact.body;
-    if (!this.isAlive(node.name) || !(this.#isStatic || fact?.features?.includes(CANARY_FEATURE))) return undefined;
+    if (!this.isAlive(node.name) || !(this.#isStatic || (fact && !isInDcosMode(fact)))) return undefined;
     const placement = placeCanary(cluster, node);
     return placement?.overlay.name === network ? { ...placement, node, name: fact?.name ?? node.name } : undefined;
   }

@@ -23,7 +23,6 @@ export interface CoordinatorOptions {
   readonly rpc: Pick<Rpc, "call">;
   readonly clock: Clock;
   readonly sessions: CaptureSessions;
-  readonly isStatic: boolean;
   readonly dnsServers?: readonly DnsServer[];
   /** Finds a node by ID or name. */
   readonly findNode: (node: string) => CaptureNode | undefined;
@@ -116,8 +115,6 @@ export class CaptureCoordinator {
   #describeGap(error: unknown): CaptureGap {
     if (!(error instanceof NetError)) return { state: "failed", cause: messageOf(error) };
     const cause = error.said ?? error.message;
-    if (error.code === "unsupported" && !this.options.isStatic)
-      return { state: "older-release", cause: "the node runs a release without captures" };
     if (error instanceof NoResponseError || error.code === "unavailable" || error.code === "timeout")
       return { state: "unreachable", cause: `its agent does not respond (${cause})` };
     return { state: error.code === "busy" ? "busy" : "failed", cause };

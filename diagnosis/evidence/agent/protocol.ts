@@ -12,7 +12,7 @@ export const MAX_DURATION_MS = 30_000;
 export const CALL_TIMEOUT_MS = 3000;
 const MAX_SERVER_PORTS = 3;
 const MAX_TEXT = 300;
-/** These bounds exceed what a capture produces, so that a later release can raise its limits. */
+/** These bounds exceed what a capture produces, so that a peer's limits can be higher. */
 const MAX_EVENTS = 1000;
 const MAX_WORDS = 32;
 const MAX_NAMESPACES = 16;

@@ -64,7 +64,7 @@ export class RunningEvidence implements RunningFeature {
 
   #load(): Promise<Loaded> {
     const { self, rpc } = this.source;
-    const { kernel, files, config, clock, isStatic } = this.context;
+    const { kernel, files, config, clock } = this.context;
     this.#loaded ??= Promise.all([import("./sessions.ts"), import("./coordinator.ts")]).then(
       ([{ CaptureSessions }, { CaptureCoordinator }]) => {
         const listWorkloadAddresses = (address: string) => this.#listWorkloadAddresses(address);
@@ -78,7 +78,7 @@ export class RunningEvidence implements RunningFeature {
         });
         const findNode = (node: string) => this.#findNode(node);
         const dnsServers = listDnsAddresses(config).map((ip) => ({ address: formatIp(ip), port: config.dns_port }));
-        const coordinator = new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, dnsServers, findNode });
+        const coordinator = new CaptureCoordinator({ self, rpc, clock, sessions, dnsServers, findNode });
         return { sessions, coordinator };
       },
     );

@@ -1,4 +1,5 @@
 import type { Rpc } from "../../../cluster/rpc/rpc.ts";
+import { describeMissedServices } from "../../../history/previous-release/traffic.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { forEachSliced } from "../../../lib/scheduling/time-slice.ts";
 import { compareText } from "../../../lib/text/compare.ts";
@@ -25,9 +26,7 @@ export type Gap = Pick<MissingNode, "state" | "cause">;
 
 const NO_BYTES = "bytes, because traffic_counters is set to connections";
 const NO_VISITORS = `outside visitors, whose number is unknown in a cluster of more than ${MAX_NODES_WITH_VISITORS} nodes`;
-const NO_SERVICES =
-  "Compose services, because its older release knows only container names; omit the filter to see them";
-export const OLDER_RELEASE: Gap = { state: "not-counting", cause: "the node runs a release without traffic counters" };
+const NOT_STARTED: Gap = { state: "not-counting", cause: "the node's agent is still starting" };
 
 /** Queries the nodes and adds up their traffic. A node that fails is listed and does not fail the query. */
 export async function gatherTraffic(
@@ -36,14 +35,17 @@ export async function gatherTraffic(
   query: TrafficQuery,
 ): Promise<TrafficReport> {
   const merger = new Merger(clock.now());
-  const options = { clock, limitMs: GATHER_LIMIT_MS, unsupported: OLDER_RELEASE };
+  const options = { clock, limitMs: GATHER_LIMIT_MS, unsupported: NOT_STARTED };
   const incomplete = await queryNodes(nodes, options, async (node): Promise<Gap | undefined> => {
     const answer = await rpc.call(node.id, READ_TRAFFIC, query);
     if (answer.problem === undefined || answer.pairs.length > 0) await merger.add(node, answer);
     if (answer.problem !== undefined) return { state: "not-counting", cause: answer.problem };
     if (answer.overflow !== undefined) return { state: "overflowed", cause: answer.overflow };
-    const omitsServices = query.service !== undefined && answer.namesServices !== true;
-    const omitted = [answer.omitsBytes && NO_BYTES, answer.omitsVisitors && NO_VISITORS, omitsServices && NO_SERVICES];
+    const omitted = [
+      answer.omitsBytes && NO_BYTES,
+      answer.omitsVisitors && NO_VISITORS,
+      describeMissedServices(query, answer),
+    ];
     const cause = omitted.filter(Boolean).join("; ");
     return cause === "" ? undefined : { state: "not-counting", cause };
   });

@@ -13,7 +13,7 @@ import {
 const text = v.pipe(v.string(), v.maxLength(1100));
 const amount = v.pipe(v.number(), v.minValue(0), v.maxValue(Number.MAX_SAFE_INTEGER));
 const integer = (max: number) => v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(max));
-/** In the order of `COUNTERS`. A later release can append values. */
+/** In the order of `COUNTERS`. A peer can append values. */
 const counts = v.pipe(v.array(amount), v.maxLength(32));
 const party = v.object({ kind: v.fallback(v.picklist(PARTY_KINDS), "unknown"), name: text });
 const pair = v.object({

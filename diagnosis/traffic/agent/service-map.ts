@@ -1,6 +1,5 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
-import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { NetError } from "../../../lib/error.ts";
@@ -9,7 +8,7 @@ import type { Denial } from "../../../policy/denials/denial.ts";
 import { SERVICE_MAP_STATE, type ServiceMapState } from "../api/service-map.ts";
 import type { TrafficFeed } from "../counters-feed.ts";
 import type { TrafficQuery, TrafficReport } from "../report.ts";
-import { type Gap, gatherTraffic, OLDER_RELEASE } from "./gather.ts";
+import { type Gap, gatherTraffic } from "./gather.ts";
 import { TrafficRecorder } from "./recorder.ts";
 import { type NodeAnswer, READ_TRAFFIC } from "./rpc.ts";
 import { MAX_NODES_WITH_VISITORS } from "./table-input.ts";
@@ -118,7 +117,7 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     return [...this.#source.facts.view.snapshot().nodes].map(([id, { fact, liveness }]): QueriedNode<Gap> => {
       const node = { id, name: fact.body.name };
       if (liveness !== "alive") return { ...node, gap: { state: "no-response", cause: "the node is unreachable" } };
-      return supportsDefinition(fact.body) ? node : { ...node, gap: OLDER_RELEASE };
+      return node;
     });
   }
 }

@@ -103,7 +103,7 @@ function formatRows(heads: readonly string[], rows: readonly Row[], seconds?: nu
   );
 }
 
-/** Names are user input, and must not control the terminal. Piped output keeps the released `\u{…}` notation. */
+/** Names are user input, and must not control the terminal. */
 function spellOutControls(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}]/gu, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`);
 }

@@ -52,7 +52,7 @@ export function startCaptures(
   const { rpc, sessions } = start("n1", n2.rpc);
   const findNode = (id: string) => (id === "n1" || id === "n2" ? { id, name: id } : undefined);
   const self = { id: "n1", name: "n1" };
-  const coordinator = new CaptureCoordinator({ self, rpc, clock, sessions, isStatic: false, findNode });
+  const coordinator = new CaptureCoordinator({ self, rpc, clock, sessions, findNode });
   lab.onClose(() => coordinator.stop());
   return { coordinator, n2 };
 }

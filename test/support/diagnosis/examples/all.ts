@@ -119,7 +119,7 @@ const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
 const DNS = { unboundAddresses: [], problems: [], hasDefaultRoute: true, zones: [{ zone: "", upstreams: [UPSTREAM] }] };
 const EXPECTED_LISTENER = { task: "web.1", address: "9.0.1.2", port: 80, protocol: "tcp" as const };
 const LISTENING = { protocol: "tcp" as const, ip: parseIp("0.0.0.0"), port: 80, isDual: false };
-const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, lost: 0 };
+const IDLE = { vip: "web.marathon:80", tasks: 2, unhealthy: 2, drained: 0, stopping: 0, lost: 0 };
 
 const NO_KEY = "the certificate has no private key";
 const EXPIRED = {
@@ -254,9 +254,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       cluster: { ...CLUSTER, masters: { hasMaster: false, replacedMasters: [], conflicts: [], ...state } },
     }),
   ),
-  "master-replaced": [
-    { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: ["node-a"], conflicts: [] } } },
-  ],
   "subnet-conflict": [true, false].map((isAlive) => {
     const conflict = { node: "node-d-5f3a", name: "node-d", isAlive, holder: "node-e", addresses: ["9.0.3.0/24"] };
     return { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: [], conflicts: [conflict] } } };
@@ -306,6 +303,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
           name: "n2",
           object: "firewall",
           since: SEEN_AT - 60_000,
+          blocks: "tunnel",
           cause: "rule `udp dport 64000 drop` of chain input (table inet filter) drops incoming tunnel traffic",
           remedy: "allow the traffic: `nft insert rule inet filter input udp dport 64000 accept`",
         },
@@ -528,9 +526,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "policy-unsupported": [
     policyExample(
-      "older-release",
-      "the node runs a release without network policies",
-      "upgrade the node; until then, keep the selected tasks off the node",
+      "dcos-mode",
+      "the node runs in the DC/OS mode, which does not use nftables",
+      "migrate the node to the full mode; until then, keep the selected tasks off the node",
     ),
   ],
   "internal-error": [{ unexpectedErrors: { count: 2, first: "RangeError: Invalid array length", since: SEEN_AT } }],
@@ -580,7 +578,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { networks: { duplicates: [{ address: "172.20.0.2", holders: ["dns on node-a", "dns on node-b"] }] } },
   ],
   ...ISOLATION_EXAMPLES,
-  "network-unsupported": [{ networks: { olderNodes: ["node-b"] } }],
   "network-conflict": [
     { networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } },
   ],

@@ -11,7 +11,11 @@ const BLOCKED = {
   cause: "n2 does not respond through WireGuard",
   remedy: "allow UDP port 64001 between the nodes, and allow pings on the device dcos-wg",
 } as const;
-const OLD = { reason: "old-release", cause: "n2 runs an older release", remedy: "upgrade dcos-net on n2" } as const;
+const DCOS = {
+  reason: "dcos-mode",
+  cause: "n2 uses the tunnel of DC/OS",
+  remedy: "convert the host to a full node, or remove it from the cluster",
+} as const;
 
 function withPeer(tunnel: PeerEncryption): EncryptionObservations {
   const mode = tunnel.state === "cut-off" ? "required" : "preferred";
@@ -33,7 +37,7 @@ export const ENCRYPTION_EXAMPLES: Readonly<Record<string, readonly EncryptionObs
         "if their containers must reach each other, forward the gossip port (TCP and UDP) and UDP port 64001 to one of the two nodes, set its public_address, and restart its agent",
     }),
   ],
-  "encryption-unsupported": [withPeer({ state: "plaintext", ...OLD })],
+  "encryption-unsupported": [withPeer({ state: "plaintext", ...DCOS })],
   "encryption-key-refused": [
     withPeer({
       state: "plaintext",
@@ -50,5 +54,5 @@ export const ENCRYPTION_EXAMPLES: Readonly<Record<string, readonly EncryptionObs
       remedy: CHECK,
     }),
   ],
-  "peer-cut-off": [withPeer({ state: "cut-off", ...OLD })],
+  "peer-cut-off": [withPeer({ state: "cut-off", ...DCOS })],
 };

@@ -7,10 +7,7 @@ export type IsolationExample = IsolationObservations & MesosContainerObservation
 
 /** The examples for the findings about isolation and Mesos containers, by kind. */
 export const ISOLATION_EXAMPLES = {
-  "isolation-unenforced": [
-    { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
-    { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
-  ],
+  "isolation-unenforced": [{ isolation: { dcosNodes: ["node-c"], mixedVips: [] } }],
   "mesos-agent-flags": [
     {
       wrongMesosFlags: [
@@ -29,6 +26,6 @@ export const ISOLATION_EXAMPLES = {
     { deniedExecutors: ["web.marathon"], executorPolicies: ["web"] },
   ],
   "isolation-mixed-vip": [
-    { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
+    { isolation: { dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
   ],
 } satisfies Record<string, readonly (IsolationExample & MesosTaskDnsObservations & MesosSetupObservations)[]>;
