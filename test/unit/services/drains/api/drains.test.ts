@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { NetError } from "../../../../lib/error.ts";
-import { changeDrain, listDrainEntries } from "../../../../services/drains/api/drains.ts";
-import { sampleState } from "../../../support/agent/api-state.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { NetError } from "../../../../../lib/error.ts";
+import { changeDrain, listDrainEntries } from "../../../../../services/drains/api/drains.ts";
+import { sampleState } from "../../../../support/agent/api-state.ts";
+import { drainFact, nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 
 async function refusal(work: Promise<unknown>): Promise<string> {
   const error = await work.then(
