@@ -45,7 +45,7 @@ const CASES: readonly Case[] = [
     good: { "dns/agent/a.ts": `await import("./b.ts");\n` },
   },
   {
-    rule: "every source directory is in one of at most 10 layers",
+    rule: "every source directory is in one of at most 11 layers",
     bad: { "mesh/a.ts": "" },
     good: { "dns/a.ts": "", "scripts/a.ts": "", "docs/a.md": "" },
   },
@@ -349,6 +349,6 @@ describe("withoutComments", () => {
 
 describe("checkLayerList", () => {
   it("rejects an eleventh layer", () => {
-    expect(checkLayerList([], [...LAYERS, ["mesh"]])).to.deep.equal(["there are 11 layers, and the limit is 10"]);
+    expect(checkLayerList([], [...LAYERS, ["mesh"]])).to.deep.equal(["there are 12 layers, and the limit is 11"]);
   });
 });

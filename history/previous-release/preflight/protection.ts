@@ -15,6 +15,7 @@ import { listServed } from "./defaults.ts";
 
 // The previous release accepted these requests for protection, but fulfilled them only in part.
 
+const MAX_ENVIRONMENT_BYTES = 1 << 20;
 const ALLOW_HTTP = "add the label HAPROXY_0_REDIRECT_TO_HTTPS=false";
 
 export const PROTECTION_CHECKS: readonly UpgradeCheck[] = [
@@ -46,7 +47,12 @@ export const PROTECTION_CHECKS: readonly UpgradeCheck[] = [
     async find({ config, files }) {
       const agent = readStatus(files, config.run_dir)?.process;
       if (agent === undefined || !isAlive(agent)) return [];
-      if (!/(?:^|\0)https?_proxy=[^\0]/i.test(await Bun.file(`/proc/${agent.pid}/environ`).text())) return [];
+      if (
+        !/(?:^|\0)https?_proxy=[^\0]/i.test(
+          await Bun.file(`/proc/${agent.pid}/environ`).slice(0, MAX_ENVIRONMENT_BYTES).text(),
+        )
+      )
+        return [];
       return (["mesos_agent", "mesos_master", "nomad_address", "l7_marathon"] as const).filter((key) => config[key]);
     },
   },

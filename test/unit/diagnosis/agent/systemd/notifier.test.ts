@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { SystemdNotifier } from "../../../../diagnosis/systemd/notifier.ts";
-import { createJsonLog } from "../../../../lib/log.ts";
-import { fakeClock } from "../../../support/fake-clock.ts";
+import { SystemdNotifier } from "../../../../../diagnosis/agent/systemd/notifier.ts";
+import { createJsonLog } from "../../../../../lib/log.ts";
+import { fakeClock } from "../../../../support/fake-clock.ts";
 
 /** Runs a notifier for a minute, and returns the times at which it sent a message. Conditions hold from given times. */
 async function timesOf(prefix: string, { synced = 0, serving = 0, accepted = 0, watchdogMs = 0 }): Promise<number[]> {

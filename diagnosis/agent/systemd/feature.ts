@@ -1,11 +1,11 @@
-import { clusterFeature } from "../../agent/cluster/feature.ts";
-import type { Feature, FeatureContext } from "../../agent/feature.ts";
-import { findNotifySocket } from "../../agent/host/systemd.ts";
-import { statusFeature } from "../../agent/status/feature.ts";
-import { readStatus } from "../../agent/status/status-file.ts";
-import { dnsFeature } from "../../dns/agent/feature.ts";
-import { sendUnixDatagram } from "../../kernel/sockets/unix-datagram.ts";
-import { assessHealth } from "../assess.ts";
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import type { Feature, FeatureContext } from "../../../agent/feature.ts";
+import { findNotifySocket } from "../../../agent/host/systemd.ts";
+import { statusFeature } from "../../../agent/status/feature.ts";
+import { readStatus } from "../../../agent/status/status-file.ts";
+import { dnsFeature } from "../../../dns/agent/feature.ts";
+import { sendUnixDatagram } from "../../../kernel/sockets/unix-datagram.ts";
+import { assessHealth } from "../../assess.ts";
 import { SystemdNotifier } from "./notifier.ts";
 
 /** Readiness and watchdog notifications for a unit with `Type=notify`. */

@@ -1,9 +1,9 @@
-import type { RunningFeature } from "../../agent/feature.ts";
-import type { Cancel } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
-import { startTimer } from "../../lib/scheduling/controller.ts";
-import { ProblemRegistry } from "../../lib/scheduling/problems.ts";
-import type { Services } from "../../lib/services.ts";
+import type { RunningFeature } from "../../../agent/feature.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { startTimer } from "../../../lib/scheduling/controller.ts";
+import { ProblemRegistry } from "../../../lib/scheduling/problems.ts";
+import type { Services } from "../../../lib/services.ts";
 
 const POLL_INTERVAL_MS = 100;
 /**
