@@ -35,7 +35,7 @@ interface Manifest {
 /** The result for one plugin name. */
 export interface InstallStep {
   readonly name: string;
-  /** The action that was taken. The name is part of the released format. */
+  /** The action that was taken. The name is part of the API. */
   readonly did: "installed" | "installed, original saved" | "removed" | "original put back" | "left alone";
 }
 

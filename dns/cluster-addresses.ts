@@ -38,8 +38,8 @@ export function findMesosLeader(nodes: Snapshot["nodes"]): string | undefined {
 }
 
 /**
- * Returns the Mesos leader's address from the latest report. Older releases report only a timestamp. If
- * no node reports an address, returns the address of the master that saw the leader most recently.
+ * Returns the Mesos leader's address from the latest report. A master reports none if the leader's name resolves to a
+ * loopback address or not at all. The master that saw the leader most recently then takes its place.
  */
 function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
   const address = findMesosLeader(nodes);

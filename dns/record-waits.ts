@@ -21,7 +21,7 @@ export const MAX_WAITS_PER_CLIENT = 32;
 /** The addresses at which containers can start. */
 export interface OverlayLayout {
   readonly ranges: readonly { readonly overlay: string; readonly subnet: string }[];
-  /** This node's subnets of the overlays and of single-host networks. Absent in the tables of earlier releases. */
+  /** This node's subnets of the overlays and of single-host networks. Absent in some saved tables. */
   readonly subnets?: OverlayLayout["ranges"];
   /** This node's own addresses in the ranges and subnets, in canonical text. */
   readonly gateways: readonly string[];

@@ -31,7 +31,7 @@ export type ResolvConfBackup =
   | { readonly path: string; readonly kind: "link"; readonly target: string }
   | { readonly path: string; readonly kind: "nothing" };
 
-/** `pending` is a newer version of the file whose servers have not worked yet. Earlier releases ignore it. */
+/** `pending` is a newer version of the file whose servers have not worked yet. */
 type SavedState = ResolvConfBackup & { readonly pending?: ResolvConfBackup };
 
 export interface ResolvConfPaths {

@@ -5,7 +5,7 @@ import { DEFAULT_POLICY, type QueryPolicy } from "./forward/policy.ts";
 
 /** resolv.conf cannot specify a port. */
 export const RESOLVER_PORT = 53;
-// This marker identifies the files that any release of dcos-net has written, so it must never change.
+// This marker identifies the files that dcos-net has written, so it must never change.
 const OWNERSHIP_MARKER = "# Written by dcos-net;";
 /** Resolvers ignore further name servers (MAXNS in glibc and musl). */
 export const MAX_SERVERS = 3;

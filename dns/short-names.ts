@@ -4,14 +4,11 @@ import { findShortNames, type Workload } from "../inventory/workload.ts";
 import { dcosLabel } from "../lib/dcos/label.ts";
 import { isSendableName } from "./name.ts";
 
-/**
- * The part of a workload that has short names. The DNS process saves it, and earlier releases saved an endpoint fact in
- * its place, so the keys are those of that fact.
- */
+/** The part of a workload that has short names. The DNS process saves it, so its keys are a stored format. */
 export interface NamedContainer extends Flagged {
   /** The ID of the container's node. */
   readonly owner: string;
-  /** Absent in the tables of earlier releases. */
+  /** Absent in some saved tables. */
   readonly nodeName?: string;
   /** A single-host network has a stand-in for the overlay name; see {@link isSingleHost}. */
   readonly body: Pick<ContainerReport<ClusterNetwork>, "id" | "name" | "networks">;

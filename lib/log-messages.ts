@@ -78,7 +78,6 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   "names are answered until the next agent does":
     "the DNS process keeps serving the last records while the agent is stopped",
   "nobody answers names until the next agent does": "no DNS process is running, so queries fail until the agent starts",
-  "an agent answers names again, or none came": "the temporary DNS process stopped",
   "nobody answered": "no upstream DNS server responded",
   "upstream answers again": "upstream DNS server recovered",
   "upstream is down": "upstream DNS server is down",

@@ -3,7 +3,8 @@ import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
-import { CONTAINER_TABLES } from "../../dns/agent/process/registration.ts";
+import { containerTable, SLOTS } from "../../dns/agent/process/registration.ts";
+import { LEFTOVER_NAME_TABLES } from "../../history/migrations/leftover-tables.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { inNamespace } from "../../kernel/netns/in-namespace.ts";
 import { applyCommands, deleteTable } from "../../kernel/packet-path/rules/commands.ts";
@@ -22,12 +23,12 @@ export function shortNameResources(host: Host, log: Log, kernelRelease = release
     .map(({ id, sandbox }) => ({ endpointId: id, namespacePath: sandbox }));
   const paths = new Set(locateEndpoints(kernel, endpoints).map(({ namespacePath }) => namespacePath));
   return [...paths].flatMap((path) =>
-    CONTAINER_TABLES.filter(
-      (table) => inNamespace(kernel, path, ({ nftables }) => nftables.chains("ip", table)) !== undefined,
-    ).map((table) => ({
-      what: `nftables table ip ${table} in ${path}`,
-      remove: () => inNamespace(kernel, path, (inner) => removeTable(inner, table)),
-    })),
+    [...LEFTOVER_NAME_TABLES, ...SLOTS.map(containerTable)]
+      .filter((table) => inNamespace(kernel, path, ({ nftables }) => nftables.chains("ip", table)) !== undefined)
+      .map((table) => ({
+        what: `nftables table ip ${table} in ${path}`,
+        remove: () => inNamespace(kernel, path, (inner) => removeTable(inner, table)),
+      })),
   );
 }
 

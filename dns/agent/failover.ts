@@ -53,7 +53,7 @@ export async function failOver(host: FailoverHost, log: Log): Promise<boolean> {
   const { config, files } = host;
   let lock: FileLock | undefined;
   try {
-    // Include the configured path, because older releases did not record their path in the history.
+    // Include the configured path, which is absent from some saved histories.
     const paths = [config.dns_resolv_conf, ...openResolvConfHistory(config, files).previous()].filter(Boolean);
     if (paths.length === 0 || !existsSync(config.state_dir) || findDnsProcess(files, config.run_dir)) return true;
     lock = lockResolver(host);

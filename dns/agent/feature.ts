@@ -14,7 +14,7 @@ import { DNS_STATE } from "./state.ts";
 
 declare module "../../agent/status/status-file.ts" {
   interface AgentStatus {
-    /** The addresses of the DNS upstreams. Older releases omit this field. */
+    /** The addresses of the DNS upstreams. Absent while DNS is off. */
     readonly upstreams?: readonly string[];
     /** The seconds for which a backlog of changes has not reached the DNS process. Absent without a backlog. */
     readonly dnsLagSeconds?: number | undefined;

@@ -33,7 +33,6 @@ export function dnsResources(host: Host): ManagedResource[] {
   ];
 }
 
-/** Earlier releases take the queries over from the DNS process, so a rollback leaves it running. */
 function processResources({ config: { run_dir: runDir }, files }: Host): ManagedResource[] {
   const process = findDnsProcess(files, runDir);
   const directory = processDirectory(runDir);

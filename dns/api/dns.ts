@@ -106,7 +106,7 @@ export interface OriginEntry {
 
 /** The response of `GET /v1/dns/query`. */
 export interface QueryBody {
-  /** The queried name, before alias resolution. The field name is part of the released format. */
+  /** The queried name, before alias resolution. The field name is part of the API. */
   readonly asked: string;
   readonly type: string;
   /** The queried name after alias resolution. */

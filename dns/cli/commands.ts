@@ -24,6 +24,5 @@ export const EXAMPLES: Examples = {
   "dns remove": ["dcos-net dns remove"],
   "dns failover": ["dcos-net dns failover"],
   "dns bridge": ["dcos-net dns bridge <state"],
-  "dns linger": ["dcos-net dns linger --run-dir /run/dcos-net <records"],
   "mesos-dns": ["dcos-net mesos-dns --config /etc/mesos-dns/config.json"],
 };

@@ -26,7 +26,7 @@ interface Options {
   readonly json?: boolean;
 }
 
-/** Display text for values of the JSON field `did`, which are part of the released format. */
+/** Display text for values of the JSON field `did`, which are part of the API. */
 const ACTION_TEXTS: Readonly<Record<string, string>> = {
   "was so already": "the file was already up to date",
   "left alone, it isn't ours": "the file was not changed, because dcos-net does not manage it",

@@ -20,7 +20,6 @@ import { buildDomainAliases } from "../naming.ts";
 import { DnsServer, type Endpoint } from "../server.ts";
 import { defaultWorkers } from "../settings.ts";
 import { addDnsFailover } from "./dns-failover.ts";
-import { addDnsLinger } from "./dns-linger.ts";
 import { addDnsNames } from "./dns-names.ts";
 import { addDnsQueries } from "./dns-query.ts";
 import { addDnsHost } from "./dns-resolvconf.ts";
@@ -66,7 +65,6 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
   addDnsQueries(dns, app);
   addDnsNames(dns, app);
   addDnsHost(dns, app);
-  addDnsLinger(dns, app);
   addDnsFailover(dns, app);
 }
 

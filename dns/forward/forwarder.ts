@@ -74,7 +74,7 @@ export interface ZoneTimes {
 export interface ForwarderStatus {
   readonly zones: readonly { readonly zone: Name; readonly upstreams: readonly UpstreamStatus[] }[];
   readonly cache: CacheStatus;
-  /** Number of queries in flight. The field name is part of the released format. */
+  /** Number of queries in flight. The field name is part of the API. */
   readonly flights: number;
   readonly counters: Readonly<Record<ForwardCounter, number>>;
 }
@@ -95,7 +95,7 @@ export type ForwardCounter = "queries" | "hits" | "asked" | "joined" | "prefetch
 export interface ForwardExplanation {
   readonly zone: Name;
   readonly upstreams: readonly UpstreamStatus[];
-  /** The cached response, if any. The field name is part of the released format. */
+  /** The cached response, if any. The field name is part of the API. */
   readonly kept:
     | {
         readonly from: string;

@@ -32,14 +32,14 @@ export interface UpstreamStatus extends UpstreamFaultStatus {
   readonly health: "good" | "down" | "loop" | "unknown";
   /** Smoothed latency, or undefined before the first response. */
   readonly latencyMs: number | undefined;
-  /** Number of queries sent. The name is part of the released format. */
+  /** Number of queries sent. The name is part of the API. */
   readonly asked: number;
   readonly answered: number;
   /** Failure counts by {@link UpstreamFailure}. */
   readonly failures: Readonly<Record<string, number>>;
   /** The most recent error message. */
   readonly lastFailure: string | undefined;
-  /** True if the upstream hijacks NXDOMAIN responses. The name is part of the released format. */
+  /** True if the upstream hijacks NXDOMAIN responses. The name is part of the API. */
   readonly invents: boolean;
   /** If the upstream is systemd-resolved, the endpoints to which it forwards. */
   readonly forwardsTo?: readonly string[];

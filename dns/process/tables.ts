@@ -40,7 +40,7 @@ export interface ServerSettings {
 export interface ShortNameSettings {
   readonly closedOverlays: readonly string[];
   readonly dockerSocket: string;
-  /** Absent in the tables of earlier releases. */
+  /** Absent in some saved tables. */
   readonly layout?: OverlayLayout;
   /** The host's search list, which containers inherit. */
   readonly searchDomains?: readonly string[];

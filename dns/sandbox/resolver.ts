@@ -23,8 +23,8 @@ const BACKOFF_MS = { first: 50, max: CHECK_INTERVAL_MS } as const;
 export interface SandboxEndpoint {
   readonly endpointId: string;
   readonly namespacePath: string;
-  /** The host end of the container's veth pair. Release 0.3.0 does not pass it to `dns linger`. */
-  readonly hostLink?: string;
+  /** The host end of the container's veth pair. */
+  readonly hostLink: string;
   /** The overlay's name. */
   readonly network: string;
   /** Canonical addresses without a prefix length. */
@@ -199,7 +199,7 @@ export class SandboxResolver {
 
   /** The host end of a veth pair has a carrier once Docker has activated the other end in the container. */
   #isRunning({ hostLink }: SandboxEndpoint): boolean {
-    return hostLink !== undefined && this.#options.kernel.link(hostLink)?.running === true;
+    return this.#options.kernel.link(hostLink)?.running === true;
   }
 
   #retry(container: Container, delayMs: number): void {

@@ -211,11 +211,11 @@ write_agent_config() {
 }
 
 @test "an internal error names the source file and line" {
-  # Empty input is the only known way to provoke an internal error.
-  run "$PROGRAM" dns linger --run-dir "$PWD" </dev/null
+  # Incomplete input is the only known way to provoke an internal error.
+  run "$PROGRAM" dns bridge <<<'{}'
   [[ "${lines[0]}" == *"internal error"* ]]
   [[ "${lines[2]}" =~ \(([a-z][a-z0-9/-]*\.ts):([0-9]+): ]]
-  sed -n "${BASH_REMATCH[2]}p" "$BATS_TEST_DIRNAME/../../${BASH_REMATCH[1]}" | grep -F "${lines[1]#Error: }"
+  sed -n "${BASH_REMATCH[2]}p" "$BATS_TEST_DIRNAME/../../${BASH_REMATCH[1]}" | grep -F endpoints.flatMap
 }
 
 @test "the executable contains no path of the checkout" {

@@ -113,6 +113,7 @@ describe("the resolver inside a network namespace", function () {
   const endpoint = (name: string, network: keyof typeof OWN_ADDRESS) => ({
     endpointId: `${name}-${network}`,
     namespacePath: join(directory, name),
+    hostLink: "absent",
     network,
     addresses: [OWN_ADDRESS[network]],
   });

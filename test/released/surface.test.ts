@@ -7,6 +7,8 @@ import { currentSurface, type Surface } from "./surface.ts";
 
 /** These log events and findings needed a retired setting or an older peer, so no program can miss them. */
 const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked", "member not answered"];
+/** Only agents up to 0.3.0 ran this hidden command, which logged this event. */
+const REMOVED_COMMAND = { name: "dns linger", logEvent: "an agent answers names again, or none came" };
 /** The changelog has an upgrade step for each. */
 const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
 
@@ -32,7 +34,8 @@ for (const recording of Recording.containing("surface.json").filter(({ release }
     });
 
     it("keeps every command, argument, flag and choice", () => {
-      expectNoneMissing(listUsages(current), listUsages(released));
+      const usages = listUsages(released).filter((usage) => !usage.startsWith(REMOVED_COMMAND.name));
+      expectNoneMissing(listUsages(current), usages);
     });
 
     it("keeps every setting with its default and its enumerated values", () => {
@@ -54,7 +57,7 @@ for (const recording of Recording.containing("surface.json").filter(({ release }
       ["logEvents", "log event name"],
       ["rpcMethods", "peer RPC method"],
     ] as const) {
-      const entries = released[list]?.filter((each) => !IMPOSSIBLE.includes(each));
+      const entries = released[list]?.filter((each) => !IMPOSSIBLE.includes(each) && each !== REMOVED_COMMAND.logEvent);
       if (entries !== undefined) it(`keeps every ${title}`, () => expectNoneMissing(current[list], entries));
     }
   });

@@ -54,6 +54,8 @@ const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.t
 
 /** Code of any layer calls the converter for the previous release, so that deleting it reveals all of its callers. */
 const CONVERTER = /^history\/previous-release\/(?:peers|release)\.ts$/;
+/** Features call these readers for stored data that no numbered migration can convert. */
+const STORED_DATA_READERS = /^history\/migrations\/(?:cni|compose|dcos-journal|leftover-tables|podman)\.ts$/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =
@@ -108,7 +110,7 @@ export function checkLayers(files: readonly SourceFile[]): string[] {
 function mayImport(path: string, target: string, { typeOnly }: Import): boolean {
   const [from, to] = [topDirectory(path), topDirectory(target)];
   if (target === "package.json") return path === "lib/version.ts";
-  if (CONVERTER.test(target)) return true;
+  if (CONVERTER.test(target) || STORED_DATA_READERS.test(target)) return true;
   if (target.startsWith("dist/ui/")) return path.startsWith("web/api/");
   if (from !== to && findLayer(to) <= findLayer(from)) return false;
   if (target.startsWith("overlay/flow-cache/") && !FLOW_CACHE_USERS.test(path)) return false;

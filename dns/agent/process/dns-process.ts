@@ -35,7 +35,7 @@ const MIN_RESTART_GAP_MS = 1000;
 export interface DnsProcessOptions extends BrokerOptions {
   readonly files: Files;
   readonly runDir: string;
-  readonly supervised?: Supervision;
+  readonly supervised: Supervision;
 }
 
 /** The lifecycle of the DNS process, in the broker: its takeover from a predecessor, its files and its exit. */
@@ -94,7 +94,7 @@ export class DnsProcess {
     this.#takeOver ??= this.#startServing().then(
       () => {
         this.#isServing = true;
-        this.#replace(findDnsProcess(this.#options.files, this.#options.runDir));
+        this.#replacePredecessor();
         this.#save();
       },
       (error: unknown) => {
@@ -214,9 +214,8 @@ export class DnsProcess {
     process.kill(agent.pid, "SIGKILL");
   }
 
-  #isOwn({ pid, supervised }: Registration): boolean {
-    const own = this.#options.supervised?.supervisor;
-    return own === undefined ? pid === this.#self.pid : supervised?.supervisor.pid === own.pid;
+  #isOwn({ supervised }: Registration): boolean {
+    return supervised?.supervisor.pid === this.#options.supervised.supervisor.pid;
   }
 
   #syncRegistration(): void {
@@ -226,21 +225,26 @@ export class DnsProcess {
     const isReplaced = registered !== undefined && !this.#isOwn(registered);
     // Without its run directory, no agent and no command could find the process.
     if (this.#contact === undefined && (isReplaced || files.stat(runDir) === undefined)) this.#ended.resolve();
-    // The standby of an earlier release can start later than the agent that replaces it.
-    else if (isReplaced ? registered.supervised === undefined : !this.#isCurrent(registered)) this.#replace(registered);
+    else if (isReplaced) return;
+    else if (!this.#isCurrent(registered)) this.#register();
     // The change that could not be written may have been reversed.
-    else if (!isReplaced) this.#note(REGISTRATION, undefined);
+    else this.#note(REGISTRATION, undefined);
   }
 
   #isCurrent(registered: Registration | undefined): boolean {
     return registered?.pid === this.#self.pid && registered.staleSince === this.#staleSince;
   }
 
-  /** Registers this process, and ends `previous` if it is another process. */
-  #replace(previous: Registration | undefined): void {
+  #register(): void {
+    const { files, runDir } = this.#options;
+    this.#attempt(REGISTRATION, () => register(files, runDir, { ...this.#self, staleSince: this.#staleSince }));
+  }
+
+  /** Registers this process, and ends the one that was registered. */
+  #replacePredecessor(): void {
     const { files, runDir, log } = this.#options;
-    const registration = { ...this.#self, staleSince: this.#staleSince };
-    this.#attempt(REGISTRATION, () => register(files, runDir, registration));
+    const previous = findDnsProcess(files, runDir);
+    this.#register();
     if (previous === undefined || this.#isOwn(previous)) return;
     terminateDnsProcess(previous).catch((error: unknown) => {
       log.error("cannot stop the DNS standby responder", { problem: messageOf(error) });
@@ -268,15 +272,10 @@ export class DnsProcess {
 
   /** Returns the host to its own name servers while the sockets still answer. */
   async #failOver(): Promise<void> {
-    const { files, kernel, runDir, log } = this.#options;
+    const { files, kernel, log } = this.#options;
     const config = this.broker.settings?.failover;
-    const [{ failOver }, { findAgent }] = await Promise.all([
-      import("../failover.ts"),
-      import("../../../agent/run-dir.ts"),
-    ]);
-    // An agent that is not connected belongs to an earlier release, and answers the queries itself.
-    if (config !== undefined && (this.#contact !== undefined || findAgent(files, runDir) === undefined))
-      await failOver({ config, kernel, files }, log);
+    const { failOver } = await import("../failover.ts");
+    if (config !== undefined) await failOver({ config, kernel, files }, log);
   }
 
   #attempt(operation: string, action: () => void): void {
@@ -294,9 +293,8 @@ export class DnsProcess {
   }
 }
 
-function identifySelf(child: Child, supervised: Supervision | undefined): Registration {
+function identifySelf(child: Child, supervised: Supervision): Registration {
   const [broker, server] = [identifyProcess(process.pid), identifyProcess(child.pid)];
   if (broker === undefined || server === undefined) throw new Error("/proc does not list the DNS process");
-  // Without a supervisor, an earlier release ends only the registered process. The broker takes its child with it.
-  return supervised === undefined ? broker : { ...server, broker, supervised };
+  return { ...server, broker, supervised };
 }

@@ -13,11 +13,10 @@ export const FAILURE_VARIABLE = "DNS_PROCESS_FAILURE";
 export const SLOTS = ["a", "b"] as const;
 export type Slot = (typeof SLOTS)[number];
 
-/** Identifies the process that answers the node's DNS queries. */
+/** Identifies the process that answers the node's DNS queries. Some saved files name only that process. */
 export interface Registration extends ProcessId {
-  /** Absent for the temporary server that an earlier release starts when its agent stops. */
   readonly supervised?: Supervision;
-  /** The privileged parent of a supervised process. Absent in release 0.4.0. */
+  /** The privileged parent of the process. */
   readonly broker?: ProcessId;
   /** Unix time in milliseconds of the last contact with an agent. Absent while an agent updates the records. */
   readonly staleSince?: number | undefined;
@@ -42,18 +41,11 @@ export function savedTablesPath(runDir: string): string {
   return `${processDirectory(runDir)}/tables`;
 }
 
-/** Returns the name of a process's nftables table in each container. `standby` is the slot of `dns linger`. */
-export function containerTable(slot: Slot | "standby"): string {
+/** Returns the name of a process's nftables table in each container. */
+export function containerTable(slot: Slot): string {
   return `dcos_names_${slot}`;
 }
 
-/** The tables that any release can leave in a container. */
-export const CONTAINER_TABLES: readonly string[] = [
-  "dcos_names",
-  ...([...SLOTS, "standby"] as const).map(containerTable),
-];
-
-/** The agents of earlier releases find their standby in this file, so after a rollback they end the process too. */
 function registrationPath(runDir: string): string {
   return `${runDir}/dns-linger.json`;
 }
@@ -84,10 +76,8 @@ export async function terminateDnsProcess(registration: Registration): Promise<v
   const listRunning = (): ProcessId[] => listProcesses(registration).filter(isAlive);
   const { supervised, pid } = registration;
   // The supervisor's process group includes a restarted process that has not registered yet.
-  const target = supervised === undefined ? pid : -supervised.supervisor.pid;
-  // A standby handles only one SIGTERM. A second one would kill it with unanswered queries.
-  const signals = supervised === undefined ? ["SIGCONT"] : ["SIGTERM", "SIGCONT"];
-  if (listRunning().length > 0) for (const signal of signals) tryOr(() => process.kill(target, signal), false);
+  if (supervised !== undefined && listRunning().length > 0)
+    for (const signal of ["SIGTERM", "SIGCONT"]) tryOr(() => process.kill(-supervised.supervisor.pid, signal), false);
   if (await terminateProcesses(listRunning, GRACE_MS)) return;
   throw new NetError("busy", {
     tried: `stop DNS process ${pid}`,
@@ -113,6 +103,5 @@ export async function removeDnsProcess(files: Files, runDir: string): Promise<vo
 }
 
 function listProcesses({ pid, start, supervised, broker }: Registration): ProcessId[] {
-  if (supervised === undefined) return [{ pid, start }];
-  return [supervised.supervisor, ...(broker === undefined ? [] : [broker]), { pid, start }];
+  return [supervised?.supervisor, broker, { pid, start }].filter((each) => each !== undefined);
 }

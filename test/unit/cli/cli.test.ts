@@ -189,7 +189,7 @@ describe("the command line", () => {
   it("hides internal commands from the help", async () => {
     expect((await run(["dns", "--help"])).output)
       .to.include("resolvconf")
-      .and.not.include("linger");
+      .and.not.include("failover");
   });
 
   it("has an example for every command", () => {
@@ -220,17 +220,7 @@ describe("the command line", () => {
 
   it("supports --json in every command that prints a result", () => {
     const shows = buildCommandTree(createApp(FEATURES, silent, {}));
-    const without = new Set([
-      "agent",
-      "completion",
-      "exec",
-      "serve",
-      "mesos-dns",
-      "linger",
-      "bridge",
-      "failover",
-      "marathon-lb",
-    ]);
+    const without = new Set(["agent", "completion", "exec", "serve", "mesos-dns", "bridge", "failover", "marathon-lb"]);
     const leaves = shows.commands.flatMap((command) => (command.commands.length > 0 ? command.commands : [command]));
     for (const command of leaves.filter((each) => !without.has(each.name()))) {
       expect(

@@ -16,26 +16,13 @@ describe("the registration of the DNS process", () => {
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
-  it("identifies the standby of an earlier release until it is removed", async () => {
+  it("identifies a process without a supervisor until it is removed", async () => {
     expect(findDnsProcess(linuxFiles, directory)).to.equal(undefined);
-    const standby = spawn();
-    write(JSON.stringify(standby));
-    expect(findDnsProcess(linuxFiles, directory)).to.deep.equal(standby);
+    const lone = spawn();
+    write(JSON.stringify(lone));
+    expect(findDnsProcess(linuxFiles, directory)).to.deep.equal(lone);
     await removeDnsProcess(linuxFiles, directory);
-    expect([isAlive(standby), linuxFiles.list(directory)]).to.deep.equal([false, []]);
-  });
-
-  it("ends a standby with a single SIGTERM, so that it can answer its pending queries", async () => {
-    write(JSON.stringify(spawn()));
-    // The kernel merges two signals unless the receiver runs between them, so only the sender can count them.
-    const { kill } = process;
-    const sent: unknown[] = [];
-    process.kill = (pid, signal) => {
-      sent.push(signal);
-      return kill(pid, signal);
-    };
-    await removeDnsProcess(linuxFiles, directory).finally(() => Object.assign(process, { kill }));
-    expect(sent).to.deep.equal(["SIGCONT", "SIGTERM"]);
+    expect([isAlive(lone), linuxFiles.list(directory)]).to.deep.equal([false, []]);
   });
 
   it("identifies a supervisor whose process has died, but reports no running process", async () => {
