@@ -30,8 +30,6 @@ describe("document parser", () => {
     ["UTF-8 with a byte-order mark", (text) => utf8(`\uFEFF${text}`)],
     ["UTF-16 as Windows writes it", (text) => utf16(text, "le", true)],
     ["UTF-16 with the high byte first", (text) => utf16(text, "be", true)],
-    ["UTF-16 without a mark", (text) => utf16(text, "le", false)],
-    ["UTF-16 without a mark, the high byte first", (text) => utf16(text, "be", false)],
     ["lines that end as on Windows", (text) => utf8(text.replaceAll("\n", "\r\n"))],
     ["lines that end in a carriage return alone", (text) => utf8(text.replaceAll("\n", "\r"))],
     ["no end of the last line", (text) => utf8(text.trimEnd())],
@@ -92,8 +90,12 @@ describe("document parser", () => {
     ["lines of variables", "NODE=a\n", 1, 1, /KEY=VALUE/],
     ["the frame of a copied example", '\n```json\n{ "a": 1 }\n```\n', 2, 1, /remove this line/],
     ["a code page", Uint8Array.of(0x7b, 0x0a, 0x22, 0xe9, 0x22), 2, 2, /invalid UTF-8/],
-    ["an archive", Uint8Array.of(0x1f, 0x8b, 8, 0), 1, 1, /gzip/],
-    ["UTF-32", Uint8Array.of(0xff, 0xfe, 0, 0, 0x7b, 0, 0, 0), 1, 1, /UTF-32/],
+    ["an archive", Uint8Array.of(0x1f, 0x8b, 8, 0), 1, 2, /plain text in UTF-8/],
+    ["UTF-32", Uint8Array.of(0xff, 0xfe, 0, 0, 0x7b, 0, 0, 0), 1, 1, /plain text in UTF-8/],
+    ["UTF-16 without a mark", utf16("{}", "le", false), 1, 2, /plain text in UTF-8/],
+    ["UTF-16 without a mark, the high byte first", utf16("{}", "be", false), 1, 1, /plain text in UTF-8/],
+    ["UTF-16 that was cut", utf16("{}", "le", true).subarray(0, -1), 1, 2, /plain text in UTF-8/],
+    ["UTF-16 with half a character", utf16("{\uD83D}", "le", true), 1, 2, /plain text in UTF-8/],
   ];
   for (const [title, content, line, column, message] of INVALID_DOCUMENTS) {
     it(`rejects ${title} with the position and cause`, () => {
