@@ -10,10 +10,10 @@ MAKEFLAGS += --no-builtin-rules
 BUN := node_modules/.bin/bun
 # Build inputs: the web UI and all TypeScript files except tests, scripts and packaging.
 SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts -o -path packaging \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
-BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts notices.ts page.ts relay.ts run.ts sbom.ts)
+BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts find-compiler notices.ts page.ts relay.ts run.ts sbom.ts)
 
-# The name changes, and forces a rebuild, if the commit changes or a C compiler for the CNI relay becomes available.
-BUILD_STAMP := dist/.built-$(if $(shell command -v cc),with,without)-cc-$(shell scripts/source-commit)
+# The name changes, and forces a rebuild, if the commit changes or a C23 compiler for the CNI relay becomes available.
+BUILD_STAMP := dist/.built-$(if $(shell scripts/find-compiler),with,without)-cc-$(shell scripts/source-commit)
 
 # Test selection: TIER=unit,sim by tier, AREA=dns,l4lb by feature, FILE='test/unit/dns test/e2e/cli.bats' by path,
 # TEST=lease by title.
@@ -50,6 +50,14 @@ help: ## list the targets (default)
 npm:
 	@scripts/install-npm
 
+# Debian's GCC is too old for the CNI relay. These targets fetch another one, unless this machine has a C23 compiler.
+.PHONY: compiler release-compilers
+compiler:
+	@scripts/install-conda gcc-$$(uname -m) || [ $$? -eq 3 ]
+
+release-compilers:
+	@for cpu in x86_64 aarch64; do scripts/install-conda gcc-$$cpu || [ $$? -eq 3 ] || exit 1; done
+
 .PHONY: build
 build: npm dist/dcos-net ## build dist/dcos-net and the CNI plugin links in dist/cni
 
@@ -70,7 +78,7 @@ RUN_TESTS = $(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(ARE
   $(if $(TEST),--grep="$$TEST") $(if $(CORES),--cores '$(CORES)') $(if $(RESUME),--resume) $(FILE)
 
 .PHONY: test-setup
-test-setup: npm
+test-setup: npm compiler
 	@for name in podman firewalls resolved; do $(WITH) test scripts/install-beside $$name || [ $$? -eq 3 ] || exit 1; done
 	@scripts/install-conda glibc-2.17 || [ $$? -eq 3 ]
 	@$(WITH) test $(SUBMAKE) build
@@ -141,7 +149,7 @@ lab-down: build ## stop and remove the test cluster
 	@dist/dcos-net lab down
 
 .PHONY: bench
-bench: npm ## benchmark against reference implementations; BENCH=name, RUNS=200; PAGE=1 writes docs/reference/benchmarks.md (as root)
+bench: npm compiler ## benchmark against reference implementations; BENCH=name, RUNS=200; PAGE=1 writes docs/reference/benchmarks.md (as root)
 	@$(WITH) bench scripts/install-beside docker || [ $$? -eq 3 ]
 	@[ -n "$$NOMAD" ] || scripts/install-conda nomad || [ $$? -eq 3 ]
 	@$(WITH) bench $(SUBMAKE) build
@@ -162,13 +170,13 @@ release-notes: npm ## check TAG, and write the changelog's first section to dist
 	@$(BUN) packaging/release.ts notes
 
 .PHONY: packages
-packages: npm ## build the archives and the .deb and .rpm packages for x86-64 and ARM64 in dist/release
+packages: npm release-compilers ## build the archives and the .deb and .rpm packages for x86-64 and ARM64 in dist/release
 	@$(WITH) packages $(SUBMAKE) build
 	@rm -f dist/release/*.deb dist/release/*.rpm dist/release/*.tar.gz
 	@$(WITH) packages $(BUN) packaging/packages.ts --to dist/release
 
 .PHONY: image
-image: npm ## build the container images that replace marathon-lb and Mesos-DNS in dist/release
+image: npm release-compilers ## build the container images that replace marathon-lb and Mesos-DNS in dist/release
 	@$(WITH) packages $(SUBMAKE) build
 	@$(WITH) packages $(BUN) packaging/packages.ts --kind image --to dist/release
 

@@ -23,7 +23,7 @@ export function compile(path: string, arch: string = process.arch, options: read
   const relay = compileRelay(arch);
   if (relay === undefined)
     console.log(
-      `no C compiler for ${arch}: omitting the CNI relay, so calls are slower and Nomad needs the reference plugins`,
+      `no C23 compiler for ${arch}, such as GCC 16: omitting the CNI relay, so calls are slower and Nomad needs the reference plugins`,
     );
   else defines.push(`--define=DCOS_NET_RELAY="${relay.toBase64()}"`);
   mkdirSync(work, { recursive: true });

@@ -45,6 +45,11 @@ jobs:
         with:
           node-version: 26
           package-manager-cache: false
+      # Provides the C23 compilers for the CNI relay.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: .ci/run
       - if: ${{ !cancelled() && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') }}
         run: make test-full

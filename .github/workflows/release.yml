@@ -28,6 +28,11 @@ jobs:
         with:
           node-version: 26
           package-manager-cache: false
+      # Provides the C23 compilers for the CNI relay.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: make release
         env:
           TAG: ${{ github.ref_name }}

@@ -3,33 +3,49 @@
  * response. If the server is unavailable or declines the call, the relay executes dcos-net instead. The relay uses no C
  * library, so one binary runs on any distribution. See wire.ts and cni/README.md#design-choices.
  */
-#include <stdbool.h>
 
 #if defined(__x86_64__)
-enum { READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, EXECVE = 59, EXIT = 231 };
-enum { READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319, FCNTL = 72, KILL = 62, SETSOCKOPT = 54, GETSOCKOPT = 55 };
-enum { FSTATAT = 262, LINK_COUNT = 0 };
+enum syscall : long {
+  READ = 0, WRITE = 1, LSEEK = 8, SOCKET = 41, CONNECT = 42, SENDTO = 44, SETSOCKOPT = 54, GETSOCKOPT = 55, EXECVE = 59,
+  KILL = 62, FCNTL = 72, EXIT = 231, FSTATAT = 262, READLINKAT = 267, PPOLL = 271, DUP3 = 292, MEMFD_CREATE = 319,
+};
+constexpr int LINK_COUNT = 0;
 __asm__(".globl _start\n_start: mov %rsp, %rdi\n call start\n"
         "trap: mov %r9, %rax\n mov %rcx, %r10\n xor %r9d, %r9d\n syscall\n ret");
 #elif defined(__aarch64__)
-enum { READ = 63, WRITE = 64, LSEEK = 62, SOCKET = 198, CONNECT = 203, SENDTO = 206, EXECVE = 221, EXIT = 94 };
-enum { READLINKAT = 78, PPOLL = 73, DUP3 = 24, MEMFD_CREATE = 279, FCNTL = 25, KILL = 129, SETSOCKOPT = 208, GETSOCKOPT = 209 };
-enum { FSTATAT = 79, LINK_COUNT = 1 };
+enum syscall : long {
+  DUP3 = 24, FCNTL = 25, LSEEK = 62, READ = 63, WRITE = 64, PPOLL = 73, READLINKAT = 78, FSTATAT = 79, EXIT = 94,
+  KILL = 129, SOCKET = 198, CONNECT = 203, SENDTO = 206, SETSOCKOPT = 208, GETSOCKOPT = 209, EXECVE = 221,
+  MEMFD_CREATE = 279,
+};
+constexpr int LINK_COUNT = 1;
 __asm__(".globl _start\n_start: mov x0, sp\n bl start\n"
         "trap: mov x8, x5\n mov x5, 0\n svc 0\n ret");
+#else
+#error "the relay supports only x86-64 and ARM64"
 #endif
-long trap(long a, long b, long c, long d, long e, long number);
+long trap(long a, long b, long c, long d, long e, enum syscall number);
 #define sys5(number, a, b, c, d, e) trap((long)(a), (long)(b), (long)(c), (long)(d), (long)(e), number)
 #define sys(number, a, b, c, d) sys5(number, a, b, c, d, 0)
 
+/* Constants of the kernel that are the same on both architectures. */
 enum { AF_UNIX = 1, STREAM_NONBLOCK_CLOEXEC = 0x80801, MSG_NOSIGNAL = 0x4000, F_SETFL = 4, POLLIN = 1 };
 enum { SOL_SOCKET = 1, SO_PEERCRED = 17, SO_RCVTIMEO = 20, SO_SNDTIMEO = 21, SIGKILL = 9 };
-enum { AT_FDCWD = -100, EINTR = 4, EAGAIN = 11, ECONNRESET = 104 };
-/* The agent normally replaces a hung server before REPLY_SECONDS have passed (containers/cni-server/supervisor.ts). */
-enum { GREETING_SECONDS = 2, SEND_SECONDS = 2, REPLY_SECONDS = 15 };
-enum { GREETING = 1, DECLINED = 255, PART = 2 << 20, PATH_MAX = 4096 };
+enum { AT_FDCWD = -100, EINTR = 4, EAGAIN = 11, ECONNRESET = 104, PATH_MAX = 4096 };
+
+constexpr long GREETING_SECONDS = 2;
+constexpr long SEND_SECONDS = 2;
+/* The agent normally replaces a hung server before this time has passed (containers/cni-server/supervisor.ts). */
+constexpr long REPLY_SECONDS = 15;
+constexpr char GREETING = 1;
+constexpr unsigned DECLINED = 255;
+constexpr long PART = 2 << 20;
+
 static struct { unsigned environment, input; char bytes[2 * PART]; } call;
 static struct { unsigned status, out, err; char bytes[PART]; } reply;
+constexpr long CALL_HEADER = sizeof call - sizeof call.bytes;
+constexpr long REPLY_HEADER = sizeof reply - sizeof reply.bytes;
+static_assert(CALL_HEADER == 8 && REPLY_HEADER == 12, "the headers must match wire.ts");
 /* `struct stat`, in which the position of the link count depends on the architecture. */
 struct status { long device, inode; unsigned words[32]; };
 /* The errno that ended the last `move`, or 0. */
@@ -39,7 +55,7 @@ static long move_error;
  * Reads or writes up to `size` bytes and returns the number transferred. Stops early at the end of the file or after an
  * error.
  */
-static long move(long number, long fd, void *bytes, long size) {
+static long move(enum syscall number, long fd, void *bytes, long size) {
   long done = 0, part = 0;
   while (done < size) {
     part = sys(number, fd, (char *)bytes + done, size - done, MSG_NOSIGNAL);
@@ -50,7 +66,11 @@ static long move(long number, long fd, void *bytes, long size) {
   return done;
 }
 
-static bool starts(const char *text, const char *prefix) {
+[[noreturn]] static void exit_with(long status) {
+  for (;;) sys(EXIT, status, 0, 0, 0);
+}
+
+[[nodiscard]] static bool starts(const char *text, const char *prefix) {
   while (*prefix && *text == *prefix) text++, prefix++;
   return !*prefix;
 }
@@ -62,7 +82,7 @@ static char *append(char *to, const char *end, const char *text) {
 }
 
 /* Executes the dcos-net binary that `cni install` placed next to the relay, or else the packaged binary in /usr/bin. */
-static void run_program(char **argv, char **env) {
+[[noreturn]] static void run_program(char **argv, char **env) {
   static char path[PATH_MAX + 32];
   static char missing[] = "{\"cniVersion\":\"1.1.0\",\"code\":5,\"msg\":\"cannot run dcos-net\","
                           "\"details\":\"install the plugins again: dcos-net cni install\"}\n";
@@ -71,16 +91,16 @@ static void run_program(char **argv, char **env) {
   if (length > 0) append(path + length, path + sizeof path, ".dcos-net-program"), sys(EXECVE, path, argv, env, 0);
   sys(EXECVE, "/usr/bin/dcos-net", argv, env, 0);
   move(WRITE, 1, missing, sizeof missing - 1);
-  sys(EXIT, 1, 0, 0, 0);
+  exit_with(1);
 }
 
-static const char *skip_directory(const char *list) {
+[[nodiscard]] static const char *skip_directory(const char *list) {
   while (*list && *list++ != ':') {}
   return list;
 }
 
 /* Reads the status of the plugin `name` in the first directory of `list`, and leaves the plugin's path in `path`. */
-static bool find_plugin(const char *list, const char *name, char *path, struct status *found) {
+[[nodiscard]] static bool find_plugin(const char *list, const char *name, char *path, struct status *found) {
   char *to = path;
   while (*list && *list != ':' && to < path + PATH_MAX) *to++ = *list++;
   *to = '/';
@@ -106,16 +126,16 @@ static void run_hidden_plugin(const char *list, char **env) {
     if (find_plugin(list, name, path, &found) && found.device == self.device && found.inode == self.inode)
       rest = skip_directory(list);
   for (; *rest; rest = skip_directory(rest))
-    if (find_plugin(rest, name, path, &found)) sys(EXECVE, path, ((char *[]){path, 0}), env, 0);
+    if (find_plugin(rest, name, path, &found)) sys(EXECVE, path, ((char *[]){path, nullptr}), env, 0);
 }
 
-static bool set_timeout(long fd, long option, long seconds) {
+[[nodiscard]] static bool set_timeout(long fd, long option, long seconds) {
   long timeout[] = {seconds, 0};
   return sys5(SETSOCKOPT, fd, SOL_SOCKET, option, timeout, sizeof timeout) == 0;
 }
 
 /* Connects to the server. Returns -1 unless the server responds in time with the expected protocol version. */
-static long open_server(void) {
+[[nodiscard]] static long open_server(void) {
   static struct { short family; char path[108]; } address = {AF_UNIX, "/run/dcos-net/cni.sock"};
   struct { int fd; short events, happened; } server = {sys(SOCKET, AF_UNIX, STREAM_NONBLOCK_CLOEXEC, 0, 0), POLLIN, 0};
   long timeout[] = {GREETING_SECONDS, 0};
@@ -131,7 +151,7 @@ static long open_server(void) {
  * Reads the reply and returns its length, or -1 if the server never starts the call. A server that misses the deadline
  * is killed, because it could otherwise resume the call during the retry. The server's exit closes the connection.
  */
-static long read_reply(long server) {
+[[nodiscard]] static long read_reply(long server) {
   static char stuck[] = "{\"cniVersion\":\"1.1.0\",\"code\":11,\"msg\":\"the CNI server does not respond\","
                         "\"details\":\"the server could not be killed; run: dcos-net status\"}\n";
   long length = move(READ, server, &reply, sizeof reply);
@@ -146,13 +166,13 @@ static long read_reply(long server) {
   }
   if (move_error == EAGAIN) {
     move(WRITE, 1, stuck, sizeof stuck - 1);
-    sys(EXIT, 1, 0, 0, 0);
+    exit_with(1);
   }
   /* The kernel resets a connection that is closed with unread data. */
   return length == 0 && move_error == ECONNRESET ? -1 : length;
 }
 
-void start(long *stack) {
+[[noreturn]] void start(long *stack) {
   char **argv = (char **)(stack + 1), **env = argv + stack[0] + 1, *end = call.bytes + PART;
   if (stack[0] != 1) run_program(argv, env);
   char *input = append(call.bytes, end, argv[0]);
@@ -168,15 +188,15 @@ void start(long *stack) {
 
   call.environment = input - call.bytes;
   call.input = move(READ, 0, input, PART);
-  long size = 8 + call.environment + call.input;
+  long size = CALL_HEADER + call.environment + call.input;
   long length = move(SENDTO, server, &call, size) == size ? read_reply(server) : -1;
-  bool is_whole = length == 12L + reply.out + reply.err;
+  bool is_whole = length == REPLY_HEADER + reply.out + reply.err;
   if (is_whole && reply.status != DECLINED) {
     move(WRITE, 2, reply.bytes + reply.out, reply.err);
-    sys(EXIT, move(WRITE, 1, reply.bytes, reply.out) == reply.out ? reply.status : 1, 0, 0, 0);
+    exit_with(move(WRITE, 1, reply.bytes, reply.out) == reply.out ? reply.status : 1);
   }
   move(WRITE, copy, input, call.input);
   sys(LSEEK, copy, 0, 0, 0);
   sys(DUP3, copy, 0, 0, 0);
-  run_program(is_whole || length < 0 ? argv : (char *[]){argv[0], "--interrupted", 0}, env);
+  run_program(is_whole || length < 0 ? argv : (char *[]){argv[0], "--interrupted", nullptr}, env);
 }

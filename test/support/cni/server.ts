@@ -14,7 +14,7 @@ export function relayedPlugins(): string {
   process.on("exit", () => rmSync(dir, { recursive: true }));
   const install = Bun.spawnSync([EXECUTABLE, "cni", "install", "--dir", dir, "--as", "bridge,host-local,portmap"]);
   if (!install.success) throw new Error(install.stderr.toString());
-  if (Bun.file(join(dir, ".dcos-net-program")).size === 0) throw new Error("built without a relay: install gcc");
+  if (Bun.file(join(dir, ".dcos-net-program")).size === 0) throw new Error("built without a relay: install GCC 16");
   installed = dir;
   return dir;
 }
