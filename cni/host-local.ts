@@ -11,7 +11,7 @@ import { openLeaseStore } from "./lease-store.ts";
 import type { Call, Host, Plugin } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
-const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
+const loadRare = () => require("./rare-ipam.ts") as typeof import("./rare-ipam.ts");
 
 /** A concurrent call that is releasing the same attachments finishes within milliseconds. */
 const RECLAIM_WAIT_MS = 1000;

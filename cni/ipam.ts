@@ -23,7 +23,7 @@ export function findDataDir(call: Call, type: string | undefined): string | unde
   return type === undefined || isExternalIpam(type) ? undefined : readLeaseDirectory(call);
 }
 
-const loadRare = () => require("./rare.ts") as typeof import("./rare.ts");
+const loadRare = () => require("./rare-ipam.ts") as typeof import("./rare-ipam.ts");
 
 /**
  * Allocates addresses through the IPAM plugin `type`. Throws if the plugin returns no address. Built-in IPAM uses the

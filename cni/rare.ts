@@ -4,15 +4,11 @@
  */
 export { ensureBridgeOptions } from "../firewall/guard.ts";
 export { removeLegacyMasquerade } from "../firewall/legacy-rules.ts";
-export { clearAddresses } from "../firewall/release.ts";
-export { collectGarbage } from "../ipam/gc.ts";
-export { computeUsage } from "../ipam/usage.ts";
 export { readBandwidth } from "./bandwidth.ts";
 export { checkBridge } from "./bridge-check.ts";
 export { addAttachmentFirewall } from "./bridge-firewall.ts";
 export { gcBridge } from "./bridge-gc.ts";
 export { ensureVlanGateway } from "./bridge-vlan.ts";
-export { delegate, delegateAdd } from "./delegate.ts";
 export { alreadyAttachedError, findDockerInterface } from "./docker-attachment.ts";
 export { awaitGuard } from "./guard.ts";
 export { createL4lbPlugin } from "./l4lb.ts";
@@ -22,6 +18,6 @@ export { withMesosTaskDns } from "./mesos-task-dns.ts";
 export { findNamedContainer } from "./named-container.ts";
 export { createPortMapperPlugin } from "./port-mapper.ts";
 export { createPortmapPlugin } from "./portmap.ts";
-export { reclaimAttachments, reclaimPredecessor } from "./reclaim.ts";
+export { reclaimPredecessor } from "./reclaim.ts";
 export { releaseAttachment } from "./release.ts";
 export { avoidStaleIdentity } from "./stale-identity.ts";

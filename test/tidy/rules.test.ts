@@ -150,7 +150,12 @@ const CASES: readonly Case[] = [
   {
     rule: "no circular imports",
     bad: { "lib/a.ts": use("./b.ts"), "lib/b.ts": useType("./a.ts") },
-    good: { "lib/a.ts": use("./b.ts"), "lib/b.ts": `const load = () => require("./a.ts");\n` },
+    good: { "lib/a.ts": use("./b.ts") + useType("./b.ts"), "lib/b.ts": "" },
+  },
+  {
+    rule: "no circular imports",
+    bad: { "lib/a.ts": use("./b.ts"), "lib/b.ts": `const load = () => require("./a.ts");\n` },
+    good: { "lib/a.ts": "", "lib/b.ts": `const load = () => require("./a.ts");\n` },
   },
   {
     rule: "every read has a size limit",

@@ -46,6 +46,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "l7lb/acme/session.ts": ["node:crypto"],
   "l7lb/tls/make.ts": ["node:crypto"],
   "l7lb/tls/x509.ts": ["node:crypto"],
+  "lib/formats/encoding.ts": ["@exodus/bytes/encoding-lite.js"],
   "lib/formats/json-text.ts": ["jsonc-parser"],
   "lib/listeners/http-server.ts": ["node:http", "node:net"],
   "lib/listeners/socket-file.ts": ["node:fs"],
@@ -259,8 +260,8 @@ function ffiImports(files: readonly SourceFile[]): string[] {
 }
 
 /**
- * Type-only imports count in shipped code, because mutually dependent files cannot be understood separately. Dynamic
- * imports never count.
+ * Type-only imports count in shipped code, because mutually dependent files cannot be understood separately. Imports
+ * that load on demand count everywhere.
  */
 function circularImports(files: readonly SourceFile[]): string[] {
   const targets = new Map(files.filter(isTypeScript).map((file) => [file.path, cycleTargetsOf(file)]));
@@ -423,7 +424,7 @@ function targetsOf(file: SourceFile): string[] {
 }
 
 function cycleTargetsOf(file: SourceFile): string[] {
-  const counts = ({ typeOnly, dynamic }: Import): boolean => !dynamic && (!typeOnly || isShipped(file));
+  const counts = ({ typeOnly }: Import): boolean => !typeOnly || isShipped(file);
   return importsOf(file).flatMap((found) => (counts(found) ? (found.target ?? []) : []));
 }
 
