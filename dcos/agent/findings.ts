@@ -17,7 +17,7 @@ export interface RefreshFailure {
 }
 
 export interface MigrationReport {
-  /** True if an earlier release migrated the host, and `migrate apply` has not run since. */
+  /** True if the journal has an outdated format, until `migrate apply` runs again. */
   readonly isOutdated: boolean;
   readonly refreshFailure?: RefreshFailure | undefined;
 }
@@ -67,7 +67,7 @@ export const MIGRATION_RULES: readonly DiagnosisRule<MigrationObservations>[] = 
       yield {
         object: "DC/OS migration",
         cause:
-          "an earlier release migrated this host and stopped DC/OS's preparation steps and resolv.conf generator, " +
+          "this host's migration has stopped DC/OS's preparation steps and resolv.conf generator, " +
           "so DNS and virtual IPs can fail after a reboot",
         remedy: "run `dcos-net migrate apply` again; containers are not affected",
       };

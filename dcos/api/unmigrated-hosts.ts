@@ -15,8 +15,8 @@ export async function addUnmigratedHosts(state: ApiState, nodes: readonly NodeEn
 }
 
 /**
- * Only the daemon describes a host that has an allocation but no agent, or whose migration was undone. Older releases
- * publish no public addresses.
+ * Only the daemon describes a host that has an allocation but no agent, or whose migration was undone. A host with
+ * an outdated journal publishes no public addresses.
  */
 function addDaemonMetadata(entry: NodeEntry, host: DaemonHost | undefined): NodeEntry {
   if (host === undefined) return entry;

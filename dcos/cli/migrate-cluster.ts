@@ -77,7 +77,7 @@ async function request(app: App, options: ApiOptions, body?: object): Promise<Mi
   return (await queryAgent(app, options, PATH, body)) as MigrationStatus;
 }
 
-/** Hosts that an older release migrated have a journal, but no `migration_mode`. */
+/** A host with an outdated journal is migrated, but has no `migration_mode`. */
 function isUnmigrated(app: App): boolean {
   const { migration_mode: mode, state_dir: stateDir } = readTolerantConfig(app);
   const exists = (path: string): boolean => app.files.stat(path) !== undefined;

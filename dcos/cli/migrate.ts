@@ -112,7 +112,7 @@ async function undo(app: App, options: Options): Promise<void> {
   const { undoSteps } = await import("../migrate/steps.ts");
   const { warnOfLastMaster } = await import("../migrate/last-master.ts");
   const { config, journal } = context;
-  const isSwitched = journal.notes.switched === true || journal.isLegacy;
+  const isSwitched = journal.notes.switched === true || journal.isOutdated;
   const warnings = isSwitched ? await warnOfLastMaster(config, readMembers(app, config.run_dir)) : [];
   await report(app, options, (onStep) => {
     for (const line of warnings) onStep(line);
@@ -139,8 +139,8 @@ async function refresh(app: App, print: (text: string) => void): Promise<void> {
   const open = async () => requireMigration(app, await createHost(app, options), tried);
   const { refreshPublisher, refreshSettings } = await import("../migrate/refresh.ts");
   await recordRefresh(app.files, async () => {
-    if ((await open()).journal.isLegacy) {
-      const said = "an earlier release migrated this host";
+    if ((await open()).journal.isOutdated) {
+      const said = "the migration journal has an outdated format";
       throw new NetError("conflict", { tried, said, remedy: "run `dcos-net migrate apply` first" });
     }
     try {

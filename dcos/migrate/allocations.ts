@@ -78,7 +78,7 @@ export async function checkMasters(
       if (systemClock.monotonic() >= deadline) {
         return {
           what: "the migrated masters have not imported this host's DC/OS allocation",
-          remedy: "run `dcos-net migrate status` on a migrated master; upgrade masters that run an older release",
+          remedy: "run `dcos-net migrate status` on a migrated master",
         };
       }
       await Bun.sleep(POLL_MS);

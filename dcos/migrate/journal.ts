@@ -2,11 +2,17 @@ import { chmodSync, chownSync, existsSync, readlinkSync, statSync, symlinkSync }
 import { dirname, resolve } from "node:path";
 import * as v from "valibot";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
+import {
+  convertFirstJournal,
+  FIRST_JOURNAL_VERSION,
+  findDerivedSettings,
+  type JournalHost,
+} from "../../history/migrations/dcos-journal.ts";
 import { NetError } from "../../lib/error.ts";
 import { jsonObject, validate, validateJson } from "../../lib/formats/schema.ts";
 import { replaceDurably } from "../../lib/storage/durable.ts";
 import type { Files } from "../../lib/storage/files.ts";
-import { journalPath, LEGACY_JOURNAL_VERSION } from "../host/migration.ts";
+import { journalPath } from "../host/migration.ts";
 import type { LinkState } from "./live-state.ts";
 
 const VERSION = 2;
@@ -16,7 +22,7 @@ const versioned = v.looseObject({ version: v.number() });
 const settingValues = v.record(v.string(), v.union([v.string(), v.number()]));
 /** Unknown fields are preserved when the journal is rewritten. */
 const journalFile = v.looseObject({
-  version: v.picklist([LEGACY_JOURNAL_VERSION, VERSION]),
+  version: v.picklist([FIRST_JOURNAL_VERSION, VERSION]),
   done: v.array(v.string()),
   saved: v.pipe(jsonObject, v.record(v.string(), v.nullable(v.string()))),
   permissions: v.optional(v.record(v.string(), v.object({ mode: v.number(), uid: v.number(), gid: v.number() }))),
@@ -58,7 +64,7 @@ export interface JournalNotes {
   readonly configFile?: string | undefined;
   /** The settings that the migration wrote. A setting with any other value belongs to the operator. */
   readonly derived?: SettingValues | undefined;
-  /** Settings that release a5a9f4e wrote and that the operator may have changed since. */
+  /** Settings that either the migration or the operator has written. Only a converted journal has them. */
   readonly unverified?: SettingValues | undefined;
   /** The directories in which CNI plugins were installed. */
   readonly plugins?: readonly string[] | undefined;
@@ -68,7 +74,7 @@ export interface JournalNotes {
   readonly wasAgentEnabled?: boolean | undefined;
   /** True from just before the DC/OS daemon is stopped until undo has started it again. */
   readonly switched?: boolean | undefined;
-  /** True if release a5a9f4e started the migration. */
+  /** True if the journal was converted from version 1. */
   readonly wasLegacy?: boolean | undefined;
   /** The original values of the IPVS sysctls that the agent changes, by path. */
   readonly sysctls?: Readonly<Record<string, string>> | undefined;
@@ -78,12 +84,12 @@ export interface JournalNotes {
 
 /** The migration's progress and the original state. */
 interface Content extends OriginalState, JournalNotes {
-  readonly version: typeof VERSION | typeof LEGACY_JOURNAL_VERSION;
+  readonly version: typeof VERSION | typeof FIRST_JOURNAL_VERSION;
   /** Names of completed steps. */
   readonly done: readonly string[];
   /** Original file contents by path. Null if the file did not exist. */
   readonly saved: Readonly<Record<string, string | null>>;
-  /** Original permissions by path. Journals from older releases have neither this field nor `written`. */
+  /** Original permissions by path. Some saved journals have neither this field nor `written`. */
   readonly permissions?: Readonly<Record<string, Permissions>> | undefined;
   /** SHA-256 hashes of the contents that the migration wrote, by path. */
   readonly written?: Readonly<Record<string, string>> | undefined;
@@ -127,7 +133,7 @@ export class Journal {
     const damaged = (reason: string): NetError =>
       new NetError("invalid", { tried: `read ${path}`, said: reason, remedy });
     const content = validateJson(versioned, bytes, damaged);
-    if (content.version === VERSION || content.version === LEGACY_JOURNAL_VERSION)
+    if (content.version === VERSION || content.version === FIRST_JOURNAL_VERSION)
       return new Journal(files, path, validate(journalFile, content, damaged));
     throw new NetError("unsupported", {
       tried: `read ${path}`,
@@ -155,24 +161,26 @@ export class Journal {
     return this.#content.mode ?? "full";
   }
 
-  /** True if release a5a9f4e wrote the journal, and no later release has changed the host. */
-  get isLegacy(): boolean {
-    return this.#content.version === LEGACY_JOURNAL_VERSION;
+  /** True until {@link convert} has run. */
+  get isOutdated(): boolean {
+    return this.#content.version !== VERSION;
+  }
+
+  /** Call this method before any change to the journal or the host. */
+  async convert(host: JournalHost, stateDir: string): Promise<void> {
+    if (!this.isOutdated) return;
+    const converted = convertFirstJournal({ ...this.#content, path: this.path }, host, stateDir);
+    await this.#write({ ...this.#content, ...converted, version: VERSION });
+  }
+
+  /** Returns the settings that the migration wrote into the file at `path`. */
+  findDerived(path: string): SettingValues {
+    const content = { ...this.#content, path: this.path };
+    return (this.isOutdated ? findDerivedSettings(this.#files, content, path) : content).derived ?? {};
   }
 
   async note(notes: JournalNotes): Promise<void> {
     await this.#write({ ...this.#content, ...notes });
-  }
-
-  /** Converts a legacy journal. `paths` are the files that the release wrote. The later steps must run again. */
-  async upgrade(notes: JournalNotes, paths: readonly string[]): Promise<void> {
-    const hashes = paths.flatMap((path) => {
-      const text = this.#readText(path);
-      return text !== null && this.isUnedited(path) ? [[path, hashText(text)]] : [];
-    });
-    const done = this.#content.done.filter((step) => step === "settings" || step === "allocations");
-    const written = { ...this.#content.written, ...Object.fromEntries(hashes) };
-    await this.#write({ ...this.#content, ...notes, version: VERSION, done, written, wasLegacy: true });
   }
 
   /** Returns a file's original content: null if the file did not exist, or undefined if it was never saved. */
@@ -183,11 +191,6 @@ export class Journal {
   /** Returns true if only the migration has written the file since it was saved. */
   isUnedited(path: string): boolean {
     const { written, edited } = this.#content;
-    if (this.isLegacy && written?.[path] === undefined) {
-      // The journal has no hash, but the release rewrote the journal after each of its own writes.
-      const [file, journal] = [this.#files.stat(path), this.#files.stat(this.path)];
-      return file !== undefined && journal !== undefined && file.modifiedNs <= journal.modifiedNs;
-    }
     const text = this.#readText(path);
     return text !== null && hashText(text) === written?.[path] && edited?.includes(path) !== true;
   }

@@ -7,6 +7,7 @@ import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
 import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { tableResources } from "../../containers/cleanup/tables.ts";
 import { dnsResources } from "../../dns/agent/resources.ts";
+import { LEFTOVER_MIGRATION_TABLE } from "../../history/migrations/leftover-tables.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { releaseVipsToDcos, vipResources } from "../../l4lb/agent/resources.ts";
 import { formatPrefix } from "../../lib/address.ts";
@@ -25,8 +26,6 @@ import type { Report, UndoContext } from "./step.ts";
 
 /** The DC/OS daemon adopts parts of these features' resources, so undo handles them individually. */
 const SHARED_FEATURES = new Set(["dns", "l4lb", "overlay"]);
-/** Release a5a9f4e paused DNS with the last table, and left it behind if it was killed. */
-const OTHER_TABLES = [ISOLATION_TABLE, "dcos_net_migration"];
 
 const overlayState = v.object({ network: v.object({ vtep_mtu: v.optional(v.number(), DCOS_TUNNEL_MTU) }) });
 
@@ -112,7 +111,7 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   if (journal.mode === "full") {
     resources.push(
       ...vipResources(agentHost).filter(({ dataplane }) => dataplane !== "ipvs"),
-      ...OTHER_TABLES.flatMap((name) => listTable(agentHost, name)),
+      ...[ISOLATION_TABLE, LEFTOVER_MIGRATION_TABLE].flatMap((name) => listTable(agentHost, name)),
       ...tableResources(agentHost),
     );
   }

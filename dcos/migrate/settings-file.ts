@@ -6,15 +6,8 @@ import { tryOr } from "../../lib/error.ts";
 import { syntaxForPath } from "../../lib/formats/document.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { readTextFile } from "./dcos-files.ts";
-import { type Journal, type JournalNotes, readPermissions, type SettingValues, writeFile } from "./journal.ts";
+import { type Journal, readPermissions, type SettingValues, writeFile } from "./journal.ts";
 import type { GivenSettings } from "./settings.ts";
-
-/** The settings that release a5a9f4e could derive. */
-const LEGACY_KEYS: readonly string[] = [
-  ...["role", "cluster_secret_file", "join", "advertise_address", "cni_dir", "data_dir", "overlay_mtu", "docker"],
-  ...["overlay_store", "overlay_network_file", "mesos_master", "mesos_agent", "mesos_token_file", "mesos_ca_file"],
-  ...["dns_upstreams", "dns_forward_zones", "dns_listen", "l4lb", "l4lb_pool"],
-];
 
 /** Returns the settings in a JSON or YAML file, except those that the migration wrote. Throws if any is invalid. */
 export function readOperatorSettings(
@@ -25,27 +18,12 @@ export function readOperatorSettings(
   const text = readTextFile(files, path);
   // Validate the file so that the result contains only known settings.
   readConfig(schema, { text, file: path, env: {} });
-  const notes = journal?.isLegacy ? findLegacySettings(files, path, journal) : journal?.notes;
-  return without(parseSettings(text, path), notes?.derived ?? {});
+  return without(parseSettings(text, path), journal?.findDerived(path) ?? {});
 }
 
 /** Returns the file's settings without validating them. Throws if the file cannot be parsed. */
 export function readSettingValues(files: Files, path: string): SettingValues {
   return parseSettings(readTextFile(files, path), path);
-}
-
-/** Determines the settings that release a5a9f4e wrote, which its journal does not list. */
-export function findLegacySettings(
-  files: Files,
-  path: string,
-  journal: Journal,
-): Pick<JournalNotes, "derived" | "unverified"> {
-  const text = journal.original(path);
-  if (text === undefined) return {};
-  const original = parseSettings(text ?? undefined, path);
-  const entries = Object.entries(readSettingValues(files, path));
-  const added = Object.fromEntries(entries.filter(([key]) => LEGACY_KEYS.includes(key) && !(key in original)));
-  return journal.isUnedited(path) ? { derived: added } : { unverified: added };
 }
 
 /** Returns true if the file does not contain exactly these settings. */

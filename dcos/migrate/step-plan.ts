@@ -41,7 +41,7 @@ export function describeChanges(found: Survey, host: PlanHost): string[] {
     `write ${files.join(", ")}`,
     ...(storesOverlays(found) ? ["import any missing DC/OS allocations into the overlay store"] : []),
     ...(hasPlugins(found) ? [`install ${OWN_PLUGINS.join(", ")} into ${host.plugins}`] : []),
-    ...(found.journal?.isLegacy ? ["start the DC/OS watchdog and resolv.conf generator again"] : []),
+    ...(found.journal?.isOutdated ? ["start the DC/OS watchdog and resolv.conf generator again"] : []),
     ...(mode === "dcos"
       ? [`run the agent in ${DCOS_UNIT} in place of the DC/OS daemon`]
       : [

@@ -24,22 +24,13 @@ import type { ChangedFile, Journal } from "./journal.ts";
 import { describeLinkChanges, readLiveState } from "./live-state.ts";
 import { describeKeptState, hasRevokedKey } from "./revocation.ts";
 import { AGENT_PATHS, hasOverlay } from "./settings.ts";
-import { differsFromFile, findLegacySettings, restoreSettings, writeSettings } from "./settings-file.ts";
+import { differsFromFile, restoreSettings, writeSettings } from "./settings-file.ts";
 import type { Report, Step, StepContext, UndoContext } from "./step.ts";
-import {
-  hasOutdatedUnitFiles,
-  isUnitFile,
-  LEGACY_DIRECTORIES,
-  releaseWatchers,
-  switchToAgent,
-  switchToDaemon,
-} from "./switch.ts";
+import { hasOutdatedUnitFiles, isUnitFile, releaseWatchers, switchToAgent, switchToDaemon } from "./switch.ts";
 
 /** How long to wait for the agent to become ready. This includes the 15 s that a master waits for missing peers. */
 const READY_MS = 90_000;
 const POLL_INTERVAL_MS = 50;
-/** Release a5a9f4e copied the Mesos token to this file. */
-const LEGACY_TOKEN_FILE = "/etc/dcos-net/mesos-token";
 /** The step that starts or restarts the agent. */
 const SWITCH_STEP = "daemon";
 const CHECK_STEP = "check";
@@ -215,26 +206,6 @@ export function isComplete(journal: Journal): boolean {
   return STEPS.every(({ name }) => journal.isDone(name));
 }
 
-/** Converts the journal of release a5a9f4e, and records the changes that the release made without recording them. */
-async function upgradeJournal({ host, config, journal }: UndoContext): Promise<void> {
-  if (!journal.isLegacy) return;
-  const notes = {
-    ...findLegacySettings(host.files, host.configFile, journal),
-    mode: "full",
-    configFile: host.configFile,
-    switched: journal.isDone("watchers"),
-    wasAgentEnabled: false,
-    plugins: isInstalled(host.plugins) ? [host.plugins, realpathSync(host.plugins)] : [],
-    directories: LEGACY_DIRECTORIES,
-  } as const;
-  await journal.upgrade(notes, [
-    host.configFile,
-    AGENT_PATHS.network,
-    LEGACY_TOKEN_FILE,
-    `${config.state_dir}/node-id`,
-  ]);
-}
-
 /** Runs before the change that needs the restart, so that a resumed command does not skip the restart. */
 async function scheduleRestart(journal: Journal): Promise<void> {
   for (const name of [CHECK_STEP, SWITCH_STEP]) if (journal.isDone(name)) await journal.recordStep(name, false);
@@ -243,7 +214,7 @@ async function scheduleRestart(journal: Journal): Promise<void> {
 /** Runs the remaining and the outdated steps. */
 export async function applySteps(context: StepContext, report: Report, steps = STEPS): Promise<void> {
   const { journal, found } = context;
-  await upgradeJournal(context);
+  await journal.convert(context.host, context.config.state_dir);
   for (const { name, message, apply, isNeeded, isOutdated, restartsAgent } of steps) {
     const shouldRun = isNeeded?.(found) !== false && (!journal.isDone(name) || isOutdated?.(context) === true);
     if (shouldRun) {
@@ -258,7 +229,7 @@ export async function applySteps(context: StepContext, report: Report, steps = S
 /** Undoes all steps, because any of them may have started before an interruption. */
 export async function undoSteps(context: UndoContext, report: Report, steps = STEPS): Promise<void> {
   const { journal } = context;
-  await upgradeJournal(context);
+  await journal.convert(context.host, context.config.state_dir);
   for (const { name, undo, hasChanges } of steps.toReversed()) {
     // Record this first, so that `apply` repeats a step that was only partly undone.
     await journal.recordStep(name, false);

@@ -101,13 +101,13 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
   const { mode, reason, unmet } = decideMode(host, node, currentSettings, journal);
   // Choices that depend on the daemon's state at the time of the migration must not change afterward.
   const isSettled = journal?.isDone("settings") === true;
-  const isLegacy = journal?.isLegacy === true || journal?.notes.wasLegacy === true;
+  const hadNoPublisher = journal?.isOutdated === true || journal?.notes.wasLegacy === true;
   const derive = (liveState?: LiveState) =>
     deriveSettings(node, {
       mode,
       plugins: (isSettled && currentConfig.dcos_plugin_dir) || host.plugins,
       keepsIpvs: isSettled ? current.l4lb === "ipvs" : (liveState?.virtualIps ?? 0) > 0,
-      keepsGossipPort: isLegacy && isSettled && current.gossip_port === undefined,
+      keepsGossipPort: hadNoPublisher && isSettled && current.gossip_port === undefined,
     });
   const mesosConfig = inspectConfig(schema, sources({ ...derive().settings, ...given })).config;
   const state = journal === undefined || isOnline ? await readState(host, node, mesosConfig) : journal.before.state;

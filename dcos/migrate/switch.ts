@@ -1,8 +1,8 @@
-import { dirname } from "node:path";
 import { identifyProcess, isAlive, terminateProcesses } from "../../agent/host/process.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { dcosNodeId } from "../../cluster/allocation/dcos-id.ts";
+import { HELD_UNITS } from "../../history/migrations/dcos-journal.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import type { Files } from "../../lib/storage/files.ts";
@@ -40,8 +40,6 @@ import type { Units } from "./units.ts";
 
 /** The DC/OS unit that kills the main process of the DC/OS unit if DNS queries fail twice, a minute apart. */
 const WATCHDOG = "dcos-net-watchdog.service";
-/** Release a5a9f4e stopped and held these units. */
-const WATCHERS = ["dcos-gen-resolvconf.timer", "dcos-gen-resolvconf.service", WATCHDOG];
 const LEAVE_TIMEOUT_MS = 20_000;
 const KILL_GRACE_MS = 5000;
 const POLL_INTERVAL_MS = 20;
@@ -53,9 +51,6 @@ const MAX_FAILED_POLLS = 12;
 function holdPath(unit: string): string {
   return `${UNIT_DIRECTORY}/${unit}.d/dcos-net-migrated.conf`;
 }
-
-/** The drop-in directories that release a5a9f4e created. */
-export const LEGACY_DIRECTORIES = [DCOS_UNIT, ...WATCHERS].map((unit) => dirname(holdPath(unit)));
 
 export function isUnitFile(path: string): boolean {
   return path.startsWith(`${UNIT_DIRECTORY}/`) || path === MODULES_FILE;
@@ -97,12 +92,12 @@ export function hasOutdatedUnitFiles(context: UndoContext): boolean {
   return [...planUnitFiles(context)].some(([path, text]) => read(path) !== text);
 }
 
-/** Starts the watchdog and the resolv.conf generator if release a5a9f4e stopped them. */
+/** Starts the watchdog and the resolv.conf generator on a host whose journal was converted. */
 export async function releaseWatchers({ host: { files, units }, journal }: UndoContext): Promise<void> {
-  for (const unit of WATCHERS) files.remove(holdPath(unit));
+  for (const unit of HELD_UNITS) files.remove(holdPath(unit));
   journal.removeDirectories();
   await units.reload();
-  for (const unit of WATCHERS) if (units.exists(unit) && !units.isMasked(unit)) await units.control("start", unit);
+  for (const unit of HELD_UNITS) if (units.exists(unit) && !units.isMasked(unit)) await units.control("start", unit);
 }
 
 /** Replaces the DC/OS daemon with the agent. If the agent is already running, restarts it. */

@@ -108,8 +108,8 @@ export class Migration implements RunningFeature {
     if (coordinator !== undefined) return coordinator;
     throw new NetError("unsupported", {
       tried,
-      said: "no reachable node was migrated from DC/OS by this release",
-      remedy: "run `dcos-net migrate apply` on a DC/OS master, also if an older release has migrated it",
+      said: "no reachable node reports a migration from DC/OS",
+      remedy: "run `dcos-net migrate apply` on a DC/OS master, also if it is already migrated",
     });
   }
 

@@ -82,7 +82,7 @@ function withRejection(host: MigrationHost, id: string, rejected: ReturnType<typ
   };
 }
 
-/** An older release reports no mode, and migrates a host without a publisher. */
+/** A host with an outdated journal reports no mode, and has no publisher. */
 function requirePublisher(host: MigrationHost): MigrationHost {
   if (host.state !== "migrated" || (host.mode !== undefined && host.publisher !== "absent")) return host;
   return {
@@ -144,7 +144,7 @@ function assessUnmigrated(
 function assessMigrated({ publishers }: StatusInput, { dcos, troubles = [] }: NodeBody): Verdict {
   const problems = troubles.map(({ object, cause }) => `${object}: ${cause}`);
   const verdict = { state: "migrated", blocksFinish: false, problems } as const;
-  if (dcos === undefined) return { ...verdict, next: `upgrade dcos-net, and then ${APPLY}` };
+  if (dcos === undefined) return { ...verdict, next: APPLY };
   if (dcos.publisher === "stopped" && publishers === "on")
     problems.push("the publisher is stopped, so unmigrated hosts do not use the tasks of this host");
   if (dcos.publisher === "running" && publishers === "off") problems.push("the publisher is still running");

@@ -1,5 +1,5 @@
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
-import { hasLegacyJournal } from "../../host/migration.ts";
+import { hasOutdatedJournal } from "../../host/migration.ts";
 import { readRefreshFailure } from "../../host/refresh-failure.ts";
 import { MIGRATION_RULES, type MigrationObservations } from "../findings.ts";
 import { MIGRATION_STATE, PUBLISHER_STATE } from "../state.ts";
@@ -11,12 +11,12 @@ const FINDINGS: FeatureFindings<MigrationObservations> = {
 
 /**
  * The systemd units of a host that was migrated from DC/OS. The feature is always enabled, because the settings of a
- * host that release a5a9f4e migrated do not mention the migration.
+ * host with an outdated journal do not mention the migration.
  */
 export const dcosUnitsFeature: Feature = {
   name: "dcos_units",
   async start({ config, files, clock, retries }) {
-    const migration = { isOutdated: hasLegacyJournal(files, config.state_dir) };
+    const migration = { isOutdated: hasOutdatedJournal(files, config.state_dir) };
     if (config.migration_mode === "none" && !migration.isOutdated) return {};
     const { PublisherSupervisor, runSystemctl } = await import("./publisher.ts");
     const supervisor = new PublisherSupervisor({ config, files, clock, retries, systemctl: runSystemctl });

@@ -18,7 +18,6 @@ import { SCHEMA } from "../../../../cli/features.ts";
 import { Journal } from "../../../../dcos/migrate/journal.ts";
 import type { GivenSettings } from "../../../../dcos/migrate/settings.ts";
 import {
-  findLegacySettings,
   readOperatorSettings,
   readSettingValues,
   restoreSettings,
@@ -110,7 +109,7 @@ describe("the settings file of a migrated host", () => {
       utimesSync(path, 0, isEdited ? 3000 : 1000);
       journal = Journal.open(linuxFiles, directory) ?? expect.fail();
       expect("join" in readOperatorSettings({ files: linuxFiles, schema: SCHEMA }, path, journal)).to.equal(isEdited);
-      await journal.upgrade(findLegacySettings(linuxFiles, path, journal), [path]);
+      await journal.convert({ files: linuxFiles, configFile: path, plugins: at("plugins") }, directory);
       await derive("config.json", { ...DERIVED, migration_mode: "full" });
       await undo("config.json");
       if (isEdited) expect(JSON.parse(read("config.json"))).to.deep.equal({ docker: "off", log_level: "debug" });

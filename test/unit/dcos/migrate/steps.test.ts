@@ -41,7 +41,7 @@ describe("migration steps", () => {
     files.makeDirectory("/state", 0o700);
     files.replace("/state/migration.json", JSON.stringify({ version: 1, done, saved: {}, ...BEFORE }));
     const journal = Journal.open(files, "/state");
-    expect([journal?.isLegacy, journal?.mode, journal && isComplete(journal)]).to.deep.equal([true, "full", false]);
+    expect([journal?.isOutdated, journal?.mode, journal && isComplete(journal)]).to.deep.equal([true, "full", false]);
   });
 
   for (const [index, name] of NAMES.entries()) {

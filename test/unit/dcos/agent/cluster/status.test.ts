@@ -96,7 +96,7 @@ describe("the status of a migration", () => {
       "10.0.0.7 agent unreachable false 1",
       "10.0.0.10 agent unmigrated true 1",
     ]);
-    expect(hosts[2]?.next).to.contain("upgrade");
+    expect(hosts[2]?.next).to.contain("migrate apply");
     expect(next).to.contain("4 unmigrated hosts, masters first");
   });
 
