@@ -14,6 +14,7 @@ import {
 import { join } from "node:path";
 import { identifyProcess } from "../agent/host/process.ts";
 import { OWN_PLUGINS, PLUGIN_NAMES, REFERENCE_PLUGINS } from "../cni/names.ts";
+import { isUnrequestedEntry } from "../history/migrations/cni.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import { readText } from "../lib/storage/text-file.ts";
@@ -46,7 +47,7 @@ const PROGRAM = ".dcos-net-program";
 const MAX_RELAY_BYTES = 128 << 10;
 const PACKAGED_PROGRAM = /\/dcos-net(?:\/cni-relay)?$/;
 
-/** The compiled relay in base64. The build defines it only if a C compiler is available. */
+/** The compiled relay in base64. The build defines it only if a C23 compiler is available. */
 declare const DCOS_NET_RELAY: string | undefined;
 
 export function builtInRelay(): Uint8Array | undefined {
@@ -60,9 +61,9 @@ export function builtInRelay(): Uint8Array | undefined {
  * uninstallPlugins}, and reinstalling keeps those backups. Each link is replaced atomically, so a concurrent call runs
  * either the old or the new plugin.
  *
- * Also provides each reference plugin that `dir` lacks. These are not in the manifest, because earlier releases
- * overwrite all of its entries, even after the reference plugins have been installed. Only a copy of the relay yields
- * to a plugin in another directory, so a build without the relay provides only `loopback`.
+ * Also provides each reference plugin that `dir` lacks. These are not in the manifest, because they replace no
+ * file. Only a copy of the relay yields to a plugin in another directory, so a build without the relay provides only
+ * `loopback`.
  */
 export function installPlugins(
   files: Files,
@@ -120,8 +121,7 @@ function keepEarlierEntries(
   manifest: Manifest | undefined,
 ): Manifest["entries"] {
   return (manifest?.entries ?? []).filter(({ name, saved }) => {
-    // Releases before 0.5.0 always listed `loopback`.
-    if (names.includes(name) || (name === "loopback" && !saved)) return false;
+    if (names.includes(name) || isUnrequestedEntry({ name, saved })) return false;
     if (!isReplacedByOther(dir, name, manifest)) return true;
     rmSync(innerBackupPath(dir, name), { force: true });
     return false;

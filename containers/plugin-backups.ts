@@ -36,7 +36,7 @@ export function moveBackupsOut(dir: string): void {
   removeIfEmpty(outer);
 }
 
-/** If both places have a backup, an earlier release has written the inner one since, so that one counts. */
+/** If both places have a backup, the inner one is newer, because each installation starts by moving them in. */
 export function moveBackupsIn(dir: string): void {
   if (!hasOuterBackups(dir)) return;
   const [outer, inner] = [backupDirectory(dir), listInnerBackups(dir)];

@@ -259,7 +259,7 @@ export class AttachmentPublisher {
       [...this.#owners.values()].findLast((each) => each.container === id)?.identity ??
       this.#attachments.get(id);
     const names = container.runtime === "cni" ? this.#options.identifyRuntime?.(id) : undefined;
-    // An older release has published the attachment without its runtime's names.
+    // A saved attachment can lack its runtime's names.
     if (known !== undefined && addresses.length > 0) return toAttachment(id, { ...names, ...known }, addresses);
     if (this.#waitedMs(container) < this.#graceMs(container)) return undefined;
     if (addresses.length === 0) return toLocalEndpoint(container, this.#options.facts.id);
@@ -313,7 +313,7 @@ interface Examined {
   readonly unreported: readonly string[];
 }
 
-/** Older releases ignore Docker's report of a Mesos task's container, so its addresses need an attachment. */
+/** Docker's report of a Mesos task's container does not count, so its addresses need an attachment. */
 function reportsItself({ tasks, container }: Workload, address: string): boolean {
   if (tasks[0]?.body.addresses.some((each) => each.address === address)) return true;
   return (
@@ -321,7 +321,7 @@ function reportsItself({ tasks, container }: Workload, address: string): boolean
   );
 }
 
-/** The inventory joins the attachment and its owner by their common addresses. Older releases need the identity. */
+/** The inventory joins the attachment and its owner by their common addresses. */
 function describeExtraAddresses({ container, owner, owned, unreported }: Examined, inventory: Inventory): Statement[] {
   if (owner === undefined || unreported.length === 0) return [];
   return [toAttachment(container.id + EXTRA_SUFFIX, copyIdentity(owner, owned, inventory), [...owned, ...unreported])];
@@ -348,7 +348,7 @@ function toAttachment(id: string, identity: ContainerIdentity, addresses: readon
   return { kind: "attachment", key: id, body: { ...identity, id, addresses: addresses.slice(0, LIMIT.addresses) } };
 }
 
-/** Older releases would treat the addresses of an attachment as cluster-wide. */
+/** The addresses of an attachment would count as cluster-wide. */
 function toLocalEndpoint({ id, local = [] }: LocalContainer, node: string): Statement {
   const networks = [...Map.groupBy(local, ({ network }) => network)].map(([network, entries]) => ({
     network,

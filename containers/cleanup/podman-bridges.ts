@@ -6,7 +6,7 @@ import { findLocalBridge, listEmptyBridges, removeEmptyBridge } from "../netavar
 import { readPodmanNetworks } from "../netavark/network.ts";
 
 /**
- * Lists the empty bridges of local Podman networks, which a crash or an earlier release left behind. After
+ * Lists the empty bridges of local Podman networks, which a crash can leave behind. After
  * `podman network rm`, only the network's lease directory shows that the driver created the bridge.
  */
 export function podmanBridgeResources(host: Pick<Host, "kernel" | "files">, leaseDirectory: string): ManagedResource[] {

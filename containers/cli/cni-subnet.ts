@@ -1,5 +1,6 @@
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import { digest } from "../../firewall/owner.ts";
+import { findTruncatedBridge } from "../../history/migrations/cni.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatPrefix, offsetIp, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -51,25 +52,14 @@ export function sampleBridgeName(name: string): string {
     : `cni-${name.slice(0, 3)}-${digest(name)}`.slice(0, MAX_LINK_NAME);
 }
 
-/**
- * Like {@link sampleBridgeName}, but preserves the bridge of an existing network. Releases before 0.3.0 truncated long
- * bridge names. If only this network uses the truncated name, this function returns that name. The network's file may
- * be empty, because the shell truncates it when the user redirects the sample there. A route to one of `subnets`
- * through the bridge therefore also shows that the network exists.
- */
+/** Like {@link sampleBridgeName}, but preserves the bridge of an existing network. */
 export function chooseBridgeName(
   name: string,
   subnets: readonly Prefix[],
   { files, kernel, cniDir }: SubnetContext,
 ): string {
-  const truncated = `cni-${name}`.slice(0, MAX_LINK_NAME);
-  const users = [...readConfiguredNetworks(files, cniDir).networks.values()].filter(
-    ({ bridge }) => bridge === truncated,
-  );
-  const exists =
-    users.length > 0 ||
-    kernel.routes().some(({ dev, dst }) => dev === truncated && subnets.some((subnet) => overlaps(subnet, dst)));
-  return exists && users.every((user) => user.name === name) ? truncated : sampleBridgeName(name);
+  const networks = [...readConfiguredNetworks(files, cniDir).networks.values()];
+  return findTruncatedBridge(name, subnets, networks, kernel) ?? sampleBridgeName(name);
 }
 
 /**

@@ -80,8 +80,7 @@ export const PROJECT_STATE = v.object({
   defined: v.optional(listOf(text)),
   /** The numbers of running containers. */
   services: listOf(v.object({ name: text, running: v.number() })),
-  /** Absent in older releases. */
-  containers: v.optional(listOf(CONTAINER_STATE)),
+  containers: listOf(CONTAINER_STATE),
   /** The dependencies on other hosts for which a service is waiting. Absent if there are none. */
   waits: v.optional(listOf(v.object({ service: text, dependency: text }))),
   /** `digest` is absent if the file cannot be read. */

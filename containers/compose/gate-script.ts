@@ -20,7 +20,7 @@ while sleep 0.2; do
     last="$message $stamp" shown=$message silent_polls=0
   elif [ $((silent_polls += 1)) = 150 ]; then
     if [ -z "$shown" ]; then
-      echo "not waiting: the dcos-net agent of this host is stopped, is an older release, or has docker_tasks off"
+      echo "not waiting: the dcos-net agent of this host is stopped or has docker_tasks off"
       exit 0
     fi
     echo "still waiting: the dcos-net agent of this host has stopped answering"

@@ -1,11 +1,8 @@
 import { basename, dirname, join } from "node:path";
-import { formatList } from "../../lib/log.ts";
-import type { ProjectsReport } from "./api.ts";
 import { type FileEdit, readLatin1 } from "./edits.ts";
 import { CONDITIONS, GATE_LABEL, type GateRequest } from "./gate-request.ts";
 import { GATE_SCRIPT } from "./gate-script.ts";
 import type { ComposeModel, ComposeService } from "./model.ts";
-import { listOlderNodes } from "./verdict.ts";
 
 // A gate is a service that the override file adds for a dependency on another host. It exits as soon as the dependency
 // has met its condition or has failed, and the dependent service waits for that exit. Compose thus does the waiting,
@@ -108,16 +105,10 @@ export function planContextEdits(project: ProjectFiles, isNeeded: boolean): File
 }
 
 /** Warns about the dependencies that a service will not wait for. */
-export function findGateLimits(
-  gates: readonly Gate[],
-  { shell }: GateHost,
-  project: string,
-  report: ProjectsReport,
-): string[] {
-  return gates.flatMap(({ dependent, dependency }) => {
-    const start = `service ${dependent} does not wait for ${dependency}`;
-    if (shell === undefined) return `${start}, because this host has no sh and sleep in /usr or /bin`;
-    const older = listOlderNodes(report, project, dependency);
-    return older.length === 0 ? [] : `${start} on ${formatList(older)}, whose older release does not report its state`;
-  });
+export function findGateLimits(gates: readonly Gate[], { shell }: GateHost): string[] {
+  if (shell !== undefined) return [];
+  return gates.map(
+    ({ dependent, dependency }) =>
+      `service ${dependent} does not wait for ${dependency}, because this host has no sh and sleep in /usr or /bin`,
+  );
 }

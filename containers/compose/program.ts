@@ -39,7 +39,7 @@ export async function findCompose(explicit: string | undefined, env: Environment
       isLegacy,
       async config(directory, args) {
         const read = (...flags: string[]) => run([...start, ...args, ...profiles, "config", ...flags], directory, env);
-        // The `env_file` of a service in a disabled profile can be missing. Older releases lack this flag.
+        // The `env_file` of a service in a disabled profile can be missing. Not every Compose 2 has this flag.
         let result = await (isLegacy ? read() : read("--no-env-resolution"));
         if (result.status !== 0 && result.stderr.includes("unknown flag")) result = await read();
         if (result.status === 0) return result.stdout;

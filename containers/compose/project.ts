@@ -138,7 +138,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...listSharedPlacements(model, project, options.here ?? [], report),
       ...dataWarnings,
       ...listIgnoredKeys(model),
-      ...findGateLimits(wanted, options.gateHost, project, report),
+      ...findGateLimits(wanted, options.gateHost),
       ...buildWarnings,
       ...findPlacementLimits(model, here),
       ...findPortLimits({ model, planned: networks, existing, engine, here }),

@@ -33,7 +33,7 @@ export function summarizeProjects({ nodes, unknown }: ProjectsReport, only?: rea
 }
 
 /** Ignores the containers that a service has left behind when it was moved or deleted. */
-function listFailed({ containers = [], here, defined }: ProjectState): string[] {
+function listFailed({ containers, here, defined }: ProjectState): string[] {
   const current = containers.filter(({ service }) => (here ?? defined)?.includes(service) ?? true);
   return current.filter(hasFailed).map(({ service }) => service);
 }
@@ -78,12 +78,11 @@ export function formatComposeStatus({ projects, unknown }: ComposeStatus): Line[
 
 /** Unless the report `isComplete`, a service can be placed on a node that is missing from it. */
 function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, isComplete: boolean): Line[] {
-  const older = nodes.flatMap(({ name, containers }) => (containers === undefined ? name : []));
   const rows = nodes.flatMap(({ name: node, here, services, containers }) => {
     const running = new Map(services.map(({ name, running }) => [name, running]));
-    const states = Map.groupBy(containers ?? [], ({ service }) => service);
+    const states = Map.groupBy(containers, ({ service }) => service);
     return [...new Set([...(here ?? []), ...running.keys(), ...states.keys()])].map((service) => {
-      const state = describeReplicas(states.get(service) ?? []) || (containers ? "-" : "unknown");
+      const state = describeReplicas(states.get(service) ?? []) || "-";
       const placed = here === undefined ? "-" : here.includes(service) ? "yes" : "no";
       return [service, node, placed, String(running.get(service) ?? 0), state];
     });
@@ -97,7 +96,6 @@ function formatProject({ project, filesDiffer, failed, nodes }: ProjectStatus, i
     ...(failed.length === 0
       ? []
       : [`Failed: ${formatList(failed)}. Run \`docker compose logs\` on the service's node.`]),
-    ...(older.length === 0 ? [] : [`The older release on ${formatList(older)} reports no health or exit status.`]),
     ...nodes.flatMap(({ name, waits = [] }) =>
       waits.map(({ service, dependency }) => `${service} on ${name} is waiting for ${dependency}.`),
     ),

@@ -4,8 +4,6 @@ import type { ContainerState, ProjectState, ProjectsReport } from "./api.ts";
 import { describeState } from "./container-state.ts";
 import type { GateRequest } from "./gate-request.ts";
 
-/** The cause that `callEveryNode` gives for a node that lacks the method. */
-const OLDER_RELEASE = "the node runs an older release";
 /** Docker's exit status for a container that was running when its host or the daemon crashed. */
 const LOST_EXIT_CODE = 255;
 
@@ -36,32 +34,21 @@ export function judgeDependency(input: VerdictInput): Verdict {
   return { outcome, reason: [...new Set(select(outcome).map(({ reason }) => reason))].join("; ") };
 }
 
-/** Returns the names of the nodes that run the service, or may run it, but cannot report its state. */
-export function listOlderNodes(report: ProjectsReport, project: string, service: string): string[] {
-  const hosts = listHosts(report, project, service);
-  if (hosts.length > 0) return hosts.flatMap(({ name, containers }) => (containers === undefined ? name : []));
-  return report.unknown.flatMap(({ name, cause }) => (cause === OLDER_RELEASE ? name : []));
-}
-
 /** Returns the other nodes on which the service is placed, and those without a placement that have started it. */
 function listHosts({ nodes }: ProjectsReport, project: string, service: string): Host[] {
   const states = nodes.flatMap(({ name, self, projects }) =>
     projects.flatMap((state) => (!self && state.project === project ? { ...state, name } : [])),
   );
   const placed = states.filter(({ here }) => here?.includes(service));
-  const isStarted = ({ containers = [], services }: Host): boolean =>
+  const isStarted = ({ containers, services }: Host): boolean =>
     // A stopped container may be left from the time before the service was placed.
     services.some(({ name }) => name === service) ||
     (placed.length === 0 && containers.some((each) => each.service === service));
-  // An older release cannot show that it has run a job.
-  const mayHaveRun = ({ containers }: Host): boolean => placed.length === 0 && containers === undefined;
-  return [...placed, ...states.filter((host) => host.here === undefined && (isStarted(host) || mayHaveRun(host)))];
+  return [...placed, ...states.filter((host) => host.here === undefined && isStarted(host))];
 }
 
 function judgeHost(host: Host, { dependency, condition }: GateRequest, own: ProjectState | undefined): Verdict[] {
   const subject = `${dependency} on ${host.name}`;
-  if (host.containers === undefined)
-    return [{ outcome: "pass", reason: `the state of ${subject} is unknown, because ${OLDER_RELEASE}` }];
   const containers = host.containers.filter(({ service }) => service === dependency);
   if (containers.length === 0)
     return [{ outcome: "wait", reason: `${subject} has not been started; run Compose's up command there` }];
@@ -102,10 +89,7 @@ function judgeContainer(
 }
 
 /** Handles a dependency that none of the responding nodes has. */
-function judgeUnreported(
-  { project, request, report, workloads }: VerdictInput,
-  own: ProjectState | undefined,
-): Verdict {
+function judgeUnreported({ request, report, workloads }: VerdictInput, own: ProjectState | undefined): Verdict {
   const { dependent, dependency, condition, isRequired } = request;
   const pass = (reason: string): Verdict => ({ outcome: "pass", reason });
   const silent = formatList(report.unknown.map(({ name }) => name));
@@ -114,9 +98,6 @@ function judgeUnreported(
     condition === "service_started" || (condition === "service_healthy" && health === "healthy");
   if (running.length > 0 && running.every(isMet))
     return pass(`${dependency} was running when its node's agent last reported`);
-  const older = listOlderNodes(report, project, dependency);
-  if (older.length > 0)
-    return pass(`the state of ${dependency} is unknown, because of the older release on ${formatList(older)}`);
   const reason =
     report.unknown.length === 0
       ? `no node has ${dependency} in its placement`

@@ -54,7 +54,7 @@ export async function createNetwork(
 /** Returns the overlay in the `overlay` option, or else the one with the network's name or its Quadlet file's name. */
 function selectOverlay({ files }: PluginHost, config: PluginConfig, request: PodmanNetwork): string | undefined {
   const { name, subnets, internal, network_interface: bridge, options } = request;
-  // Such a Quadlet file describes a bridge, and earlier releases created one for it.
+  // Such a Quadlet file describes a bridge.
   const isBridge = Boolean(subnets?.length || internal || bridge || options?.["mtu"] || isIsolated(request));
   const names = isBridge ? [name] : [name, name.replace(QUADLET_PREFIX, "")];
   return overlayNameOption(request) ?? names.find((each) => readOverlayConfig(files, config.cni_dir, each));

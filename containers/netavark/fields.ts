@@ -1,6 +1,7 @@
+import { hasUncheckedFields } from "../../history/migrations/podman.ts";
 import { contains, type Prefix, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/formats/object.ts";
-import { isLegacy, overlayNameOption, type PodmanNetwork, type PodmanRoute, parseFlag } from "./network.ts";
+import { overlayNameOption, type PodmanNetwork, type PodmanRoute, parseFlag } from "./network.ts";
 
 /** A part of a network definition that the driver cannot apply. */
 export interface Unsupported {
@@ -93,7 +94,9 @@ function* checkIpam({ ipam_options: options }: PodmanNetwork): Generator<Unsuppo
 function* checkRoutes(network: PodmanNetwork): Generator<Unsupported> {
   const subnets = (network.subnets ?? []).flatMap(({ subnet }) => tryParsePrefix(subnet) ?? []);
   for (const route of network.routes ?? []) {
-    const reason = isLegacy(network) ? "an earlier release created the network" : findRouteProblem(route, subnets);
+    const reason = hasUncheckedFields(network)
+      ? "recreate the network to apply its routes"
+      : findRouteProblem(route, subnets);
     if (reason !== undefined) yield { field: `--route ${route.destination}`, reason };
   }
 }

@@ -1,9 +1,9 @@
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { parseObject } from "../../cni/config.ts";
+import { adoptContainers, hasUncheckedFields } from "../../history/migrations/podman.ts";
 import { readAll, writeAll } from "../../kernel/system/file.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
-import { adoptContainers } from "./adopt.ts";
 import { attach, detach, type NetavarkCall } from "./attach.ts";
 import { createNetwork } from "./create.ts";
 import { formatUnsupported, listContainerOptions, listUnsupported } from "./fields.ts";
@@ -15,7 +15,7 @@ import {
   readPluginConfig,
 } from "./host.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
-import { isClosedOverlay, isLegacy, overlayNameOption, type PodmanNetwork } from "./network.ts";
+import { isClosedOverlay, overlayNameOption, type PodmanNetwork } from "./network.ts";
 
 /** The maximum input size in bytes. The input describes only one network and one container. */
 const STDIN_LIMIT = 1 << 20;
@@ -92,10 +92,10 @@ export function isNetavarkVerb(word: string | undefined): word is string {
   return word !== undefined && Object.hasOwn(VERBS, word);
 }
 
-/** A container that started under an earlier release must still start, so a stored field causes only a warning. */
+/** An existing container must still start, so a field that `create` has not checked causes only a warning. */
 function checkFields({ out }: PluginHost, { network, network_options: { options } }: NetavarkCall): void {
   const own = listContainerOptions(options);
-  if (own.length > 0 && !isLegacy(network)) {
+  if (own.length > 0 && !hasUncheckedFields(network)) {
     throw new NetError("unsupported", {
       tried: `connect the container to ${network.name}`,
       said: `the dcos driver does not support ${formatUnsupported(own)}`,

@@ -49,11 +49,6 @@ const PODMAN_NETWORK_DIR = "/etc/containers/networks";
  */
 export const OWN_IPAM = "dcos";
 
-/** Returns true if release a8c58f30 or an earlier one created the network, and did not check all of its fields. */
-export function isLegacy({ ipam_options: ipam }: PodmanNetwork): boolean {
-  return ipam?.["driver"] !== OWN_IPAM;
-}
-
 /** Accepts the same spellings as Podman. */
 export function parseFlag(text: string): boolean | undefined {
   if (/^(?:1|t|T|true|True|TRUE)$/.test(text)) return true;

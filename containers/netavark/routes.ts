@@ -1,5 +1,6 @@
+import { hasUncheckedFields } from "../../history/migrations/podman.ts";
 import { readArray, readString } from "../../lib/formats/lenient-json.ts";
-import { defaultRouteFor, isLegacy, overlayNameOption, type PodmanNetwork, parseFlag } from "./network.ts";
+import { defaultRouteFor, overlayNameOption, type PodmanNetwork, parseFlag } from "./network.ts";
 
 /** The default metric of all routes in Podman's bridge driver. */
 const PODMAN_METRIC = 100;
@@ -11,7 +12,7 @@ const PODMAN_METRIC = 100;
 export function buildRoutes(network: PodmanNetwork, cni: Readonly<Record<string, unknown>>): readonly unknown[] {
   const given = readArray(cni["ipam"], "routes");
   // A route that was ignored until now could divert traffic that works, or fail the container's start.
-  if (isLegacy(network)) return given;
+  if (hasUncheckedFields(network)) return given;
   const { metric, no_default_route: noDefault = "false" } = network.options ?? {};
   // An overlay keeps its own metric, which ranks it against the container's other networks.
   const ownMetric = overlayNameOption(network) === undefined ? PODMAN_METRIC : undefined;

@@ -8,6 +8,7 @@ import {
   type ProjectClaim,
 } from "../../../cluster/definition/kinds/compose.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
+import { readRecordDigests } from "../../../history/migrations/compose.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { pollUntil, sleep } from "../../../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../../../lib/scheduling/time-limit.ts";
@@ -151,7 +152,7 @@ export class ProjectClaims {
     const live = report.nodes.flatMap(({ id, name: node, projects }) => {
       const [{ files = [], defined } = {}] = select(projects);
       const current = completeDigests(files.map(({ digest }) => digest));
-      // The agent of release 0.5.0 reports only its files.
+      // If a node has not listed its claims, its files stand in for them.
       const claims: readonly Omit<ProjectClaim, "project">[] =
         reported.get(id) ?? files.slice(0, 1).map(({ path }) => ({ file: path }));
       const [stored] = reported.has(id) ? select(source.definition.get(composeKind, id)?.claims) : [];
@@ -186,8 +187,8 @@ export class ProjectClaims {
     const { records, source, clock } = this.#dependencies;
     const { definition, self } = source;
     const list = records.list();
-    // A record of release 0.5.0 has no hashes. Its files stand in for them, also after they have been deleted.
-    const digests = await Promise.all(list.map((record) => record.digests ?? this.#readDigests(record.files)));
+    const read = (files: readonly string[]) => this.#readDigests(files);
+    const digests = await Promise.all(list.map((record) => readRecordDigests(record, read)));
     if (list !== records.list()) return this.#publish();
     const stored = definition.get(composeKind, self.id)?.claims ?? [];
     const holders = listProjectHolders(definition);

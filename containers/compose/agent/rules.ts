@@ -8,7 +8,7 @@ interface ProjectRef {
   readonly project: string;
   /** The arguments that select the project in `compose prepare`. */
   readonly selection: readonly string[];
-  /** False if an earlier release has prepared the project, or if it was not prepared on this node. */
+  /** False if this node has no record of `compose prepare`. */
   readonly isRecorded: boolean;
 }
 
@@ -74,7 +74,7 @@ export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
           cause: `the service also runs on ${formatList(nodes)}, and each host has its own copy of the service's volumes`,
           remedy: suggestPlacement(divided),
           impact: `the clients of ${service} read and write different copies of its data`,
-          // Earlier releases had no way to declare replicas, and scripts rely on the exit status of `status`.
+          // Only a record can declare replicas, so without one the copies may be deliberate.
           ...(!isRecorded && { severity: "degraded" }),
         };
       }

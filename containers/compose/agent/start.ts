@@ -39,7 +39,6 @@ import {
 
 const DESCRIBE_PROJECTS = defineMethod({
   name: "compose.describe",
-  // Older releases ignore `project`, and describe all projects.
   request: v.object({ withFiles: v.boolean(), project: v.optional(v.string()) }),
   response: v.array(PROJECT_STATE),
 });
@@ -159,7 +158,7 @@ export class ComposeProjects {
       this.#peers.set(node, peer);
       source.rpc.call(node, DESCRIBE_PROJECTS, { withFiles: false }).then(
         (projects) => Object.assign(peer, { projects }),
-        // A node of an older release has no placement to report, and an absent node has its own finding.
+        // An absent node has its own finding.
         () => {},
       );
     }

@@ -67,13 +67,11 @@ describe("the gates of a Compose project", () => {
     expect(parseGateLabel(gate.labels[GATE_LABEL])).to.deep.equal(REQUEST);
   });
 
-  it("warn if the host has no shell, or the dependency's node is older", () => {
+  it("warn if the host has no shell", () => {
     const gates = listGates(model, ["web", "cache", "Seed_1"]);
-    const projects = [{ project: "shop", here: ["db"], services: [], files: [] }];
-    const report = { nodes: [{ id: "1", name: "old", self: false, projects }], unknown: [] };
-    const warn = (shell?: string[]) => findGateLimits(gates, { shell, answers: "" }, "shop", report).join();
+    const warn = (shell?: string[]) => findGateLimits(gates, { shell, answers: "" }).join();
     expect(warn()).to.match(/web does not wait for db, .* no sh/);
-    expect(warn(["/usr"])).to.include("web does not wait for db on old");
+    expect(warn(["/usr"])).to.equal("");
   });
 
   it("have a build context that disappears with them", async () => {

@@ -20,7 +20,7 @@ describe("checkName", () => {
   async function isCompared(previous: string, file: string, ...generatedFor: string[]): Promise<boolean> {
     const generated = generatedFor.map((project) => ({ project, path: "", isEdited: false, isPlaced: false }));
     const layout = { files: [join(root, file)] as const, generated };
-    const recorded = { project: "shop", services: [], files: [{ path: join(root, previous) }] };
+    const recorded = { project: "shop", services: [], containers: [], files: [{ path: join(root, previous) }] };
     let isSent = false;
     const send = async () => {
       isSent = true;

@@ -64,7 +64,7 @@ describe("the placement of a service with a volume", () => {
       id: `${index}`,
       name: `n${index}`,
       self: index === 0,
-      projects: [{ project: "shop", services: [], files: [], ...state }],
+      projects: [{ project: "shop", services: [], containers: [], files: [], ...state }],
     }));
     const warnings = checkDataPlacement(
       project,
@@ -104,6 +104,7 @@ describe("the warnings after an edit of a project's services", () => {
     here: ["db"],
     defined: ["db", "web"],
     services: [{ name: "db", running: 1 }],
+    containers: [],
     files: [],
   };
 

@@ -8,7 +8,9 @@ function format(...states: Partial<ProjectState>[]): string {
     id: `id${index}`,
     name: `n${index}`,
     self: index === 0,
-    projects: [{ project: "shop", defined: ["cache", "store", "web"], services: [], files: [], ...state }],
+    projects: [
+      { project: "shop", defined: ["cache", "store", "web"], services: [], containers: [], files: [], ...state },
+    ],
   }));
   return renderPlain(formatComposeStatus(summarizeProjects({ nodes, unknown: [] }))).join("\n");
 }
@@ -20,7 +22,9 @@ describe("compose status", () => {
   });
 
   it("does not call a service unplaced while a node is silent", () => {
-    const projects = [{ project: "shop", defined: ["db", "web"], here: ["web"], services: [], files: [] }];
+    const projects = [
+      { project: "shop", defined: ["db", "web"], here: ["web"], services: [], containers: [], files: [] },
+    ];
     const nodes = [{ id: "1", name: "n1", self: true, projects }];
     const unknown = [{ id: "2", name: "n2", cause: "no agent is reachable" }];
     const text = renderPlain(formatComposeStatus(summarizeProjects({ nodes, unknown }))).join("\n");
@@ -38,9 +42,8 @@ describe("compose status", () => {
     expect(format({ here: ["cache", "store", "web"], containers }, { here: ["web"] }))
       .to.match(/^store +n0 +yes +0 +exited \(1\)$/m)
       .and.match(/^web +n0 .* 1 healthy, 1 unhealthy$/m)
-      .and.match(/^web +n1 .* unknown$/m)
-      .and.match(/^Failed: store(,| and) web\./m)
-      .and.include("The older release on n1 reports no health");
+      .and.match(/^web +n1 .* -$/m)
+      .and.match(/^Failed: store(,| and) web\./m);
   });
 
   it("counts the replicas in each state", () => {

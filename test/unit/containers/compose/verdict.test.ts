@@ -29,7 +29,7 @@ function judge(others: readonly Partial<ProjectState>[], situation: Situation = 
     id: `id${index}`,
     name: `n${index}`,
     self: index === 0,
-    projects: [{ project: "shop", services: [], files: files("a"), ...state }],
+    projects: [{ project: "shop", services: [], containers: [], files: files("a"), ...state }],
   }));
   const report = { nodes, unknown: cause === undefined ? [] : [{ id: "gone", name: "gone", cause }] };
   return CONDITIONS.map((condition) => {
@@ -79,13 +79,6 @@ describe("a dependency on another host", () => {
     expect(judge([])).to.equal("wait wait wait");
     expect(judge([], { isRequired: false })).to.equal("pass pass pass");
     expect(judge([host()], { isRequired: false })).to.equal("wait wait wait");
-  });
-
-  it("is not awaited on an older release", () => {
-    const cause = "the node runs an older release";
-    expect(judge([{ here: ["db"] }])).to.equal("pass pass pass");
-    expect(judge([], { cause })).to.equal("pass pass pass");
-    expect(judge([host(), { here: ["other"] }], { cause })).to.equal("wait wait wait");
   });
 
   it("keeps its last known state while its agent is down, and does not hold up a running service", () => {

@@ -41,6 +41,7 @@ function createCluster(random = () => 0) {
       project,
       defined,
       services: [],
+      containers: [],
       files: files.map((path) => ({ path, digest: disk.get(path) })),
     }));
     return { id, name: id, projects };

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { attachmentAlias } from "../../../../cni/container-link.ts";
-import { adoptContainers } from "../../../../containers/netavark/adopt.ts";
+import { adoptContainers } from "../../../../history/migrations/podman.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { addHostEnd, cniMachine } from "../../../support/cni/host.ts";
 

@@ -1,21 +1,33 @@
 import { networkAlias } from "../../cni/container-link.ts";
 import { locateRecord } from "../../cni/named-container.ts";
+import { OWN_IPAM, type PodmanNetwork } from "../../containers/netavark/network.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
 import { type ContainerRecord, recordDirectory } from "../../lib/host/container-records.ts";
-import type { PluginConfig, PluginHost } from "./host.ts";
-import type { ContainerNames } from "./names.ts";
-import type { PodmanNetwork } from "./network.ts";
+import type { Files } from "../../lib/storage/files.ts";
+
+// Podman keeps its network definitions and runs the netavark plugin without an agent, so no numbered migration can
+// convert this data.
 
 const SHORT_ID_LENGTH = 12;
+
+interface RegisteredNames {
+  find(containerId: string, network: PodmanNetwork): Readonly<Record<"names" | "addresses", readonly string[]>>;
+}
+
+/** Up to release a8c58f30, `create` ignored the fields that it did not support, and kept Podman's IPAM driver. */
+export function hasUncheckedFields({ ipam_options: ipam }: PodmanNetwork): boolean {
+  return ipam?.["driver"] !== OWN_IPAM;
+}
 
 /**
  * Writes the missing records of a single-host network. Release a8c58f30 gave its containers only task files, whose
  * domain a new container does not search.
  */
 export function adoptContainers(
-  { files, kernel }: Pick<PluginHost, "files" | "kernel">,
-  { run_dir }: Pick<PluginConfig, "run_dir">,
+  { files, kernel }: { readonly files: Files; readonly kernel: Kernel },
+  { run_dir }: { readonly run_dir: string },
   network: PodmanNetwork,
-  registered: Pick<ContainerNames, "find">,
+  registered: RegisteredNames,
 ): void {
   const prefix = networkAlias(network.name);
   for (const { name: link, alias } of kernel.links()) {
