@@ -25,8 +25,8 @@ export interface FirewallRecord {
   readonly chains: readonly RecordedChain[];
   readonly elements: readonly FirewallElement[];
   /**
-   * The index of the attachment's host-side veth, added by the agent. The record is valid only for this link: an older
-   * dcos-net release may attach the same container again, with another address, without updating the record.
+   * The index of the attachment's host-side veth, added by the agent. The record is valid only for this link: the same
+   * container can be attached again, with another address, by a program that does not update the record.
    */
   readonly linkIndex?: number;
 }
@@ -93,12 +93,6 @@ export class FirewallRecords {
     for (const table of tables) {
       for (const comment of this.#parseOwners(table, fileNames)) if (matches({ comment })) this.remove(table, comment);
     }
-  }
-
-  /** Removes the records of a namespace that is about to be deleted. */
-  removeAll(): void {
-    for (const name of this.#files.list(this.#directory))
-      if (name.startsWith(`${this.#netnsId},`)) this.#files.remove(`${this.#directory}/${name}`);
   }
 
   /** Stores a new revision of a shared chain in every record that uses the chain. */

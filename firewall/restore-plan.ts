@@ -31,7 +31,7 @@ export interface TableState {
 export interface RestorePlan {
   /** Owners whose records are obsolete. */
   readonly obsolete: readonly string[];
-  /** New records for running containers that have rules but no record, such as containers of an older release. */
+  /** New records for running containers that have rules but no record. */
   readonly adopted: ReadonlyMap<string, FirewallRecord>;
   /** The desired shared chains. */
   readonly chains: readonly RecordedChain[];

@@ -2,8 +2,7 @@ import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { isAlive, listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
 import { LAB_HOST_LINKS, LOCK_DIRECTORY } from "../firewall/lock-directory.ts";
-import { FirewallRecords } from "../firewall/records.ts";
-import { ignoreErrno, NetError, tryOr } from "../lib/error.ts";
+import { ignoreErrno, NetError } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
 import { listHostLinks } from "./host-locks.ts";
 import { type LabContext, listLabNames, withLabLock } from "./lab.ts";
@@ -36,22 +35,11 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
     const processes = await terminateLabProcesses(namespaces, name);
     await removeCgroups(context.files, layout);
     for (const link of listHostLinks(context.files, layout)) context.files.remove(link);
-    for (const path of namespaces) {
-      removeFirewallRecords(context, path);
-      context.kernel.deleteNetns(path);
-    }
+    for (const path of namespaces) context.kernel.deleteNetns(path);
     rmSync(layout.dir, { recursive: true, force: true });
     for (const directory of [context.root, LAB_HOST_LINKS, LOCK_DIRECTORY]) removeIfEmpty(context, directory);
     return { processes, namespaces: namespaces.length };
   });
-}
-
-/** Earlier releases keep a host's records in the machine's directory, where a later namespace could inherit them. */
-function removeFirewallRecords({ kernel, files }: LabContext, path: string): void {
-  using netns = tryOr(() => kernel.openNetns(path), undefined);
-  if (netns === undefined) return;
-  using inside = kernel.within(netns);
-  new FirewallRecords(inside, files).removeAll();
 }
 
 /** A lab's namespaces are visible only in the mount namespace in which it was started. */

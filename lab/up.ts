@@ -222,7 +222,7 @@ async function startAgent(
   // Hosts share the machine's cgroups, so use a data plane that is scoped to the network namespace.
   const config = { ...hostSettings, lab_dir: context.root, dns: "on", l4lb: "nftables", ...settings };
   files.replace(paths.config, `${JSON.stringify(config, null, 2)}\n`);
-  // Earlier releases reject this setting in the file, and must be able to take over a lab host.
+  // The lab owns this path, and the variable keeps `config set` from changing it.
   const env = { DCOS_NET_CNI_LOG_FILE: paths.cniLog };
   const command = [executable, ...inspectorArguments(paths.inspector), "--config", paths.config, "agent"];
   const pid = await inNamespace(kernel, paths.netns, (host) => spawnDaemon(host, command, paths.agentLog, { env }));

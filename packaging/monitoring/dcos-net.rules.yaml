@@ -130,10 +130,9 @@ groups:
           summary: "Virtual IP updates take {{ $value }} s on {{ $labels.instance }}"
           description: "Connections may go to stopped tasks until an update is applied. Check the host's load."
       - alert: DcosNetCertificateEnds
-        # With `unless`, the alert also works for agents before 0.5.0, which report no lifetime.
         expr: >-
           dcos_net_l7_certificate_end_timestamp_seconds - time() < 7 * 86400
-          unless dcos_net_l7_certificate_end_timestamp_seconds - time() > dcos_net_l7_certificate_lifetime_seconds / 6
+          and dcos_net_l7_certificate_end_timestamp_seconds - time() <= dcos_net_l7_certificate_lifetime_seconds / 6
         labels: { severity: warning }
         annotations:
           summary: "Certificate {{ $labels.file }} on {{ $labels.instance }} expires soon or has expired"

@@ -70,7 +70,7 @@ describe("the privileges of the DNS process", function () {
   async function serve(): Promise<readonly string[] | undefined> {
     const unix = socketPath(directory, identifyProcess(process.pid) ?? expect.fail());
     const channel = new Channel(await retry(() => Bun.connect({ unix, socket: CHANNEL_SOCKET })), { onClose() {} });
-    const entry = { endpointId: "e", namespacePath: container.path, network: "red", addresses: [] };
+    const entry = { endpointId: "e", namespacePath: container.path, hostLink: "absent", network: "red", addresses: [] };
     await channel.call("update", [
       { table: "containers", key: "e", entry },
       { table: "records", key: "web", entry: [RECORD] },

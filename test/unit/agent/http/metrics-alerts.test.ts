@@ -39,6 +39,7 @@ const CASES: Readonly<Record<string, readonly [series: string, well: number, fau
 /** Baseline series: a pool of size 100, and 1,000 event loop samples without delay. */
 const ALWAYS = `dcos_net_overlay_pool_size{pool="a"} 100
 dcos_net_event_loop_delay_seconds_bucket{le="0.5"} 1000
+dcos_net_l7_certificate_lifetime_seconds{file="a.pem"} 7776000
 `;
 
 interface RuleFile {

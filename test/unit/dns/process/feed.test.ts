@@ -86,7 +86,7 @@ describe("the feed of the DNS process", () => {
   it("sends a container ahead of waiting records, and a zone after them", async () => {
     const [{ feed, records }, receiver] = [createAgent(), createReceiver()];
     const zone = createDcosZone("a");
-    const container = { endpointId: "e", namespacePath: "/run/e", network: "dcos", addresses: [] };
+    const container = { endpointId: "e", namespacePath: "/run/e", hostLink: "absent", network: "dcos", addresses: [] };
     feed.start(receiver.send);
     feed.provide("zones", new Map([["a", zone]]));
     for (let key = 0; key < (MAX_BATCHES_IN_FLIGHT + 2) * UPDATES_PER_BATCH; key++)
