@@ -50,7 +50,7 @@ export function describeAbsentNodes({ nodes }: SecretReport): string[] {
   const absent = nodes.filter(({ status }) => status !== "alive");
   const pinned = absent.filter(({ identity }) => identity === "trusted");
   const unpinned = absent.filter(({ identity, status, allocated }) => {
-    return (identity === "unknown" || identity === "unsupported") && status !== "left" && allocated;
+    return identity === "unknown" && status !== "left" && allocated;
   });
   const lines: string[] = [];
   if (pinned.length > 0) {

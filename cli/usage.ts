@@ -110,7 +110,7 @@ function findSuggestion(args: readonly string[], word: string): string | undefin
   return SUGGESTIONS.find(([words]) => words.includes(noun.toLowerCase()))?.[1];
 }
 
-/** The `--wait` of `drain node` was released without a value. */
+/** The `--wait` of `drain node` takes no value. */
 function withTimeoutSuggestion(message: string, args: readonly string[]): string {
   const value = args.find((word, at) => args[at - 1] === "--wait" && tryParseDuration(word) !== undefined);
   const isExcess = value !== undefined && message.startsWith("error: too many arguments");

@@ -1,7 +1,6 @@
 import { messageOf, NetError } from "../lib/error.ts";
 import { formatList } from "../lib/log.ts";
 import { compareText } from "../lib/text/compare.ts";
-import { requireSupport, supportsDefinition } from "./definition/support.ts";
 import type { RpcMethod } from "./rpc/rpc.ts";
 import { findServingNodes, type ServingSource } from "./serving.ts";
 import type { ClusterSource } from "./source.ts";
@@ -28,15 +27,10 @@ export function requireSynced(source: ChangeSource, tried: string): void {
   throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });
 }
 
-/**
- * Returns the ID of the overlay leader. Throws a NetError if there is none, or if any master runs an older release,
- * because such a master would revert the change once elected.
- */
+/** Returns the ID of the overlay leader. Throws a NetError if there is none. */
 export function requireLeader(source: ChangeSource, tried: string): string {
-  const nodes = [...source.facts.view.snapshot().nodes];
-  requireSupport({ nodes: new Map(nodes.filter(([, { fact }]) => fact.body.role === "master")) }, tried);
   if (source.master()?.leading !== undefined) return source.self.id;
-  const [leader] = nodes
+  const [leader] = [...source.facts.view.snapshot().nodes]
     .map(([id, { fact, liveness }]) => ({
       id,
       liveness,
@@ -79,14 +73,14 @@ export async function requireNoUnattendedHosts(source: ChangeSource, tried: stri
   throw new NetError("unavailable", { tried, said, remedy });
 }
 
-/** Calls a method on every live node that supports it. Returns the responses by node ID, without the failed calls. */
+/** Calls a method on every live node. Returns the responses by node ID, without the failed calls. */
 export async function queryLiveNodes<Request, Response>(
   { facts, rpc }: ChangeSource,
   method: RpcMethod<Request, Response>,
   request: Request,
 ): Promise<Map<string, Response>> {
   const calls = [...facts.view.snapshot().nodes]
-    .filter(([, { liveness, fact }]) => liveness === "alive" && supportsDefinition(fact.body))
+    .filter(([, { liveness }]) => liveness === "alive")
     .map(async ([id]) => [id, await rpc.call(id, method, request)] as const);
   const results = await Promise.allSettled(calls);
   return new Map(results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : [])));
@@ -129,6 +123,5 @@ export async function callEveryNode<Request, Response>(
 }
 
 function describeFailure(error: unknown): string {
-  if (!(error instanceof NetError)) return messageOf(error);
-  return error.code === "unsupported" ? "the node runs an older release" : (error.said ?? error.message);
+  return (error instanceof NetError && error.said) || messageOf(error);
 }

@@ -1,6 +1,7 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
 import { SnapshotTail } from "../gossip/snapshot-tail.ts";
+import { listCapabilities } from "../history/previous-release/peers.ts";
 import type { ContainerInspection } from "../inventory/adapters/docker/container.ts";
 import type { FindLocalPorts } from "../inventory/adapters/docker/ports.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -28,7 +29,6 @@ import { Masters } from "./masters/masters.ts";
 import { type HostFacts, HostWatch } from "./membership/host-watch.ts";
 import { InitialSync } from "./membership/initial-sync.ts";
 import type { ClusterMember, KnownMember } from "./membership/member.ts";
-import { listNodeFeatures } from "./membership/node-features.ts";
 import type { OwnAddresses } from "./membership/own-address.ts";
 import type { PeerServices } from "./membership/peer-services.ts";
 import { PROTOCOL } from "./membership/protocol.ts";
@@ -152,6 +152,8 @@ export class ClusterMode implements ClusterSource {
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
     const versions = { "dcos-net": VERSION, linux: options.linux };
+    const dcos = { mode: config.migration_mode };
+    const mesosDns = config.dns === "on" && config.mesos_dns === "on";
     const info = {
       name,
       role: config.role,
@@ -160,7 +162,9 @@ export class ClusterMode implements ClusterSource {
       versions,
       bootId: options.bootId,
       protocol: PROTOCOL,
-      features: listNodeFeatures(config),
+      ...listCapabilities({ dcos, mesosDns }),
+      ...(options.masterList && { dcos }),
+      ...(mesosDns && { mesosDns }),
       ...buildL7Field(config),
       ...(options.nat.own && { nat: options.nat.own }),
     };

@@ -67,6 +67,9 @@ export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings, 
   /** Used here only in join responses, because the pools must match on all nodes. */
   readonly l4lb_pool: string;
   readonly l4lb_pool6: string;
+  /** Used here only to announce Mesos-DNS. Absent if the agent has no DNS feature. */
+  readonly dns?: string;
+  readonly mesos_dns?: string;
 }
 
 /** Returns true if the settings name the masters of a DC/OS cluster. */

@@ -46,7 +46,7 @@ export interface ClusterSummary {
   readonly left?: number;
   /** True once the initial sync is complete. */
   readonly isSettled: boolean;
-  /** True once the node also has the cluster definition, and so accepts changes. Absent before 0.4.0. */
+  /** True once the node also has the cluster definition, and so accepts changes. Absent in some saved status files. */
   readonly isSynced?: boolean;
   /** Hexadecimal hash of all replicated state. Nodes that are in sync have the same hash. */
   readonly content: string;

@@ -38,7 +38,7 @@ function complete(chosen: TaskFact, reports: readonly TaskFact[], context: Choic
 }
 
 /**
- * Older releases report no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task never
+ * Some saved reports have no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task never
  * change, so they come from the task's own node if possible, and otherwise from any report that has some.
  */
 function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): Task {

@@ -1,9 +1,8 @@
 import { type Task, taskKey } from "../inventory/task.ts";
 import type { FactHead } from "./kind.ts";
 
-// Older releases log a warning for every fact of an unknown kind. Newer kinds therefore travel as the end marker of a
-// task that never existed, with the real body in an extra field. Older releases forward such an envelope unchanged,
-// and withdraw their own envelopes as stale tasks after a downgrade.
+// The kinds with `isWrapped` travel as the end marker of a task that never existed, with the real body in an extra
+// field. Peers and saved snapshots expect these facts under the envelope's key.
 
 /** The field of an envelope that holds the wrapped fact's body. */
 export const WRAPPED_FIELD = "wrapped";

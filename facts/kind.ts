@@ -23,11 +23,11 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   readonly kind: F["kind"];
   /** Position in help text, metrics and events. */
   readonly order: number;
-  /** Set for kinds that older releases do not know. Such facts are gossiped in an envelope (envelope.ts). */
+  /** Set for kinds that are gossiped in an envelope (envelope.ts). */
   readonly isWrapped?: true;
   /** Validates a body and returns its canonical form. The field order is part of the wire format. */
   readonly body: Parser<F["body"]>;
-  /** Adapts a body to older releases. `body` must accept the result, and restore the original. */
+  /** Converts a body to its wire form. `body` must accept the result, and restore the original. */
   toWire?(body: F["body"]): object;
   /** Returns the only key that is valid for this body. */
   keyOf(body: F["body"], owner: string): string;

@@ -88,7 +88,7 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
     const path = onOverlay.includes(entry) ? overlayPath : findLocalPath(entry.address, from, host);
     return path === undefined ? entry : { ...entry, path };
   });
-  // Until a joining node knows the overlays, every task of an older release has the path `bridge`.
+  // Until a joining node knows the overlays, every task of a node without `reserved` has the path `bridge`.
   const hasNoChoice = addresses.length === 1 && mapped === 0 && addresses[0]?.path === "bridge";
   return hasNoChoice || addresses.every(({ path }) => path === undefined) ? task : { ...task, addresses };
 }
@@ -105,7 +105,7 @@ function isOnOverlay({ address }: TaskAddress, { overlays }: Viewpoint): boolean
 
 /** Returns undefined if nothing suggests that the address is confined to its host. */
 function findLocalPath(address: string, from: Viewpoint, host: NodeBody | undefined): AddressPath | undefined {
-  // An older release does not list its interfaces.
+  // The node has not listed its interfaces yet.
   if (host !== undefined && host.reserved === undefined) return "bridge";
   const here = listGateways(address, from.interfaces, from.addresses);
   const there = listGateways(address, host?.reserved?.interfaces ?? [], host?.addresses ?? []);

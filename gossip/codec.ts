@@ -7,20 +7,20 @@ import type { Delta } from "./owner-log.ts";
 import { WIRE } from "./settings.ts";
 import { Counter, Reader, type Sink, Writer } from "./wire.ts";
 
-// Version 1 (release eb7dac5) has no length prefixes, so one unknown message type invalidates the whole packet. Version
-// 2 prefixes the header and each message with a length, which lets older releases skip appended fields and new message
+// Version 1 has no length prefixes, so one unknown message type invalidates the whole packet. Version
+// 2 prefixes the header and each message with a length, which lets a reader skip appended fields and new message
 // types. Any other change requires version 3.
 // Every packet announces the highest version that its sender supports. A node sends requests in version 1 and sends
 // replies in the highest version that both nodes support, so upgrades and downgrades need no per-peer state.
 
-/** The version that every release supports. Used for all packets except replies. */
+/** The version that every node supports. Used for all packets except replies. */
 export const COMMON_VERSION = 1;
 /** The newest version that this release reads and writes. */
 export const NEWEST_VERSION = 2;
 
 /**
  * Version 1 announces the supported version as a "nack" whose sequence number is this offset plus the version. No ping
- * uses such a number, so release eb7dac5 ignores the message.
+ * uses such a number, so a reader of only version 1 ignores the message.
  */
 const VERSION_ANNOUNCEMENT_OFFSET = 2 ** 52;
 

@@ -39,7 +39,7 @@ const PARTS = 65_536;
 /**
  * Detects a cloned machine at startup by searching for a running node with this node's name. It queries peers for the
  * name's address, then pings that address. Its packets use generation 0, which never supersedes a real record, so the
- * original node is unaffected. Every release supports these messages.
+ * original node is unaffected.
  */
 export class DuplicateSearch {
   /** The peers that have responded, by name. */

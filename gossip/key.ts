@@ -43,7 +43,7 @@ export function deriveClusterKey(secret: Uint8Array, identity: string | undefine
       remedy: "generate a secret with: head -c 32 /dev/urandom | base64",
     });
   }
-  // Protocol input: changing these labels changes the keys and breaks compatibility with released versions.
+  // Protocol input: changing these labels changes the keys and breaks compatibility with other nodes.
   const info = identity === undefined ? "cluster without identity" : `cluster identity ${identity}`;
   const input = isStretched ? scryptSync(secret, `dcos-net passphrase 1 ${info}`, 32, SCRYPT) : secret;
   const bytes = derive(input, new Uint8Array(0), info, 32 + FINGERPRINT_BYTES);

@@ -13,7 +13,7 @@ const COUNTER_BYTES = 6;
 const SESSION_AT = MAGIC.length + FINGERPRINT_BYTES;
 const COUNTER_AT = SESSION_AT + SESSION_BYTES;
 const HEAD_BYTES = COUNTER_AT + COUNTER_BYTES;
-// Protocol input: changing this label changes the key and breaks compatibility with released versions.
+// Protocol input: changing this label changes the key and breaks compatibility with other nodes.
 const PURPOSE = "datagrams of a session";
 
 /** Encryption overhead per datagram. */

@@ -76,7 +76,7 @@ export class StreamSeal {
     const peerNonce = bytes.subarray(MAGIC.length + FINGERPRINT_BYTES, HELLO_BYTES);
     const salt = Buffer.concat(this.#role === "initiator" ? [this.#nonce, peerNonce] : [peerNonce, this.#nonce]);
     const other = this.#role === "initiator" ? "acceptor" : "initiator";
-    // Protocol input: changing these labels or the role names breaks compatibility with released versions.
+    // Protocol input: changing these labels or the role names breaks compatibility with other nodes.
     this.#sendKey = derive(this.#ring.primary.material, salt, `stream from ${this.#role}`);
     this.#receiveKey = derive(key.material, salt, `stream from ${other}`);
     this.#buffer = bytes.subarray(HELLO_BYTES);

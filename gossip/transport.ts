@@ -32,10 +32,7 @@ export interface TransportOptions extends Pick<Services, "log" | "clock"> {
 
 const FAILED_TICK_PAUSE_MS = 100;
 
-/**
- * Prefix of join and peer RPC connections. Older releases read the prefix as an unknown encryption format and reject
- * the connection cleanly.
- */
+/** Prefix of join and peer RPC connections, which no gossip stream starts with. */
 export const RPC_MAGIC = Uint8Array.of(0x44, 0x4e, 0x4a);
 
 /**

@@ -11,10 +11,10 @@ export interface ContainerReport<Network extends ContainerNetwork = ContainerNet
   readonly networks: readonly Network[];
   /**
    * `podman` or `nerdctl` for a CNI container, and `mesos` for a Docker container whose identity is that of a Mesos
-   * task. Absent for other Docker containers, and in older releases.
+   * task. Absent for other Docker containers, and in some saved snapshots.
    */
   readonly runtime?: string;
-  /** Absent if the container has no selectable label, and in older releases. */
+  /** Absent if the container has no selectable label, and in some saved snapshots. */
   readonly identity?: Identity;
   /** The runtime's own project or namespace, and its service. Absent if only labels provide them. */
   readonly group?: string;

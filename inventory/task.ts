@@ -175,7 +175,7 @@ export interface Task {
   readonly agentPorts: readonly number[];
   /** Absent if the task has no layer 7 labels. */
   readonly l7?: L7Labels;
-  /** Absent if the task has no selectable label or group, and in reports from older releases. */
+  /** Absent if the task has no selectable label or group, and in some saved snapshots. */
   readonly identity?: Identity;
   /** The Mesos executor whose container the task shares with the other tasks of a pod. Absent in host mode. */
   readonly executor?: string;

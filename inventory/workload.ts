@@ -62,7 +62,7 @@ export interface WorkloadAddress {
   readonly scope: "overlay" | "routed" | "node";
 }
 
-/** How the selector keys `framework` and `name`, and the JSON of earlier releases, identify a workload. */
+/** How the selector keys `framework` and `name`, and the API's `selectorName`, identify a workload. */
 export interface LegacyIdentity {
   /** A `container` has no registration. An `attachment` is known only by its address leases. */
   readonly kind: "task" | "container" | "attachment";

@@ -22,7 +22,7 @@ export type ErrorCode = (typeof ERROR_CODES)[number];
 export interface NetErrorDetails {
   /** The failed operation, as a verb phrase: `add route 10.0.0.0/8 via 10.1.0.1`. */
   readonly tried: string;
-  /** The cause, such as an errno name or kernel message. The field name `said` is part of the released format. */
+  /** The cause, such as an errno name or kernel message. The field name `said` is part of the API. */
   readonly said?: string;
   /** The suggested fix, as an imperative. */
   readonly remedy?: string;

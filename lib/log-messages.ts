@@ -1,5 +1,5 @@
 /**
- * The `message` of each log event whose identifier is unclear or outdated. Programs filter on `event`, so a released
+ * The `message` of each log event whose identifier is unclear or outdated. Programs filter on `event`, so an existing
  * identifier never changes; reword its message here instead. An event without an entry is its own message.
  */
 export const LOG_MESSAGES: Readonly<Record<string, string>> = {

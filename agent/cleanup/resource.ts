@@ -21,7 +21,7 @@ export const PROTECTS_CONTAINERS = "protects the containers that are still attac
 /** The cleanup result for one resource. */
 export interface CleanupStep {
   readonly what: string;
-  /** The outcome of the step. The field name appears in released JSON output, so it must not change. */
+  /** The outcome of the step. The field name is part of the API. */
   readonly did: "found" | "removed" | "left" | "failed";
   /** The reason the resource is kept or could not be removed. */
   readonly reason?: string;

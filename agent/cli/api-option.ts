@@ -94,7 +94,7 @@ export function toCliError(error: unknown): unknown {
   if (!isUnknownPath(error)) return error;
   return new NetError("unsupported", {
     tried: "query this node's agent",
-    said: "the agent does not support this request, because its cluster is static (a nodes file) or it is an older version",
+    said: "the agent does not support this request, because its cluster is static (a nodes file) or its version differs from this command's",
     remedy: "in a static cluster, use `dcos-net overlay peers` to list nodes and `dcos-net status` to check this node",
   });
 }

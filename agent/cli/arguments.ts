@@ -26,7 +26,7 @@ export const HOUR_MS = 3_600_000;
 
 /**
  * Returns a parser for the durations in an inclusive range, with a result in milliseconds. `plainUnit` is the unit of a
- * number without one, for the options that were released with that syntax.
+ * number without one, for the options whose documented syntax allows one.
  */
 export function durationInRange(minMs: number, maxMs: number, plainUnit?: "ms" | "s"): (text: string) => number {
   return (text) => {

@@ -76,9 +76,8 @@ function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void
   const status = readStatus(files, config.run_dir);
   if (status !== undefined && isAlive(status.process)) {
     // The port may be bound by the running agent, which releases the port when it restarts. Skip the check if that
-    // agent uses this port, or if it runs an older release, which does not report its port.
-    const values = status.settings?.values;
-    if (values === undefined || (values.gossip_port?.value ?? CORE_SETTINGS.gossip_port.fallback) === port) return;
+    // agent uses this port.
+    if ((status.settings?.values.gossip_port?.value ?? CORE_SETTINGS.gossip_port.fallback) === port) return;
   }
   const isBound = [...listBoundSockets(files, "udp"), ...listBoundSockets(files, "tcp")].some(
     (socket) => socket.port === port && (ip.value === 0n || socket.ip.value === 0n || equalIp(socket.ip, ip)),

@@ -3,7 +3,6 @@ import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../
 import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
 import { listPoolsWithSecrets } from "../../cluster/backup/secrets.ts";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
-import { requireSupport } from "../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { NetError } from "../../lib/error.ts";
 import type { AgentEnvironment, FeatureContext } from "../feature.ts";
@@ -51,7 +50,6 @@ export async function restoreStagedBackup(
   const change = definition.changes.open({ tried, force: undefined });
   await change.admit();
   const view = facts.view.snapshot();
-  requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);
   for (const check of RESTORE_CHECKS.list(features)) await check(state, records);
   // A restore needs no place in the order of changes, because it never replaces a later one.

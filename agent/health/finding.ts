@@ -70,7 +70,7 @@ export function formatFinding({ object, cause }: Pick<Finding, "object" | "cause
   return `${object}: ${cause}`;
 }
 
-/** Returns true if the finding makes the node unhealthy. Findings in the status file of an older agent have no area. */
+/** Returns true if the finding makes the node unhealthy. */
 export function isNetworkFailure({ severity, area }: Pick<Finding, "severity" | "area">): boolean {
   return severity === "failing" && area !== "application";
 }

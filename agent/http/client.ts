@@ -26,7 +26,7 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 export async function requestApi(at: ApiAddress, path: string, body?: object, timeoutMs?: number): Promise<unknown> {
   const { tried, headers, answer } = await requestAnyDaemon(at, path, body, timeoutMs);
   if (isLegacyDaemon(headers)) throw legacyDaemonError(tried);
-  // All agent releases send this header in every response.
+  // The agent sends this header in every response.
   if (headers.get("x-content-type-options") !== "nosniff") throw notAnAgentError(tried, "unexpected response headers");
   // Commands act on nodes. The agent lists unmigrated hosts only for DC/OS's clients.
   if (path === "/v1/nodes" && Array.isArray(answer)) return answer.filter((entry) => entry?.unmigrated !== true);

@@ -18,9 +18,9 @@ export class HttpError extends NetError {
 export interface ErrorBody {
   readonly error: {
     readonly code: ErrorCode;
-    /** The failed operation. The field name is part of the released format. */
+    /** The failed operation. The field name is part of the API. */
     readonly tried: string;
-    /** The cause of the failure. The field name is part of the released format. */
+    /** The cause of the failure. The field name is part of the API. */
     readonly said?: string;
     readonly remedy?: string;
   };

@@ -31,7 +31,7 @@ export interface NodeEntry {
   readonly since?: string;
   /** Seconds elapsed since the status change. */
   readonly age?: number;
-  /** The result of this node's probes. Omitted if the host serves and its agent is alive, and in older releases. */
+  /** The result of this node's probes. Omitted if the host serves and its agent is alive. */
   readonly host?: HostState;
   readonly addresses: readonly string[];
   readonly versions?: Readonly<Record<string, string>>;

@@ -8,7 +8,6 @@ import {
 } from "../../cluster/change-support.ts";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
-import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
 import { NetError } from "../../lib/error.ts";
 import { formatList, truncateList } from "../../lib/log.ts";
 import { describeType, readConfigFromEnv } from "../config/config.ts";
@@ -98,7 +97,6 @@ function requireChangeable({ source, isStatic }: ChangeContext, { needsLeader }:
   }
   requireSynced(source, tried);
   if (needsLeader) requireLeader(source, tried);
-  else requireSupport(source.facts.view.snapshot(), tried);
 }
 
 /** A live node that failed to check the value would still receive it. */
@@ -106,7 +104,7 @@ function requireAllChecked(source: ChangeSource, checked: ReadonlySet<string>, t
   const { nodes } = source.facts.view.snapshot();
   const names = [...source.members()].flatMap(({ id, status }) => {
     const body = nodes.get(id)?.fact.body;
-    return status === "alive" && body !== undefined && supportsDefinition(body) && !checked.has(id) ? body.name : [];
+    return status === "alive" && body !== undefined && !checked.has(id) ? body.name : [];
   });
   if (names.length === 0) return;
   const said = `these live nodes did not check the value: ${formatList(names.sort(), MAX_PROBLEMS_SHOWN)}`;

@@ -10,7 +10,7 @@ export type HostContext = Pick<FeatureContext, "settings" | "kernel" | "files" |
 
 /** The checks that precede a cluster-wide change of a setting. `next` contains the new value. */
 export interface SettingCheck {
-  /** Set if the leader publishes the value in the assignments, which older nodes also follow. */
+  /** Set if the leader publishes the value in the assignments. */
   readonly needsLeader?: true;
   /** Set if two nodes with different values cannot reach each other. */
   readonly breaksTunnel?: true;

@@ -20,7 +20,7 @@ export const AGENT_INACTIVE = "the agent is not working";
  */
 export interface AgentStatus {
   readonly version: typeof VERSION;
-  /** The agent's version. Releases before 0.4.0 omit this field. */
+  /** The agent's version. Absent in some saved files. */
   readonly release?: string;
   readonly process: ProcessId;
   readonly node: string;
@@ -28,7 +28,7 @@ export interface AgentStatus {
   readonly origin: string;
   readonly startedAt: string;
   readonly writtenAt: string;
-  /** The write time in seconds since boot, which clock changes do not affect. Older releases omit it. */
+  /** The write time in seconds since boot, which clock changes do not affect. Absent in some saved files. */
   readonly uptime?: number;
   /** Set while the agent's checks run less often, and until they have caught up afterward. See wake.ts. */
   readonly isResting?: true;
@@ -36,7 +36,7 @@ export interface AgentStatus {
   readonly clusterProblem?: string;
   /** The membership summary. Absent in a static cluster. */
   readonly cluster?: ClusterSummary;
-  /** The settings in effect. Older releases omit this field. */
+  /** The settings in effect. Absent in some saved files. */
   readonly settings?: SettingsStatus;
   /** Sorted by severity, most severe first. */
   readonly findings?: readonly Finding[];

@@ -6,7 +6,7 @@ import type { Files } from "../../lib/storage/files.ts";
 import { readProcessState } from "../host/process.ts";
 import { type AgentStatus, readStatus } from "./status-file.ts";
 
-/** Ends the agent's rest. It would kill a release that does not write `isResting`. */
+/** Ends the agent's rest. Send it only while the status has `isResting`, because it kills a process without a handler. */
 export const WAKE_SIGNAL = "SIGUSR2";
 const MARGIN_MS = 1000;
 const POLL_MS = 20;

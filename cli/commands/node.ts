@@ -15,7 +15,6 @@ const ISOLATED_WARNING =
   "warning: this node reaches no other node; if it is only disconnected, the cluster has two masters until it reconnects";
 
 interface ForceOptions extends ApiOptions {
-  /** Sent only if set, because an agent of an older release rejects the field. */
   readonly force?: true;
 }
 

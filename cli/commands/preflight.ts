@@ -48,7 +48,7 @@ export function addPreflight(program: Command, app: App): void {
     });
 }
 
-/** Returns an empty section unless the last agent on this host was of an earlier release. */
+/** Returns an empty section unless the last agent on this host had a lower version. */
 async function checkUpgrade(
   { files, kernel }: App,
   config: Config,
@@ -64,7 +64,7 @@ async function checkUpgrade(
 
 function selectDefaultMode({ files }: App, config: Config): MigrationMode {
   if (config.migration_mode !== "none") return config.migration_mode;
-  // Hosts that earlier releases migrated have a cluster secret but no migration_mode, and run the full mode.
+  // Some migrated hosts have a cluster secret but no migration_mode, and run the full mode.
   return files.stat(DCOS_ROLES) !== undefined && config.cluster_secret_file === "" ? "dcos" : "full";
 }
 

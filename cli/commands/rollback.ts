@@ -16,8 +16,8 @@ export function addRollback(program: Command, app: App): void {
     .addHelpText(
       "after",
       `
-The command first lists the protections and functions that the earlier release lacks. It then
-stops the agent, converts the settings, and removes the resources that the earlier release would not
+The command first lists the protections and functions that that release lacks. It then
+stops the agent, converts the settings, and removes the resources that that release would not
 maintain. Container traffic and DNS continue. Install and start that release next.
 
 You can repeat the command, even after the downgrade. To undo it, start the current agent.`,

@@ -11,7 +11,6 @@ const IDENTITY_LABELS: Readonly<Record<NodeSecrets["identity"], string>> = {
   removed: "revoked",
   mismatch: "key changed",
   unknown: "not pinned",
-  unsupported: "older release",
 };
 
 export function addSecret(program: Command, app: App): void {

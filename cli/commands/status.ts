@@ -73,7 +73,7 @@ export async function inspectNode(
   const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
   const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
   const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
-  // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
+  // `healthy` and the exit status are part of the API, and include applications.
   const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
   const current = agent && isAgentInactive(health.findings) ? withoutAgent(agent, app.features) : agent;
   return { ...health, healthy, networkHealthy: health.healthy, agent: current, beside, dns };

@@ -7,11 +7,12 @@ import type { JoinRequest, JoinResponse } from "../../cluster/join/protocol.ts";
 import { secretFingerprint } from "../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { readSavedId } from "../../cluster/membership/identity.ts";
-import { listNodeFeatures } from "../../cluster/membership/node-features.ts";
 import { lookUpSourceAddress } from "../../cluster/membership/own-address.ts";
+import { PROTOCOL } from "../../cluster/membership/protocol.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/membership/seeds.ts";
 import { readSecret } from "../../cluster/trust/secret.ts";
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
+import { listCapabilities } from "../../history/previous-release/peers.ts";
 import { equalIp, parseIp } from "../../lib/address.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import { replaceDurably } from "../../lib/storage/durable.ts";
@@ -118,7 +119,8 @@ function sendRequest(
     name: config.node || hostname(),
     ...(id !== undefined && { id }),
     ...(attempt && { attempt: new TextDecoder().decode(attempt) }),
-    features: listNodeFeatures(config),
+    protocol: PROTOCOL,
+    ...listCapabilities(),
     address,
     ...fields,
   };

@@ -13,11 +13,6 @@ import { type Contact, requestCallback } from "./contact.ts";
 import type { Settings } from "./settings-file.ts";
 import { parseSharedSettings } from "./shared-settings.ts";
 
-const OLDER_MEMBER: NatObstacle = {
-  cause: "that node runs an older release, which cannot reach hosts behind NAT",
-  remedy: "upgrade dcos-net on all nodes, or connect the hosts with a VPN and join through the VPN",
-};
-
 /**
  * Tests the path from the member back to this host, and returns the settings that the host needs if it is behind NAT.
  * Throws a NetError if the cluster cannot work with this host. `publicAddress` is empty unless the user has named one.
@@ -28,11 +23,9 @@ export async function planNat(app: App, contact: Contact, publicAddress: string)
   await checkMemberAddress(contact);
   const { nat } = offer;
   const rejectIfBlocked = (situation: string, code: ErrorCode = "unsupported"): void => {
-    const obstacle = nat === undefined ? OLDER_MEMBER : nat.obstacle;
-    if (obstacle !== undefined) throw natError(code, situation, obstacle);
+    if (nat.obstacle !== undefined) throw natError(code, situation, nat.obstacle);
   };
-  const isTranslated =
-    nat !== undefined && !app.kernel.addresses().some((own) => formatIp(own.address.ip) === nat.source);
+  const isTranslated = !app.kernel.addresses().some((own) => formatIp(own.address.ip) === nat.source);
   if (publicAddress !== "") {
     rejectIfBlocked(
       `${publicAddress} is not a local address, so this host (${address}) would be behind NAT`,
@@ -47,7 +40,7 @@ export async function planNat(app: App, contact: Contact, publicAddress: string)
     return { behind_nat: "yes" };
   }
   // The member's NAT also hides its neighbors from the other nodes.
-  if (nat?.isMemberBehindNat !== true || member !== nat.memberAddress) return {};
+  if (!nat.isMemberBehindNat || member !== nat.memberAddress) return {};
   rejectIfBlocked(`this host (${address}) is behind the same NAT as ${member}`);
   app.out.note(`this host is behind the same NAT as ${member}`);
   return { behind_nat: "yes" };
@@ -56,7 +49,7 @@ export async function planNat(app: App, contact: Contact, publicAddress: string)
 /** Rejects a member that is itself behind NAT without knowing it. Its peers would use its private address. */
 async function checkMemberAddress({ endpoint, offer }: Contact): Promise<void> {
   const [advertised = endpoint] = offer.seeds;
-  if (offer.nat?.isMemberBehindNat === true || advertised === endpoint) return;
+  if (offer.nat.isMemberBehindNat || advertised === endpoint) return;
   const [own, contacted] = [parseEndpoint(advertised).host, parseEndpoint(endpoint).host];
   const port = parseSharedSettings(offer).gossip_port;
   // The tunnel of a dual-stack host can use the other family.

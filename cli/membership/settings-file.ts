@@ -100,7 +100,7 @@ const membershipSchema = v.looseObject({
   configFile: v.string(),
   settings: v.record(v.string(), v.union([v.string(), v.number()])) as v.GenericSchema<unknown, Settings>,
   files: v.array(v.string()),
-  /** Absent in the records of releases before 0.3.0. */
+  /** Absent in some saved records. */
   setup: v.optional(setupSchema),
 });
 export type Membership = v.InferOutput<typeof membershipSchema>;

@@ -13,7 +13,7 @@ import type { PlannedFile, Settings } from "./settings-file.ts";
 type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeof SCHEMA)[K]["fallback"] };
 
 /**
- * Validates the cluster-wide settings that a new node must adopt. Keys that an older member omits get their defaults.
+ * Validates the cluster-wide settings that a new node must adopt. Missing keys get their defaults.
  * Throws a NetError `unsupported` for a value that this release does not accept.
  */
 export function parseSharedSettings({ settings, release }: JoinResponse): SharedSettings {

@@ -10,7 +10,7 @@ import { FEATURES } from "../features.ts";
 
 export interface StatusOutput extends Omit<AgentHealth, "isReady"> {
   readonly agent: AgentStatus | undefined;
-  /** Other container networks on this host. The field name is part of the released format. */
+  /** Other container networks on this host. The field name is part of the API. */
   readonly beside?: readonly string[];
   readonly dns?: DnsProcessStatus | undefined;
 }

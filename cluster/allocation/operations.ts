@@ -7,8 +7,6 @@ export interface MastersReport {
   readonly engine?: EngineName;
   /** Set if masters are reachable, but the engine has elected none of them. */
   readonly areAllWaiting?: boolean;
-  /** Names of the replaced masters that run an older release. */
-  readonly replacedMasters: readonly string[];
   /** Nodes whose addresses are routed to the node named `holder`. */
   readonly conflicts: readonly {
     readonly node: string;

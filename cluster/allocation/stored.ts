@@ -55,7 +55,7 @@ export function serializeRecord(record: NodeRecord): object {
     ...(address6 && { address6: formatIp(address6) }),
     ...(superseded && { superseded }),
     ...(record.restored && { restored: true }),
-    // `wish` is the key of the allocation request in the released format.
+    // `wish` is the key of the allocation request in the stored format.
     wish: allocationRequest,
     vtep: { ip: formatIp(vtep.ip), ...(vtep.ip6 && { ip6: formatIp(vtep.ip6) }), mac: vtep.mac },
     subnets,

@@ -59,7 +59,7 @@ export function createBackup(definition: DefinitionReader, view: Snapshot): Clus
 
 /**
  * Returns a consistent set of allocations. Combines the cluster definition with the fact view, because the definition
- * has no allocations in a single-node cluster or in state that an older release wrote. If two nodes hold the same
+ * has no allocations in a single-node cluster or in some saved states. If two nodes hold the same
  * subnet, only the node that receives the traffic is included.
  */
 export function currentAllocations(definition: DefinitionReader, view: Snapshot): StoredAllocations | undefined {

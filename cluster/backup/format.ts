@@ -16,7 +16,7 @@ const MAX_VERSION = 2 ** 48;
 
 export interface ClusterBackup {
   readonly allocations: Allocations;
-  /** Absent in the backups of older releases. */
+  /** Absent in some backups. */
   readonly tunnel?: Tunnel | undefined;
   readonly definition: readonly DefinitionRecord[];
   /** The `join_defaults` setting, which holds the settings of the cluster's preset. Absent if it is empty. */
@@ -25,7 +25,7 @@ export interface ClusterBackup {
 
 const integerUpTo = (max: number) => v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(max));
 
-/** Older releases ignore these fields, so they can still restore the allocations. */
+/** The fields that a backup has in addition to the stored allocations. */
 const additionsSchema = v.object({
   tunnel: v.optional(v.object({ vni: integerUpTo(0xff_ff_ff), port: integerUpTo(0xff_ff) })),
   joinDefaults: v.optional(v.pipe(v.string(), v.maxLength(65_536))),

@@ -3,7 +3,7 @@ import type { Snapshot } from "../../facts/view.ts";
 
 /**
  * Returns the live node that watches the unmigrated hosts for the whole cluster: the migrated master with the lowest
- * ID, or else the migrated agent with the lowest ID. Nodes of older releases do not qualify.
+ * ID, or else the migrated agent with the lowest ID.
  */
 export function findCoordinator(
   { nodes }: Pick<Snapshot, "nodes">,

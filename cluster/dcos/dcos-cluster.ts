@@ -1,15 +1,13 @@
 import type { NodeDcos } from "../../facts/kinds/node.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/scheduling/retries.ts";
 import type { Files } from "../../lib/storage/files.ts";
-import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { earlyHostKind } from "../definition/kinds/dcos.ts";
-import { heldAllocations } from "../masters/records.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { MemberSettings } from "../settings.ts";
 import { createMesosCaller } from "../tasks/mesos-sources.ts";
@@ -67,19 +65,9 @@ export class DcosCluster {
   }
 
   start(): void {
-    const { config, definition, masters } = this.#options;
-    const isMaster = config.role === "master";
-    const listHosts = (): string[] =>
-      heldAllocations(definition).flatMap(({ id, address }) => (isDcosNodeId(id) ? formatIp(address) : []));
-    this.#publish({});
+    const { config, masters } = this.#options;
     this.#cancels.push(
-      startDiscovery({
-        ...this.#options,
-        masters: () => masters.addresses,
-        // Masters also search for agents, because an agent of an older release tries only one port of each master.
-        otherHosts: () => (isMaster ? listHosts() : []),
-        mayBeFirst: isMaster,
-      }),
+      startDiscovery({ ...this.#options, masters: () => masters.addresses, mayBeFirst: config.role === "master" }),
       startHostProbes({
         ...this.#options,
         hosts: () => (this.isCoordinator ? this.#listUnmigratedAgents() : []),

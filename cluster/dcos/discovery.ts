@@ -8,14 +8,11 @@ import type { ClusterMember } from "../membership/member.ts";
 const POLL_MS = 1000;
 /** Interval between rounds while another node is alive. An isolated node sends a round at every poll. */
 const CONNECTED_INTERVAL_MS = 10_000;
-const HOSTS_PER_ROUND = 32;
 const REPORT_AFTER_MS = 10_000;
 
 export interface DiscoveryOptions extends Pick<Services, "clock" | "retries"> {
   readonly member: Pick<ClusterMember, "members" | "hasLivePeer" | "ping">;
   readonly masters: () => readonly string[];
-  /** Returns the addresses of the other DC/OS hosts to search. */
-  readonly otherHosts: () => readonly string[];
   /** True on a master. The first migrated master has no peers, which is not a problem. */
   readonly mayBeFirst: boolean;
 }
@@ -27,23 +24,16 @@ export function isDiscovered(seed: string, masters: readonly string[]): boolean 
 }
 
 /**
- * Finds the migrated hosts of a DC/OS cluster. A host's gossip port depends on the release that migrated it, so both
+ * Finds the migrated masters of a DC/OS cluster. A migrated host's settings can have either gossip port, so both
  * ports are tried. Only UDP is used, because the DC/OS daemon listens on one of these TCP ports.
  */
-export function startDiscovery({ member, masters, otherHosts, mayBeFirst, clock, retries }: DiscoveryOptions): Cancel {
-  let position = 0;
+export function startDiscovery({ member, masters, mayBeFirst, clock, retries }: DiscoveryOptions): Cancel {
   let sentAt = Number.NEGATIVE_INFINITY;
   let connectedAt = clock.monotonic();
   const sendRound = (): void => {
     const alive = [...member.members()].filter(({ status }) => status === "alive");
     const found = new Set(alive.map(({ address }) => parseEndpoint(address).host));
-    const others = otherHosts().filter((host) => !found.has(host));
-    if (position >= others.length) position = 0;
-    const hosts = [
-      ...masters().filter((host) => !found.has(host)),
-      ...others.slice(position, position + HOSTS_PER_ROUND),
-    ];
-    position += HOSTS_PER_ROUND;
+    const hosts = masters().filter((host) => !found.has(host));
     member.ping([...new Set(hosts)].flatMap((host) => DCOS_GOSSIP_PORTS.map((port) => formatEndpoint(host, port))));
   };
   const poll = (): void => {

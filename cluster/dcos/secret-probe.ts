@@ -13,7 +13,7 @@ export type ProbeOutcome =
   { readonly result: "accepted" | "refused" } | { readonly result: "failed"; readonly problem: string };
 
 /**
- * Tests whether an agent shares a cluster key with `keys`, using the gossip stream handshake that all releases support.
+ * Tests whether an agent shares a cluster key with `keys`, using the gossip stream handshake.
  * An agent answers the handshake only if it has the key. No frame follows, so the agent records no member or identity.
  */
 export async function probeSecret(endpoint: string, keys: KeyRing, clock: Clock): Promise<ProbeOutcome> {

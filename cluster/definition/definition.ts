@@ -3,7 +3,9 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { validate, validateJson } from "../../lib/formats/schema.ts";
 import type { Log } from "../../lib/log.ts";
 import { Subscribers } from "../../lib/scheduling/subscribers.ts";
+import { outdatedError } from "../membership/protocol.ts";
 import { OperatorChanges } from "./changes/changes.ts";
+import type { Peers } from "./peers.ts";
 import {
   compareRanks,
   type DefinitionRecord,
@@ -25,8 +27,7 @@ const MERGE_HEADROOM = 2;
 
 /**
  * - `pending`: a missing record may still be in transit.
- * - `alone`: no peer could be consulted, because this node is the first node, is partitioned, or has only peers that
- *   run an older release.
+ * - `alone`: no peer could be consulted, because this node is the first node or is partitioned.
  * - `synced`: this node has merged with the cluster since the agent started.
  */
 export type SyncState = "pending" | "alone" | "synced";
@@ -37,8 +38,6 @@ export interface ReplicationResult {
   readonly failed: readonly { readonly node: string; readonly problem: string }[];
   /** These nodes receive the records when they return. */
   readonly unreachable: readonly string[];
-  /** These nodes run an older release. */
-  readonly unsupported: readonly string[];
 }
 
 /** Connects the definition to the other nodes. */
@@ -50,6 +49,7 @@ export interface Replication {
   consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>>;
   /** A separated peer is behind another NAT router, and receives records only through other nodes. */
   listLivePeers(): { readonly direct: readonly string[]; readonly separated: readonly string[] };
+  listOutdatedPeers(): Peers["outdated"];
   /** Returns the live peers with which exchanges keep failing. */
   failingPeers(): ReplicationResult["failed"];
   readonly exchanges: { readonly succeeded: number; readonly failed: number };
@@ -63,6 +63,7 @@ export interface DefinitionReport {
   readonly digest: number;
   readonly exchanges: Replication["exchanges"];
   readonly failingPeers: ReplicationResult["failed"];
+  readonly outdatedPeers: Peers["outdated"];
   readonly saveProblem: string | undefined;
   readonly unrecoveredFile: string | undefined;
   readonly unreadableRecords: readonly string[];
@@ -122,10 +123,14 @@ export class ClusterDefinition implements DefinitionReader {
   }
 
   /**
-   * Call before an operator's change, which must not take effect if a restart could undo it. The agent's own writes and
-   * the records from peers do not wait for the disk.
+   * Call before an operator's change, which must not take effect if a restart could undo it, or if a running node could
+   * never receive it. `excluded` is a node that the change removes. The agent's own writes and the records from peers
+   * wait for neither.
    */
-  requireWritable(tried: string): void {
+  requireWritable(tried: string, excluded?: string): void {
+    const outdated = this.#replication?.listOutdatedPeers() ?? [];
+    const names = outdated.flatMap(({ id, name }) => (id === excluded ? [] : name));
+    if (names.length > 0) throw outdatedError(tried, names);
     this.storage.requireWritable(tried, this.self);
   }
 
@@ -183,7 +188,7 @@ export class ClusterDefinition implements DefinitionReader {
   /** Exchanges records with every reachable node. Rejects only if no node, including this one, has stored them. */
   async replicate(): Promise<ReplicationResult> {
     const problem = await this.flush().then(() => undefined, messageOf);
-    const peers = (await this.#replication?.syncAll()) ?? { stored: [], failed: [], unreachable: [], unsupported: [] };
+    const peers = (await this.#replication?.syncAll()) ?? { stored: [], failed: [], unreachable: [] };
     if (problem === undefined) return { ...peers, stored: [this.self, ...peers.stored] };
     if (peers.stored.length > 0) return { ...peers, failed: [{ node: this.self, problem }, ...peers.failed] };
     const remedy = "the change is in effect, but will be lost if the agent restarts before the file can be written";
@@ -206,6 +211,7 @@ export class ClusterDefinition implements DefinitionReader {
       digest: Number.parseInt(digest.slice(0, 12), 16),
       exchanges: this.#replication?.exchanges ?? { succeeded: 0, failed: 0 },
       failingPeers: this.#replication?.failingPeers() ?? [],
+      outdatedPeers: this.#replication?.listOutdatedPeers() ?? [],
       saveProblem: this.storage.saveProblem,
       unrecoveredFile: this.storage.unrecoveredFile(),
       unreadableRecords: [...unreadable].map(({ kind, key }) => `${kind}/${key}`),

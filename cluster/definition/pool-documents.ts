@@ -8,7 +8,6 @@ import type { ClusterDefinition } from "./definition.ts";
 import { poolKind, type StoredPool } from "./kinds/pool.ts";
 import { anonymousRecord, type DefinitionRecord } from "./record.ts";
 import type { DefinitionReader } from "./record-set.ts";
-import { supportsDefinition } from "./support.ts";
 
 export interface PoolDocumentsOptions {
   readonly definition: ClusterDefinition;
@@ -18,8 +17,8 @@ export interface PoolDocumentsOptions {
 }
 
 /**
- * Stores layer 7 pool definitions in the cluster definition. Older releases exchange pools as facts, so this class also
- * imports those facts and ensures that a live node publishes each pool as a fact.
+ * Stores layer 7 pool definitions in the cluster definition. Some saved snapshots have a pool only as a fact, so this
+ * class also imports those facts, and ensures that a live node publishes each pool as a fact.
  */
 export class PoolDocuments {
   readonly #options: PoolDocumentsOptions;
@@ -116,15 +115,13 @@ export class PoolDocuments {
     if (copies.some(({ owner }) => owner === id)) return true;
     if (document === undefined && copies.length === 0) return false;
     if (copies.some(({ owner, body }) => body.at === at && nodes.get(owner)?.liveness === "alive")) return false;
-    return ![...nodes.values()].some(
-      ({ fact, liveness }) => liveness === "alive" && fact.key < id && supportsDefinition(fact.body),
-    );
+    return ![...nodes.values()].some(({ fact, liveness }) => liveness === "alive" && fact.key < id);
   }
 }
 
 /**
  * Converts pool facts to records, skipping facts that are not newer than the stored pools. The records have no version
- * or author, so that all nodes derive identical records. As in older releases, the lower node ID breaks a tie.
+ * or author, so that all nodes derive identical records. The lower node ID breaks a tie.
  */
 export function recordsFromPoolFacts(facts: Iterable<PoolFact>, stored: DefinitionReader): DefinitionRecord[] {
   const newer = [...facts].filter(({ key, body }) => body.at > (stored.get(poolKind, key)?.at ?? -1));

@@ -49,7 +49,7 @@ export class Replicator implements Replication {
   readonly #options: ReplicatorOptions;
   readonly #stopServing: Cancel;
   readonly #startedAt: number;
-  #peers: Peers = { live: new Map(), unidentified: [], unreachable: [], unsupported: [] };
+  #peers: Peers = { live: new Map(), unidentified: [], unreachable: [], outdated: [] };
   #peerInputs: readonly unknown[] = [];
   /** Maps the ID of each record that changed since the last round to the peer that supplied the record, if any. */
   readonly #recent = new Map<string, string | undefined>();
@@ -87,14 +87,15 @@ export class Replicator implements Replication {
 
   async syncAll(): Promise<ReplicationResult> {
     this.#refreshPeers();
-    const { live, unidentified, unreachable, unsupported } = this.#peers;
+    const { live, unidentified, unreachable, outdated } = this.#peers;
     const stored: string[] = [];
     const failed: { node: string; problem: string }[] = [];
     await this.#exchangeWith(live.keys(), { flush: true, limitMs: SYNC_ALL_LIMIT_MS }, (node, problem) => {
       if (problem === undefined) stored.push(node);
       else failed.push({ node, problem });
     });
-    return { stored: stored.sort(), failed, unreachable: [...unreachable, ...unidentified], unsupported };
+    const absent = [...unreachable, ...unidentified, ...outdated.map(({ id }) => id)];
+    return { stored: stored.sort(), failed, unreachable: absent };
   }
 
   async consult(isEnough: (reached: ReadonlySet<string>) => boolean): Promise<ReadonlySet<string>> {
@@ -115,6 +116,11 @@ export class Replicator implements Replication {
     this.#refreshPeers();
     const place = (peer: string) => (this.#options.nat?.isSeparated(peer) ? "separated" : "direct");
     return { direct: [], separated: [], ...Object.groupBy(this.#peers.live.keys(), place) };
+  }
+
+  listOutdatedPeers(): Peers["outdated"] {
+    this.#refreshPeers();
+    return this.#peers.outdated;
   }
 
   failingPeers(): ReplicationResult["failed"] {

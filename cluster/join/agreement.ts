@@ -43,7 +43,7 @@ export class KeyAgreement {
     try {
       const publicKey = createPublicKey({ key: { kty: "OKP", crv: "X25519", x: peerKey }, format: "jwk" });
       const secret = diffieHellman({ privateKey: this.#privateKey, publicKey });
-      // Protocol input: changing this label changes the key and breaks compatibility with released versions.
+      // Protocol input: changing this label changes the key and breaks compatibility with other nodes.
       return derive(secret, Buffer.from([this.publicKey, peerKey].sort().join(" ")), `join answer of ${sender}`);
     } catch (cause) {
       throw new NetError("invalid", { tried: "agree on a key", said: "the peer's public key is invalid", cause });

@@ -95,7 +95,7 @@ function parseRejection(bytes: Uint8Array): RejectionReason | undefined {
   return isRefusal ? (REASONS[bytes[RPC_MAGIC.length] ?? 0] ?? "unknown") : undefined;
 }
 
-/** The error codes that callers distinguish. Older releases send no code. */
+/** The error codes that callers distinguish. */
 const REFUSAL_CODES: readonly ErrorCode[] = ["unavailable", "permission"];
 
 function connectError(endpoint: string, cause: unknown): NetError {
@@ -110,7 +110,7 @@ function connectError(endpoint: string, cause: unknown): NetError {
 function notANodeError(endpoint: string, reason: string): NetError {
   return new NetError("unsupported", {
     tried: `join through ${endpoint}`,
-    said: `${reason}: the peer is not a dcos-net node, or its release does not support join tokens`,
+    said: `${reason}: the peer is not a dcos-net node that accepts join tokens`,
     remedy: "use the address printed by `dcos-net init`, or install this release on that host",
   });
 }

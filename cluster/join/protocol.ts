@@ -1,8 +1,10 @@
 import * as v from "valibot";
+import { inferMemberProtocol } from "../../history/previous-release/peers.ts";
 import { type ErrorCode, NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/formats/object.ts";
 import { jsonObject, validateJson } from "../../lib/formats/schema.ts";
 import { type EncryptionSetting, encryptionSchema } from "../definition/kinds/encryption.ts";
+import { isOutdated, outdatedError } from "../membership/protocol.ts";
 import type { TokenProblem } from "./tokens.ts";
 
 // A joining host connects to a member's gossip port over TCP and sends RPC_MAGIC and its token's fingerprint. To reject
@@ -25,13 +27,15 @@ export interface JoinRequest {
   readonly id?: string;
   /** A random value that stays the same if the host repeats an interrupted join. */
   readonly attempt?: string;
-  /** Optional protocols that the host supports. Older releases omit this field. */
+  /** Read it with `readProtocol`. */
+  readonly protocol?: number;
+  /** Only history/ reads and writes this list. */
   readonly features?: readonly string[];
-  /** The address that the host will advertise. Older releases omit this field. */
+  /** The address that the host will advertise. */
   readonly address?: string;
   /** A hexadecimal nonce that the member sends by UDP to the gossip port at `address`. */
   readonly callback?: string;
-  /** Requests a dry run, whose response omits the secret. The name is part of the released format. */
+  /** Requests a dry run, whose response omits the secret. The name is part of the API. */
   readonly trial: boolean;
 }
 
@@ -39,6 +43,7 @@ export interface JoinResponse {
   /** Node ID of the responding member. */
   readonly node: string;
   readonly release: string;
+  readonly protocol?: number;
   /** The member's clock, as Unix time in milliseconds. */
   readonly time: number;
   /** The base64 cluster secret. Empty in a dry run. */
@@ -51,10 +56,9 @@ export interface JoinResponse {
   readonly seeds: readonly string[];
   /** Address ranges reserved by the cluster. */
   readonly ranges: readonly ClusterRange[];
-  /** Absent if the cluster has never used encryption, and in older releases. */
+  /** Absent if the cluster has never used encryption. */
   readonly encryption?: EncryptionSetting;
-  /** Absent in older releases. */
-  readonly nat?: NatOffer;
+  readonly nat: NatOffer;
 }
 
 export interface NatOffer {
@@ -102,6 +106,7 @@ const requestSchema = v.object({
   name: printable,
   id: v.exactOptional(text),
   attempt: v.exactOptional(text),
+  protocol: v.exactOptional(v.number()),
   features: v.exactOptional(v.pipe(v.array(text), v.maxLength(MAX_ENTRIES))),
   address: v.exactOptional(address),
   callback: v.exactOptional(v.pipe(v.string(), v.regex(/^[\da-f]{16}$/))),
@@ -110,9 +115,9 @@ const requestSchema = v.object({
 const acceptance = v.object({ key: text, sealed: v.string() });
 const rejection = v.object({ refusal: v.object({ said: printable, remedy: printable, code: v.exactOptional(text) }) });
 const envelopeSchema = v.lazy((input) => (isObject(input) && "refusal" in input ? rejection : acceptance));
+const memberSchema = v.object({ node: printable, release: printable, protocol: v.exactOptional(v.number()) });
 const responseSchema = v.object({
-  node: printable,
-  release: printable,
+  ...memberSchema.entries,
   time: v.number(),
   secret: text,
   fingerprint: text,
@@ -120,14 +125,12 @@ const responseSchema = v.object({
   seeds: v.pipe(v.array(text), v.maxLength(MAX_ENTRIES)),
   ranges: v.pipe(v.array(v.object({ what: printable, prefix: text })), v.maxLength(MAX_ENTRIES)),
   encryption: v.exactOptional(encryptionSchema),
-  nat: v.exactOptional(
-    v.object({
-      source: printable,
-      memberAddress: printable,
-      isMemberBehindNat: v.boolean(),
-      obstacle: v.exactOptional(v.object({ cause: printable, remedy: printable })),
-    }),
-  ),
+  nat: v.object({
+    source: printable,
+    memberAddress: printable,
+    isMemberBehindNat: v.boolean(),
+    obstacle: v.exactOptional(v.object({ cause: printable, remedy: printable })),
+  }),
 });
 
 export function parseJoinRequest(content: Uint8Array): JoinRequest {
@@ -138,7 +141,10 @@ export function parseJoinEnvelope(content: Uint8Array): JoinEnvelope {
   return validateJson(envelopeSchema, content, malformedMessageError);
 }
 
+/** Refuses an outdated member before it reads the other fields, which such a member may lack. */
 export function parseJoinResponse(content: string): JoinResponse {
+  const { node, release, protocol } = validateJson(memberSchema, content, malformedMessageError);
+  if (isOutdated({ protocol: protocol ?? inferMemberProtocol(release) })) throw outdatedError("join", [node]);
   return validateJson(responseSchema, content, malformedMessageError);
 }
 

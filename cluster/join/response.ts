@@ -7,12 +7,12 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
 import { VERSION } from "../../lib/version.ts";
-import { ENCRYPTION_KEY, type EncryptionSetting, encryptionKind } from "../definition/kinds/encryption.ts";
+import { ENCRYPTION_KEY, encryptionKind } from "../definition/kinds/encryption.ts";
 import type { DefinitionReader } from "../definition/record-set.ts";
-import { ENCRYPTION_FEATURE } from "../encryption/support.ts";
 import type { KnownMember } from "../membership/member.ts";
+import { isOutdated, outdatedError, PROTOCOL } from "../membership/protocol.ts";
 import type { Cluster } from "../networks/cluster.ts";
-import { findNatObstacle, rejectHostWithoutNat } from "./nat.ts";
+import { findNatObstacle } from "./nat.ts";
 import type { ClusterRange, JoinRequest } from "./protocol.ts";
 import { buildCallback } from "./return-path.ts";
 import { JoinServer } from "./server.ts";
@@ -67,6 +67,7 @@ export function createJoinServer({
     randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
     log,
     buildResponse(request, from) {
+      if (isOutdated(request)) throw outdatedError("add the host to the cluster", [request.name]);
       const currentCluster = cluster()?.cluster;
       if (currentCluster === undefined) {
         const remedy = "run `dcos-net status` on that node, and retry when it is healthy";
@@ -79,10 +80,8 @@ export function createJoinServer({
       const source = from.replace(/^::ffff:/, "");
       if (source !== findGossipSource(request.id ?? "")) rejectClone(request, source, member().members());
       const encryption = definition.get(encryptionKind, ENCRYPTION_KEY);
-      rejectPlaintextHost(request, encryption);
       const { nodes } = member().view.snapshot();
       const present = [...nodes.values()].filter(({ fact }) => !member().view.hasLeft(fact.owner));
-      rejectHostWithoutNat(request, present);
       const { secret, fingerprint } = currentSecret();
       const { host: memberAddress, port } = parseEndpoint(member().address);
       if (request.address !== undefined && request.callback !== undefined)
@@ -91,6 +90,7 @@ export function createJoinServer({
       return {
         node: member().id,
         release: VERSION,
+        protocol: PROTOCOL,
         time: systemClock.now(),
         secret: request.trial ? "" : secret,
         fingerprint,
@@ -115,16 +115,6 @@ export function createJoinServer({
 /** Returns a hexadecimal fingerprint that identifies a secret without revealing it. */
 export function secretFingerprint(secret: Uint8Array, identity: string, isLiteral = false): string {
   return deriveClusterKey(secret, identity === "" ? undefined : identity, isLiteral).fingerprint.toHex();
-}
-
-/** An older release would ignore the mode, send plaintext and be cut off. */
-function rejectPlaintextHost({ features = [] }: JoinRequest, encryption: EncryptionSetting | undefined): void {
-  if (encryption?.mode !== "required" || features.includes(ENCRYPTION_FEATURE)) return;
-  throw new NetError("unsupported", {
-    tried: "add the host to the cluster",
-    said: "the cluster requires encryption, and the host's release of dcos-net cannot encrypt",
-    remedy: "upgrade dcos-net on the new host, or run `dcos-net encryption set preferred` on a node",
-  });
 }
 
 /** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */

@@ -41,7 +41,7 @@ export function deriveTokenKey(text: string): ClusterKey {
         "copy the complete token from the output of `dcos-net init`, `dcos-net token create` or `dcos-net token generate`",
     });
   }
-  // Protocol input: changing this label changes the key and breaks compatibility with released versions.
+  // Protocol input: changing this label changes the key and breaks compatibility with other nodes.
   const bytes = derive(Uint8Array.fromHex(digits), new Uint8Array(0), "join token", 32 + FINGERPRINT_BYTES);
   return { material: bytes.subarray(0, 32), fingerprint: bytes.subarray(32) };
 }

@@ -121,7 +121,7 @@ export class ChangeOrder {
 
   /** Repeats a call until a leader gives its verdict. `failure` describes the last call that had no response. */
   async #askLeader(
-    { tried, force }: EngineRequest,
+    { force }: EngineRequest,
     call: (leader: string) => Promise<Verdict>,
   ): Promise<{ readonly verdict: Verdict; readonly failure: string | undefined }> {
     const { clock, member } = this.#context;
@@ -135,11 +135,7 @@ export class ChangeOrder {
         if (verdict === undefined) failure = `${nodeName(member, leader)} did not respond`;
         else if (verdict !== "not-leader") return { verdict, failure };
       } catch (error) {
-        const { code, said, message } = asNetError(error);
-        if (code === "unsupported") {
-          const remedy = "nothing was changed; upgrade the masters, or pass --force";
-          throw new NetError(code, { tried, said: "the leader runs an older release", remedy });
-        }
+        const { said, message } = asNetError(error);
         failure = `${nodeName(member, leader)}: ${said ?? message}`;
       }
     }

@@ -1,4 +1,3 @@
-import type { NodeFact } from "../../facts/fact.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import type { Cancel } from "../../lib/clock.ts";
@@ -6,15 +5,13 @@ import { NetError } from "../../lib/error.ts";
 import { pollUntil, sleep } from "../../lib/scheduling/poll.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import { aliveError, type OverlayLeader } from "../allocation/leader.ts";
-import { engineOf, validateStore } from "../allocation/open-store.ts";
+import { validateStore } from "../allocation/open-store.ts";
 import type { MasterOperations, StoreStatus } from "../allocation/operations.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { roleKind } from "../definition/kinds/leadership.ts";
-import { olderReleaseError, supportsDefinition } from "../definition/support.ts";
-import { ETCD_FEATURE } from "../membership/node-features.ts";
 import { REMOVAL_NOTICE } from "../trust/commands.ts";
 import { type Appointments, GET_STORE } from "./appointments.ts";
-import { findNodes, leadersWithAssignments, liveMasters, type MastersContext, nodeFact, nodeName } from "./context.ts";
+import { liveMasters, type MastersContext, nodeFact, nodeName } from "./context.ts";
 import { FORGET, MOVE_STORE, PAUSE, PROMOTE, RENUMBER, STATUS } from "./methods.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, findConflicts, heldAllocations, isReleased, storeRelease } from "./records.ts";
@@ -65,7 +62,7 @@ export class MasterCommands implements MasterOperations {
   }
 
   async status(): Promise<StoreStatus> {
-    return this.#context.rpc.call(this.#coordinator("show the allocation store"), STATUS, {});
+    return this.#context.rpc.call(this.#coordinator(), STATUS, {});
   }
 
   async promote(node: string): Promise<StoreStatus> {
@@ -79,10 +76,6 @@ export class MasterCommands implements MasterOperations {
         remedy: "choose a node that `dcos-net node ls` lists as alive",
       });
     }
-    this.#requireUpgraded([node], tried);
-    const engine = activeNetwork(this.#context.definition)?.engine;
-    if (engine === "etcd" && !nodeFact(member, node)?.body.features?.includes(ETCD_FEATURE))
-      throw olderReleaseError([nodeName(member, node)], tried, "upgrade the node first");
     const status = await rpc.call(node, PROMOTE, {});
     await this.#waitFor(
       tried,
@@ -96,7 +89,6 @@ export class MasterCommands implements MasterOperations {
     const { member, definition } = this.#context;
     const tried = `demote ${nodeName(member, node)}`;
     await this.#awaitReady(tried);
-    this.#requireUpgraded([node], tried);
     const { store, masters, leader } = await this.status();
     const isOnlyMaster = masters.every((id) => id === node) || (store === "file" && leader === node);
     if (isOnlyMaster && nodeFact(member, node)?.body.role === "master") {
@@ -118,19 +110,19 @@ export class MasterCommands implements MasterOperations {
     const tried = "move the allocation store";
     validateStore(store, tried);
     await this.#awaitReady(tried);
-    return this.#context.rpc.call(this.#coordinator(tried), MOVE_STORE, { store });
+    return this.#context.rpc.call(this.#coordinator(), MOVE_STORE, { store });
   }
 
   /** Releases the allocations of departed nodes and removes the nodes from gossip. Rejects with `busy` for a live node. */
   async forget(nodes: readonly string[]): Promise<void> {
     const { member, rpc } = this.#context;
     await this.#awaitReady("forget nodes");
-    await rpc.call(this.#coordinator("forget nodes", "run the command on that node"), FORGET, { nodes: [...nodes] });
+    await rpc.call(this.#coordinator(), FORGET, { nodes: [...nodes] });
     for (const id of nodes) member.forget(id);
   }
 
   async renumber(node: string): Promise<{ readonly subnets: readonly string[] }> {
-    return this.#context.rpc.call(this.#coordinator("renumber a node"), RENUMBER, { node });
+    return this.#context.rpc.call(this.#coordinator(), RENUMBER, { node });
   }
 
   stop(): void {
@@ -145,7 +137,7 @@ export class MasterCommands implements MasterOperations {
     const isOnlyMaster = this.#masterIds().every((id) => id === member.id);
     if (isOnlyMaster && this.#candidacy.leader() !== undefined) return this.#localStatus();
     definition.requireWritable(tried);
-    const store = await this.#discoverStore(tried);
+    const store = await this.#discoverStore();
     if (store === "file") return this.#takeOver(store, tried);
     await prepareEngine(this.#context, store, store);
     if (this.#appointments.localStore() !== store) return this.#takeOver(store, tried);
@@ -157,20 +149,18 @@ export class MasterCommands implements MasterOperations {
   }
 
   /** Finds the cluster's allocation store. Until the first appointment, only the masters' settings name the store. */
-  async #discoverStore(tried: string): Promise<string> {
+  async #discoverStore(): Promise<string> {
     if (this.#appointments.current() !== undefined) return this.#appointments.resolveStore();
     const { rpc, config } = this.#context;
-    const master = this.#coordinator(tried);
+    const master = this.#coordinator();
     const response = await this.#unlessDead(master, () => rpc.call(master, GET_STORE, {}));
-    if (response === undefined) return this.#discoverStore(tried);
+    if (response === undefined) return this.#discoverStore();
     return response.store ?? config.overlay_store;
   }
 
   async #moveStoreHere(store: string): Promise<StoreStatus> {
     const tried = "move the allocation store";
     await this.#awaitReady(tried);
-    this.#requireUpgraded(this.#masterIds(), tried);
-    if (engineOf(store) === "etcd") this.#requireEtcdSupport(tried);
     if (store === this.#appointments.localStore() && this.#candidacy.leader() !== undefined) return this.#localStatus();
     this.#context.definition.requireWritable(tried);
     recordAssignments(this.#context);
@@ -184,10 +174,7 @@ export class MasterCommands implements MasterOperations {
    */
   async #takeOver(store: string, tried: string): Promise<StoreStatus> {
     const { member, definition, rpc } = this.#context;
-    // Ignore masters that run an older release if an earlier appointment has already replaced them.
-    const masters = this.#appointments.current()?.store === "file" ? this.#upgradedMasterIds() : this.#masterIds();
-    this.#requireUpgraded(masters, tried);
-    await Promise.all(masters.map((id) => this.#unlessDead(id, () => rpc.call(id, PAUSE, {}))));
+    await Promise.all(this.#masterIds().map((id) => this.#unlessDead(id, () => rpc.call(id, PAUSE, {}))));
     await definition.replicate();
     recordAssignments(this.#context);
     if (activeNetwork(definition) === undefined && this.#context.initialNetwork === undefined) {
@@ -215,11 +202,6 @@ export class MasterCommands implements MasterOperations {
     // The caller may be cut off from a node that this master still reaches.
     const alive = nodes.filter((id) => member.isAlive(id));
     if (alive.length > 0) throw aliveError(alive);
-    if (nodes.includes(leadersWithAssignments(member)[0]?.key ?? "")) {
-      // Older releases have no copy of the allocations other than the last leader's facts.
-      const running = findNodes(member, ({ key }) => member.isAlive(key)).map(({ key }) => key);
-      this.#requireUpgraded(running, "forget the last leader", "run `dcos-net node promote` first");
-    }
     definition.requireWritable("forget nodes");
     recordAssignments(this.#context);
     for (const id of nodes) {
@@ -295,29 +277,9 @@ export class MasterCommands implements MasterOperations {
     return liveMasters(this.#context.member).map(({ key }) => key);
   }
 
-  #upgradedMasterIds(): string[] {
-    return liveMasters(this.#context.member).flatMap(({ key, body }) => (supportsDefinition(body) ? key : []));
-  }
-
   /** Returns the leader, or else another live master, or else this node. */
-  #coordinator(tried: string, remedy = "upgrade the masters first"): string {
-    const id = this.#candidacy.leaderId() ?? this.#upgradedMasterIds()[0] ?? this.#context.member.id;
-    this.#requireUpgraded([id], tried, remedy);
-    return id;
-  }
-
-  #requireUpgraded(ids: readonly string[], tried: string, remedy = "upgrade these nodes first"): void {
-    const selected = new Set(ids);
-    const older = findNodes(this.#context.member, ({ key, body }) => selected.has(key) && !supportsDefinition(body));
-    const names = older.map(({ body }) => body.name);
-    if (names.length > 0) throw olderReleaseError(names, tried, remedy);
-  }
-
-  /** Includes the unreachable masters, which could not lead when they return. */
-  #requireEtcdSupport(tried: string): void {
-    const isOlderMaster = ({ body }: NodeFact) => body.role === "master" && !body.features?.includes(ETCD_FEATURE);
-    const names = findNodes(this.#context.member, isOlderMaster).map(({ body }) => body.name);
-    if (names.length > 0) throw olderReleaseError(names, tried, "upgrade or forget these masters first");
+  #coordinator(): string {
+    return this.#candidacy.leaderId() ?? this.#masterIds()[0] ?? this.#context.member.id;
   }
 
   /** Retries a call to a master that may have just failed. Returns undefined once gossip reports the failure. */

@@ -18,7 +18,6 @@ import { type History, listHistories } from "../definition/changes/history.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { isDcosOverlay } from "../definition/kinds/dcos.ts";
 import { underlayAddresses } from "../view/facts-cluster.ts";
-import { publishedContainers } from "../view/published-containers.ts";
 import { findLane, listReleasedBlocks } from "./allocation-order.ts";
 import type { AssignmentPublisher } from "./assignment-publisher.ts";
 import { leadersWithAssignments, type MastersContext, nodeEpoch } from "./context.ts";
@@ -77,7 +76,7 @@ export class Leadership {
       isDcosOverlay: options.dcos && ((name) => follower !== undefined && isDcosOverlay(definition, name)),
       lane: () => findLane(options),
       released: () => listReleased(definition.list(allocationKind)),
-      containers: (node, overlay) => publishedContainers(member.view.snapshot(), node, overlay),
+      containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
       contested: () => listContested(listHistories(definition)),
       nodes: () => {

@@ -15,7 +15,6 @@ import { defaultAllocationRequest } from "../allocation/types.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { type Appointment, appointmentKind, type Role, roleKind } from "../definition/kinds/leadership.ts";
-import { supportsDefinition } from "../definition/support.ts";
 import { allocationRequestFor } from "../prepare.ts";
 import type { MasterReport } from "../source.ts";
 import { claimedEpoch, hasCompleteAssignments } from "../view/facts-cluster.ts";
@@ -144,7 +143,7 @@ export class Masters implements MasterControl {
   report(): MastersReport {
     const conflicts = this.#conflicts(this.allocatedNodes());
     const engine = findEngine(this.#context);
-    return { ...buildReport(this.#context.member, this.#appointments.current(), conflicts), ...(engine && { engine }) };
+    return { ...buildReport(this.#context.member, conflicts), ...(engine && { engine }) };
   }
 
   allocatedNodes(): ReadonlyMap<string, NodeRecord> {
@@ -264,9 +263,7 @@ export class Masters implements MasterControl {
     const competingLeader = this.#leadership?.competingLeader();
     const appointment = this.#appointments.current();
     if (competingLeader === undefined || appointment === undefined) return false;
-    const isContested = liveMasters(member).some(
-      ({ key, body }) => key === competingLeader && supportsDefinition(body),
-    );
+    const isContested = liveMasters(member).some(({ key }) => key === competingLeader);
     if (isContested && appointment.store === "file") return false;
     await definition.replicate();
     return true;

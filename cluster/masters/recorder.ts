@@ -1,29 +1,24 @@
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
-import { formatIp } from "../../lib/address.ts";
 import { networkFromBody } from "../allocation/fact-body.ts";
-import type { NodeRecord } from "../allocation/registry.ts";
 import { recordsFromAssignments } from "../allocation/remembered.ts";
 import { serializeNetwork } from "../allocation/stored.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
-import { supportsDefinition } from "../definition/support.ts";
-import { leadersWithAssignments, type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
-import { activeNetwork, findConflicts, heldAllocations, storeAllocation, storeRelease } from "./records.ts";
+import { leadersWithAssignments, type MastersContext, nodeEpoch } from "./context.ts";
+import { activeNetwork, storeAllocation } from "./records.ts";
 
 type Context = Pick<MastersContext, "member" | "definition">;
 
 /**
- * Returns true if this node must store the published assignments on the leader's behalf, because the leader runs an
- * older release or is unreachable. Only the eligible live node with the lowest ID stores them, so that the nodes do not
- * all write the same records.
+ * Returns true if this node must store the published assignments on behalf of an unreachable leader. Only the live node
+ * with the lowest ID stores them, so that the nodes do not all write the same records.
  */
 export function isRecorder({ member }: Context): boolean {
-  const canRecord = ({ key, body }: NodeFact): boolean => member.isAlive(key) && supportsDefinition(body);
   const [latest] = leadersWithAssignments(member);
-  if (latest === undefined || canRecord(latest)) return false;
+  if (latest === undefined || member.isAlive(latest.key)) return false;
   return !member.view
     .snapshot()
     .nodes.values()
-    .some(({ fact }) => fact.key < member.id && canRecord(fact));
+    .some(({ fact }) => fact.key < member.id && member.isAlive(fact.key));
 }
 
 /** Copies published assignments into the cluster definition if their leader has not stored them there. */
@@ -46,11 +41,7 @@ function recordLeader(context: Context, leader: NodeFact, facts: readonly Assign
   const epoch = nodeEpoch(leader);
   const storedEpoch = activeNetwork(definition)?.epoch ?? 0;
   const records = recordsFromAssignments(facts, member.view.snapshot().nodes);
-  const isOlderLiveLeader = member.isAlive(leader.key) && !supportsDefinition(leader.body);
-  if (epoch > storedEpoch || (epoch === storedEpoch && isOlderLiveLeader)) {
-    recordNetwork(context, leader, facts);
-    if (!supportsDefinition(leader.body)) mirrorOlderLeader(context, records, epoch);
-  }
+  if (epoch > storedEpoch) recordNetwork(context, leader, facts);
   for (const record of records) {
     // A deposed leader may still list nodes that were forgotten long ago.
     const isInUse = epoch >= storedEpoch || member.isAlive(record.id);
@@ -71,27 +62,4 @@ function recordNetwork({ definition }: Context, leader: NodeFact, facts: readonl
     tunnel: { vni: body.vtep.vni, port: body.vtep.port },
     ...(engine && { engine }),
   });
-}
-
-/**
- * Updates the stored allocations to match the assignments of a leader that runs an older release. Such a leader
- * withdraws an assignment if the node was forgotten, or if another node has taken over its address.
- */
-function mirrorOlderLeader({ member, definition }: Context, records: readonly NodeRecord[], epoch: number): void {
-  const withdrawn = new Map(heldAllocations(definition).map((record) => [record.id, record]));
-  for (const record of records) {
-    // Keep the stored address of a node that gossip has expired.
-    const known = nodeFact(member, record.id) === undefined ? withdrawn.get(record.id) : undefined;
-    storeAllocation(definition, { ...(known ?? record), vtep: record.vtep, subnets: record.subnets }, epoch);
-    withdrawn.delete(record.id);
-  }
-  if (withdrawn.size === 0) return;
-  const addresses = new Set(records.map(({ address }) => formatIp(address)));
-  const reallocated = new Set(findConflicts([...records, ...withdrawn.values()]).map(({ nodes }) => nodes[1]));
-  for (const record of withdrawn.values()) {
-    if (member.isAlive(record.id)) continue;
-    const isSuperseded = addresses.has(formatIp(record.address)) && !reallocated.has(record.id);
-    if (isSuperseded) storeAllocation(definition, { ...record, superseded: true }, epoch);
-    else storeRelease(definition, record.id);
-  }
 }

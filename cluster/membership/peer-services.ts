@@ -15,6 +15,7 @@ import type { IdentityKey } from "../trust/identity-key.ts";
 import type { Keyring } from "../trust/keyring.ts";
 import { NodeTrust } from "../trust/node-trust.ts";
 import type { ClusterMember } from "./member.ts";
+import { requireCurrentPeer } from "./protocol.ts";
 
 /** The parts of the cluster source that the services use once they have started. */
 interface ServiceHost {
@@ -51,6 +52,7 @@ export class PeerServices {
       keyring,
       identities: () => this.trust.identities,
       endpointOf: (node) => routeCall(options.nat, node, this.trust.endpointOf(node)),
+      checkPeer: (node, tried) => requireCurrentPeer(member, node, tried),
       clock,
       log,
     });

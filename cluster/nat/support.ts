@@ -1,10 +1,6 @@
 import type { NodeNat } from "../../facts/kinds/node.ts";
-import type { NodeView } from "../../facts/view.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { isHostname } from "../membership/seeds.ts";
-
-/** A node lists this feature in its node fact, and a host in its join request, if it can reach nodes behind NAT. */
-export const NAT_FEATURE = "nat";
 
 export interface NatSettings {
   readonly behind_nat: "yes" | "no";
@@ -24,8 +20,4 @@ export function isMasqueraded(nat: NodeNat | undefined): boolean {
 
 export function isValidPublicAddress(text: string): boolean {
   return tryParseIp(text) !== undefined || isHostname(text);
-}
-
-export function listNatNodes(nodes: readonly NodeView[]): NodeView[] {
-  return nodes.filter(({ fact }) => fact.body.nat !== undefined);
 }

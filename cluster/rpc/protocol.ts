@@ -59,7 +59,7 @@ export function verifyProofs(
 }
 
 function deriveProof({ material }: ClusterKey, side: Side, binding: Uint8Array): Uint8Array {
-  // Protocol input: changing this label breaks compatibility with released versions.
+  // Protocol input: changing this label breaks compatibility with other nodes.
   return derive(material, binding, `peer rpc admission of ${side}`);
 }
 

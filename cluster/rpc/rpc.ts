@@ -34,8 +34,8 @@ export type MethodHandler<Request, Response> = (request: Request, caller: string
 export interface Rpc {
   /**
    * Calls a method once, on another node or on this one. Rejects with the handler's NetError, or with `unavailable`
-   * (no connection), `timeout`, `permission` (an identity was rejected) or `unsupported` (the node lacks the method).
-   * After `unavailable` or `timeout`, the handler may have run.
+   * (no connection), `timeout`, `permission` (an identity was rejected), `conflict` (the node is outdated) or
+   * `unsupported` (the node lacks the method). After `unavailable` or `timeout`, the handler may have run.
    */
   call<Request, Response>(node: string, method: RpcMethod<Request, Response>, request: Request): Promise<Response>;
   /** Serves a method until the returned function is called. Replaces any previous handler. */

@@ -12,7 +12,7 @@ import type { Services } from "../../lib/services.ts";
 import type { Identities, Verdict } from "../trust/identities.ts";
 import type { IdentityKey } from "../trust/identity-key.ts";
 import type { Keyring } from "../trust/keyring.ts";
-import { RpcDispatcher } from "./dispatcher.ts";
+import { type PeerCheck, RpcDispatcher } from "./dispatcher.ts";
 import {
   clientHelloSchema,
   createProofs,
@@ -45,6 +45,7 @@ export interface TlsTransportOptions extends Pick<Services, "log" | "clock"> {
   readonly identities: () => Pick<Identities, "admit" | "recordVerdict">;
   /** Throws a NetError if the node cannot be called. */
   readonly endpointOf: (node: string) => string;
+  readonly checkPeer?: PeerCheck;
 }
 
 /** Carries peer RPC over TLS. Each call has its own connection, so a revocation takes effect immediately. */
@@ -59,7 +60,11 @@ export class TlsTransport {
 
   constructor(options: TlsTransportOptions) {
     this.#options = options;
-    this.rpc = new RpcDispatcher(options.self, (node, method, body) => this.#call(node, method, body));
+    this.rpc = new RpcDispatcher(
+      options.self,
+      (node, method, body) => this.#call(node, method, body),
+      options.checkPeer,
+    );
   }
 
   /** Serves a connection that started with {@link TLS_MARKER}. The slot enforces the handshake and idle deadlines. */

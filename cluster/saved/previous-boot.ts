@@ -26,7 +26,7 @@ export interface RestoredState {
 /**
  * Removes this host's tasks and endpoints from the saved state if the host has rebooted, before any of them is served
  * or gossiped. After an agent restart, they stay until their sources respond. They also stay if the saved node fact has
- * no boot ID, because an older release wrote it. A Mesos master's reports of tasks on other hosts outlive the reboot.
+ * no boot ID. A Mesos master's reports of tasks on other hosts outlive the reboot.
  */
 export function discardPreviousBootTasks(
   state: NodeState | undefined,

@@ -1,4 +1,5 @@
 import type { Fact } from "../../facts/fact.ts";
+import { STATIC_CAPABILITIES } from "../../history/previous-release/peers.ts";
 import type { ContainerInspection } from "../../inventory/adapters/docker/container.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
@@ -8,7 +9,6 @@ import { writeIfPossible } from "../../lib/storage/errors.ts";
 import { VERSION } from "../../lib/version.ts";
 import { ContainerCounter } from "../allocation/containers.ts";
 import { ClusterDefinition } from "../definition/definition.ts";
-import { DRAIN_FEATURE } from "../definition/kinds/drain.ts";
 import { PoolDocuments } from "../definition/pool-documents.ts";
 import type { KnownMember } from "../membership/member.ts";
 import { PROTOCOL } from "../membership/protocol.ts";
@@ -95,7 +95,7 @@ export class StaticCluster implements ClusterSource {
       versions: { "dcos-net": VERSION, linux },
       bootId,
       protocol: PROTOCOL,
-      features: [DRAIN_FEATURE],
+      ...STATIC_CAPABILITIES,
       ...buildL7Field(config),
     } as const;
     this.rpc = new RpcDispatcher(this.facts.id);

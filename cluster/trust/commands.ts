@@ -4,11 +4,10 @@ import { formatList } from "../../lib/log.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
-import { olderReleaseError } from "../definition/support.ts";
 import { heldAllocation, heldAllocations } from "../masters/records.ts";
 import type { Identities, Verdict } from "./identities.ts";
 import type { Keyring } from "./keyring.ts";
-import { findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
+import { findNodeBody, type Roster } from "./roster.ts";
 import { subjectOf, union } from "./rotation.ts";
 import type { SecretRotator } from "./rotator.ts";
 
@@ -26,8 +25,7 @@ export interface NodeSecrets {
   readonly id: string;
   readonly hostname: string;
   readonly status: MemberStatus;
-  /** `unsupported` means that the node runs an older release. */
-  readonly identity: Verdict | "unsupported";
+  readonly identity: Verdict;
   /** The pinned key. */
   readonly publicKey?: string;
   /** The secrets that the node last advertised. */
@@ -147,7 +145,7 @@ export class TrustCommands {
   async #prepareRotation(tried: string, excluded?: string): Promise<void> {
     const { rotator, definition, isSettled } = this.#options;
     this.#requireTrusted(tried);
-    definition.requireWritable(tried);
+    definition.requireWritable(tried, excluded);
     if (!isSettled() || definition.syncState === "pending") {
       const reason = "this node has not completed its initial sync";
       throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });
@@ -156,16 +154,9 @@ export class TrustCommands {
     if (this.#listNodes().some(({ identity, status }) => identity === "unknown" && status === "alive")) {
       await definition.replicate();
     }
-    const nodes = this.#listNodes().filter(
-      ({ id, status }) => id !== excluded && status !== "left" && status !== "forgotten",
-    );
-    const older = nodes.filter(({ identity }) => identity === "unsupported");
-    if (older.length > 0) {
-      const remedy = "upgrade these nodes, or run `dcos-net node forget` for any that will not return";
-      throw olderReleaseError(older.map(displayName), tried, remedy);
-    }
-    const untrusted = nodes.filter(
-      ({ identity, status }) => status === "alive" && (identity === "mismatch" || identity === "unknown"),
+    const untrusted = this.#listNodes().filter(
+      ({ id, identity, status }) =>
+        id !== excluded && status === "alive" && (identity === "mismatch" || identity === "unknown"),
     );
     if (untrusted.length > 0) {
       const reason = `the identity keys of these nodes are not pinned: ${nameNodes(untrusted)}`;
@@ -200,13 +191,12 @@ export class TrustCommands {
       const body = findNodeBody(member, id);
       const pinned = identities.check(id, body?.keys?.identity);
       const isLockedOut = pinned === "trusted" && !member.isAlive(id) && identities.missedManualChange(id);
-      const verdict = isLockedOut ? "unknown" : pinned;
       const pin = identities.pin(id);
       return {
         id,
         hostname: body?.name ?? records.get(id)?.name ?? "",
         status: statuses.get(id) ?? "forgotten",
-        identity: verdict !== "removed" && runsOlderRelease(member, id) ? "unsupported" : verdict,
+        identity: isLockedOut ? "unknown" : pinned,
         ...(pin && { publicKey: pin.publicKey }),
         ...(body?.keys && { primary: body.keys.primary }),
         accepted: body?.keys?.accepted ?? [],

@@ -125,8 +125,8 @@ export class Keyring {
   }
 
   /**
-   * If the secret file contains a retired secret, writes the current secret to the file. Backups, provisioning tools
-   * and older releases read that file.
+   * If the secret file contains a retired secret, writes the current secret to the file. Backups and provisioning
+   * tools read that file.
    */
   async updateSecretFile(): Promise<void> {
     if (this.rotation.retired.length === 0) return;

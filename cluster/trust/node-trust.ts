@@ -13,7 +13,7 @@ import { identityKind } from "../definition/kinds/identity.ts";
 import { CatchUp } from "./catch-up.ts";
 import { TrustCommands } from "./commands.ts";
 import { Identities } from "./identities.ts";
-import { findMember, findNewestRotation, findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
+import { findMember, findNewestRotation, findNodeBody, type Roster } from "./roster.ts";
 import { excludesAll, nodeOfSubject, union } from "./rotation.ts";
 import { type LivePeer, type RotatorOptions, SecretRotator } from "./rotator.ts";
 
@@ -140,8 +140,6 @@ export class NodeTrust {
   endpointOf(node: string): string {
     const { member } = this.#options;
     const tried = `query node ${node}`;
-    if (runsOlderRelease(member, node))
-      throw new NetError("unsupported", { tried, said: "the node runs an older release" });
     const endpoint = findMember(member, node)?.address ?? this.identities.pin(node)?.address;
     if (!endpoint) throw new NetError("unavailable", { tried, said: "the node's address is unknown" });
     return endpoint;

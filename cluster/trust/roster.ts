@@ -26,9 +26,3 @@ export const findNewestRotation = TrieMap.createReducer(
   (a, b) => (isNewer(b, a) ? b : a),
   NO_ROTATION,
 );
-
-/** Returns true if the node's release has no identity keys. */
-export function runsOlderRelease(roster: Roster, node: string): boolean {
-  const body = findNodeBody(roster, node);
-  return body !== undefined && body.keys === undefined;
-}

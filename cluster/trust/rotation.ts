@@ -26,7 +26,7 @@ export const rotationSchema = v.object({
   ...versionSchema.entries,
   /** Fingerprints of all earlier secrets. */
   retired: names,
-  /** The retired secrets that predate a manual change of the secret file. Release 0.3.0 omits this field. */
+  /** The retired secrets that predate a manual change of the secret file. Absent in some saved keyrings. */
   withdrawn: v.exactOptional(names),
   /** The {@link subjectOf | subjects} of all removed nodes. */
   removed: names,

@@ -33,7 +33,7 @@ const FETCH_SECRET = defineMethod({
   timeoutMs: 5000,
 });
 
-/** A live peer. `keys` is undefined if the peer runs an older release or its node fact has not arrived. */
+/** A live peer. `keys` is undefined until its node fact arrives. */
 export interface LivePeer {
   readonly id: string;
   readonly keys: NodeKeys | undefined;

@@ -1,6 +1,7 @@
 import type { DrainBody, DrainFact } from "../../facts/kinds/drain.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { keptDrainsOnlyAsFacts } from "../../history/previous-release/peers.ts";
 import { formatService } from "../../inventory/workload.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { hasNoChanges } from "../../lib/collections/delta.ts";
@@ -9,7 +10,7 @@ import type { Log } from "../../lib/log.ts";
 import { formatList } from "../../lib/log.ts";
 import type { ChangeRequest, Receipt } from "../definition/changes/operator-change.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
-import { DRAIN_FEATURE, drainKind } from "../definition/kinds/drain.ts";
+import { drainKind } from "../definition/kinds/drain.ts";
 import { poolKind } from "../definition/kinds/pool.ts";
 import { MAX_RECORD_BYTES } from "../definition/record.ts";
 import { listCutOffServices } from "./last-backends.ts";
@@ -39,13 +40,13 @@ export interface DrainChange {
 }
 
 /**
- * Stores drains in the cluster definition, and publishes them as facts, which the load balancers of all releases read.
+ * Stores drains in the cluster definition, and publishes them as facts, which the load balancers read.
  * The node that received a request publishes it. If that node is forgotten or expires, another one takes over.
  */
 export class Drains {
   readonly #options: DrainsOptions;
   readonly #cancels: readonly Cancel[];
-  /** The drains that an older release has published. They apply until this node has a record. */
+  /** The drains in this node's saved facts. They apply until this node has a record. */
   readonly #inherited: readonly DrainBody[];
   #published: ReadonlyMap<string, DrainBody> = new Map();
   #isStopped = false;
@@ -62,8 +63,7 @@ export class Drains {
       (drain) => !foreign.some((each) => each.since === drain.since && keyOf(each) === keyOf(drain)),
     );
     const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
-    // During a rollback, drains changed only as facts.
-    if (previous !== undefined && !previous.features?.includes(DRAIN_FEATURE) && definition.get(drainKind, facts.id)) {
+    if (previous !== undefined && keptDrainsOnlyAsFacts(previous) && definition.get(drainKind, facts.id)) {
       definition.delete(drainKind, facts.id);
       definition.changes.record("drain", [facts.id]);
     }
@@ -198,9 +198,7 @@ function describe({ inventory }: Snapshot, drain: DrainBody): DrainBody {
 }
 
 function isFirstLiveNode({ nodes }: Snapshot, id: string): boolean {
-  return !nodes
-    .values()
-    .some(({ fact, liveness }) => fact.key < id && liveness === "alive" && fact.body.features?.includes(DRAIN_FEATURE));
+  return !nodes.values().some(({ fact, liveness }) => fact.key < id && liveness === "alive");
 }
 
 /** A drain outlives its task, so a full list drops the oldest drains of tasks that have ended. */

@@ -19,6 +19,7 @@ export type NodeInfo = Pick<
   | "keys"
   | "protocol"
   | "features"
+  | "mesosDns"
   | "l7"
   | "dcos"
   | "nat"
@@ -112,11 +113,11 @@ export class OwnFacts {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
     const localOverlays = cluster.overlays.filter(({ name }) => own?.subnets.has(name));
     // A pass fails as a whole, and its cause can be long and can change with every retry. There can be hundreds of
-    // closed networks, so they refer to one copy. Clients of older releases expect the cause in the other statuses.
+    // networks, so the others refer to one copy.
     const first = localOverlays[0]?.name ?? "";
-    this.#statuses = localOverlays.map(({ name: overlay, closed }) => {
+    this.#statuses = localOverlays.map(({ name: overlay }) => {
       if (failure === undefined) return { overlay, state: "ok" };
-      return overlay === first || closed !== true
+      return overlay === first
         ? { overlay, state: "failed", error: failure.slice(0, 4000) }
         : { overlay, state: "failed", error: `see the error of overlay ${first}`, errorOverlay: first };
     });

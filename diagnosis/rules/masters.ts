@@ -31,19 +31,6 @@ export const MASTER_RULES: readonly DiagnosisRule<Observations>[] = [
     },
   },
   {
-    kind: "master-replaced",
-    severity: "degraded",
-    *find({ cluster }) {
-      for (const name of cluster?.masters?.replacedMasters ?? []) {
-        yield {
-          object: `node ${name}`,
-          cause: "the node was replaced as the master, but runs an older release that cannot step down",
-          remedy: `upgrade ${name}, or set its role to agent and restart its agent`,
-        };
-      }
-    },
-  },
-  {
     kind: "subnet-conflict",
     severity: "failing",
     *find({ cluster }) {

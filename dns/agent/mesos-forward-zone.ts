@@ -1,5 +1,5 @@
-import { MESOS_DNS_FEATURE } from "../../cluster/membership/node-features.ts";
 import type { NodeView } from "../../facts/view.ts";
+import { inferMesosDns } from "../../history/previous-release/peers.ts";
 import { parseIp } from "../../lib/address.ts";
 import { formatEndpoint } from "../../lib/net/endpoint.ts";
 import type { Endpoint } from "../endpoint.ts";
@@ -12,7 +12,7 @@ const MAX_MASTERS = 8;
 const MAX_TTL_SECONDS = 5;
 
 export function servesMesosDns({ fact }: NodeView): boolean {
-  return fact.body.features?.includes(MESOS_DNS_FEATURE) === true;
+  return fact.body.mesosDns ?? inferMesosDns(fact.body);
 }
 
 /**

@@ -7,7 +7,7 @@ import { discoveryName, findSource, type RegisteredTask, type Task } from "../..
 import { type LegacyIdentity, shortenId, type WorkloadNames } from "../../inventory/workload.ts";
 import type { AttachmentBody } from "../kinds/attachment.ts";
 
-// Released facts have no fields for a runtime, group or service. These functions derive them, for facts of any release.
+// Facts have no fields for a runtime, group or service. These functions derive them.
 
 export type Names = Omit<WorkloadNames, "id" | "tasks" | "container">;
 

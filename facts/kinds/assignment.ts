@@ -31,10 +31,7 @@ export interface AssignmentBody {
   readonly vtep?: VtepAssignment;
   /** The overlays that are not closed, sorted by name. Empty if the leader rejected the node. */
   readonly overlays: readonly OverlayAssignment[];
-  /**
-   * Absent if there are no closed overlays. Older releases ignore this field, so they do not configure overlays whose
-   * traffic they cannot filter. To read all overlays, use `listOverlayAssignments`.
-   */
+  /** Absent if there are no closed overlays. To read all overlays, use `listOverlayAssignments`. */
   readonly closed?: ClosedOverlays;
   /** The reason for rejecting the node, with a suggested fix. */
   readonly refusal?: string;

@@ -5,7 +5,7 @@ import { LIMIT } from "../limit.ts";
 
 /**
  * A container with overlay addresses that neither a task nor an endpoint lists. Key: the ID. Owner: the container's
- * node. Older releases publish it only while a network policy exists.
+ * node.
  */
 export interface AttachmentFact extends FactHead {
   readonly kind: "attachment";
@@ -20,7 +20,7 @@ export interface AttachmentBody {
   /** Canonical addresses. */
   readonly addresses: readonly string[];
   readonly identity?: Identity;
-  /** Absent if they equal `framework` and `name`, and in older releases. */
+  /** Absent if they equal `framework` and `name`, and in some saved snapshots. */
   readonly group?: string;
   readonly service?: string;
   /** Absent if `framework` implies it. */

@@ -18,9 +18,9 @@ export interface CertificateBody {
   readonly name: string;
   /** Hostname of the ACME server. Distinguishes staging certificates from production certificates. */
   readonly server: string;
-  /** A hash of the directory URL, because one host can run several CAs. Earlier releases omit it. */
+  /** A hash of the directory URL, because one host can run several CAs. Absent in some saved snapshots. */
   readonly directory?: string;
-  /** Start of the pending order, as Unix time in milliseconds. The name is part of the released format. */
+  /** Start of the pending order, as Unix time in milliseconds. The name is part of the API. */
   readonly asking?: number;
   /** Public challenge responses (`<token>.<thumbprint>`) that every load balancer serves. */
   readonly answers?: readonly string[];
@@ -42,13 +42,13 @@ export interface IssuedCertificate {
 }
 
 export interface CertificateFailure {
-  /** The reason the order failed. The name is part of the released format. */
+  /** The reason the order failed. The name is part of the API. */
   readonly said: string;
   /** Number of consecutive failures. */
   readonly times: number;
   /** Earliest retry, as Unix time in milliseconds. */
   readonly until: number;
-  /** The class of the failure, such as `rate-limit`. Earlier releases omit it. */
+  /** The class of the failure, such as `rate-limit`. Absent in some saved snapshots. */
   readonly cause?: string;
   /** True if the CA may have issued the certificate, and only this node can download it. */
   readonly resumable?: boolean;

@@ -5,7 +5,6 @@ import { LIMIT } from "../limit.ts";
 
 /**
  * The host ports that a node forwards to one container address. Key: `<owner>~<address>`. Owner: the container's node.
- * Older releases publish it only while a network policy exists.
  */
 export interface HostPortsFact extends FactHead {
   readonly kind: "host-ports";

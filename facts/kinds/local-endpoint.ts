@@ -6,7 +6,7 @@ import type { FactHead, KindDefinition } from "../kind.ts";
 
 /**
  * A running container's names and addresses on networks that exist only on its node. This is a separate kind, because
- * older releases treat the addresses of every endpoint as cluster-wide. Key and owner: as for an endpoint.
+ * the addresses of an endpoint are cluster-wide. Key and owner: as for an endpoint.
  */
 export interface LocalEndpointFact extends FactHead, Flagged {
   readonly kind: "local-endpoint";

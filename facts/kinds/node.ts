@@ -22,7 +22,7 @@ export interface NodeFact extends FactHead {
   readonly body: NodeBody;
 }
 
-/** Optional fields of a node fact that replace the DC/OS daemon's metadata. Older releases omit them. */
+/** Optional fields of a node fact that replace the DC/OS daemon's metadata. */
 export interface NodeMetadata {
   /** Public addresses in canonical form. */
   readonly publicAddresses?: readonly string[];
@@ -36,13 +36,13 @@ export interface NodeBody extends NodeMetadata {
   readonly role: "master" | "agent";
   /** One or more canonical underlay addresses, in order of preference. */
   readonly addresses: readonly string[];
-  /** Every address from which the node can send tunnel packets. Absent in older releases, or if there are too many. */
+  /** Every address from which the node can send tunnel packets. Absent if there are too many. */
   readonly tunnelSources?: readonly string[];
   /** The addresses at which the node accepts directly routed packets. Absent unless `direct_routing` is on. */
   readonly nextHops?: readonly string[];
   /** Keywords that explain why `nextHops` lacks an address family, such as `strict-rp-filter`. Absent if none. */
   readonly uplinkObstacles?: readonly string[];
-  /** The node's allocation request to the overlay leader. The name is part of the released format. */
+  /** The node's allocation request to the overlay leader. The name is part of the API. */
   readonly wish: OverlayRequest;
   /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
   readonly allocated?: boolean;
@@ -50,30 +50,33 @@ export interface NodeBody extends NodeMetadata {
   readonly standby?: boolean;
   /** Version by program: `dcos-net`, `linux`. */
   readonly versions: Readonly<Record<string, string>>;
-  /** The kernel's boot ID, with which the node's next run detects a reboot. Older releases omit this field. */
+  /** The kernel's boot ID, with which the node's next run detects a reboot. Absent in some saved snapshots. */
   readonly bootId?: string;
   /** Read it with `readProtocol`. */
   readonly protocol?: number;
+  /** Only history/ reads and writes this list. */
   readonly features?: readonly string[];
-  /** Absent in older releases and in static clusters. */
+  /** Set while `mesos_dns` is on, so that other nodes can tell turning it off from an outage. */
+  readonly mesosDns?: boolean;
+  /** Absent in static clusters and in some saved snapshots. */
   readonly keys?: NodeKeys;
-  /** Absent while tunnel encryption is off on the node, and in older releases. */
+  /** Absent while tunnel encryption is off on the node. */
   readonly encryption?: NodeEncryption;
   /** Set if the node is behind NAT, so that only its neighbors reach it at `addresses`. */
   readonly nat?: NodeNat;
-  /** Absent if the node has the layer 7 load balancer disabled, and in older releases. */
+  /** Absent if the node has the layer 7 load balancer disabled. */
   readonly l7?: NodeL7;
-  /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
+  /** Set if the node follows a DC/OS cluster. */
   readonly dcos?: NodeDcos;
   /** Absent while the node has no policy rules and no problem with them, unless it has announced its host ports. */
   readonly policy?: Enforcement;
-  /** Absent in older releases. */
+  /** Absent until the node has read its interfaces. */
   readonly reserved?: NodeReserved;
   /** IDs of a few live nodes whose tunnel has just stopped answering this node. Other nodes then probe them at once. */
   readonly silentPeers?: readonly string[];
-  /** The data for which this node is authoritative. The name is part of the released format. */
+  /** The data for which this node is authoritative. The name is part of the API. */
   readonly speaks: NodeAuthority;
-  /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
+  /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the API. */
   readonly troubles?: readonly NodeProblem[];
 }
 
@@ -92,7 +95,7 @@ export interface NodeKeys {
   readonly accepted: readonly string[];
 }
 
-/** A node's tunnel key and the state of its encrypted tunnel. Values are plain text, so that releases can add more. */
+/** A node's tunnel key and the state of its encrypted tunnel. Values are plain text, so that later releases can add more. */
 export interface NodeEncryption {
   /** The WireGuard public key in base64. Absent if the node cannot store a key. */
   readonly publicKey?: string;
@@ -106,7 +109,7 @@ export interface NodeEncryption {
   readonly problem?: string;
   /** IDs of up to 64 live peers that can encrypt, but that the node does not reach through WireGuard. */
   readonly unencrypted?: readonly string[];
-  /** The host's addresses that the node does not advertise. Absent if it has none, and in older releases. */
+  /** The host's addresses that the node does not advertise. Absent if it has none. */
   readonly otherAddresses?: readonly string[];
 }
 
@@ -140,15 +143,15 @@ export interface Enforcement {
 export interface NodeReserved {
   /** Interface addresses with their prefix lengths, except those in the ranges of the overlays and the tunnel. */
   readonly interfaces: readonly string[];
-  /** The subnets of the Docker driver's networks that exist only on this host. Absent if none, and before 0.5.0. */
+  /** The subnets of the Docker driver's networks that exist only on this host. Absent if none. */
   readonly localSubnets?: readonly string[];
   /** The listen addresses of the DNS server. */
   readonly dns: readonly string[];
   /** The addresses of the upstream resolvers. */
   readonly upstreams: readonly string[];
-  /** The next hops of the host's own routes. Absent before 0.4.0. */
+  /** The next hops of the host's own routes. Absent in some saved snapshots. */
   readonly gateways?: readonly string[];
-  /** Absent if the node does not probe: before 0.4.0, and if its virtual IPs are off. */
+  /** Absent if the node's virtual IPs are off, and in some saved snapshots. */
   readonly probed?: ProbedAddresses;
 }
 
@@ -176,7 +179,7 @@ export interface NodeProblem {
   readonly remedy: string;
   /** Unix time in milliseconds, on the node's clock. */
   readonly since: number;
-  /** The finding's area. Older releases omit this field and the following ones. */
+  /** The finding's area. This field and the following ones are absent in some saved snapshots. */
   readonly area?: string;
   /** The ID of the task that has the problem. */
   readonly task?: string;
@@ -206,9 +209,9 @@ export interface NodeAuthority {
    * arrival time, as Unix time in milliseconds. The latest snapshot in the cluster is authoritative.
    */
   readonly masterSince?: number;
-  /** Set while the master's event stream keeps that snapshot current. Older releases omit this field. */
+  /** Set while the master's event stream keeps that snapshot current. */
   readonly streaming?: boolean;
-  /** Set if the node compares its Mesos agent with the masters itself. Older releases rely on the masters' audit. */
+  /** Set if the node compares its Mesos agent with the masters itself. Otherwise, the masters audit its tasks. */
   readonly arbitrates?: boolean;
   /** The leading Mesos master, as discovered by this node. */
   readonly leading?: LeadingMaster;
@@ -237,6 +240,7 @@ const nodeBody = object<NodeBody>({
   dcosClusterId: maybe(label),
   protocol: maybe(positive),
   features: maybe(textSet(label, LIMIT.features)),
+  mesosDns: maybe(flag),
   keys: maybe(
     object<NodeKeys>({
       identity: label,

@@ -6,7 +6,7 @@ import { hideRawText } from "../pool-raw-text.ts";
 
 /**
  * A layer 7 pool definition. Key: the pool name. The latest write wins. Pools are stored in the cluster
- * definition; this fact shares them with older releases.
+ * definition, and mirrored in these facts.
  */
 export interface PoolFact extends FactHead {
   readonly kind: "pool";
@@ -19,7 +19,7 @@ export interface PoolBody {
   readonly at: number;
   /** The pool definition as JSON. Absent if the pool was deleted. */
   readonly document?: string;
-  /** The IDs of the nodes that were selected for the pool. Older releases omit and ignore this field. */
+  /** The IDs of the nodes that were selected for the pool. */
   readonly nodes?: readonly string[];
 }
 

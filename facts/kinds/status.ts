@@ -18,7 +18,7 @@ export interface StatusBody {
   readonly errorOverlay?: string;
   /** Number of local containers attached to the overlay, if known. */
   readonly containers?: number;
-  /** The number of those containers that Docker runs. Absent if there are no containers, and in older releases. */
+  /** The number of those containers that Docker runs. Absent if there are no containers. */
   readonly docker?: number;
 }
 

@@ -1,9 +1,48 @@
+import type { NodeBody } from "../../facts/kinds/node.ts";
+import { namesPreviousRelease } from "./release.ts";
+
 // Release 0.5.0 has no protocol number. It lists capabilities instead, and looks for them in its peers' lists.
 
+/** The part of a node fact or a join request that only this file reads and writes. */
+type Capabilities = Pick<NodeBody, "features">;
+
 /** No earlier release has this capability. */
-const NEWEST_CAPABILITY = "etcd";
+const NEWEST = "etcd";
+const STORED_DRAINS = "stored-drains";
+const MESOS_DNS = "mesos-dns";
+const IN_EVERY_MODE = ["definition", STORED_DRAINS, NEWEST, "isolation", "policy-service"];
+const OUTSIDE_DCOS_MODE = ["encryption", "policy", "canary", "nat", "udp-flows", "multicast"];
+
+/** After a rollback, a static node discards its drain record unless its saved node fact has this list. */
+export const STATIC_CAPABILITIES: Capabilities = { features: [STORED_DRAINS] };
+
+/** Returns the field that release 0.5.0 would send in place of these. */
+export function listCapabilities({ dcos, mesosDns }: Pick<NodeBody, "dcos" | "mesosDns"> = {}): Capabilities {
+  return {
+    features: [...IN_EVERY_MODE, ...(dcos?.mode === "dcos" ? [] : OUTSIDE_DCOS_MODE), ...(mesosDns ? [MESOS_DNS] : [])],
+  };
+}
 
 /** Returns the protocol of a node or joining host that announces no number. */
-export function inferProtocol(capabilities: readonly string[] = []): number {
-  return capabilities.includes(NEWEST_CAPABILITY) ? 1 : 0;
+export function inferProtocol({ features = [] }: Capabilities): number {
+  return features.includes(NEWEST) ? 1 : 0;
+}
+
+/** A join response has no capabilities. */
+export function inferMemberProtocol(release: string): number {
+  return namesPreviousRelease(release) ? 1 : 0;
+}
+
+/** The first node fact after each start lacks the field `dcos`. */
+export function inferDcosMode({ features = [] }: Capabilities): boolean {
+  return IN_EVERY_MODE.every((each) => features.includes(each)) && !features.includes("policy");
+}
+
+export function inferMesosDns({ features = [] }: Capabilities): boolean {
+  return features.includes(MESOS_DNS);
+}
+
+/** Returns true if a saved node fact is from a run that changed its drains without updating their record. */
+export function keptDrainsOnlyAsFacts({ protocol, features = [] }: Pick<NodeBody, "protocol" | "features">): boolean {
+  return protocol === undefined && !features.includes(STORED_DRAINS);
 }

@@ -6,7 +6,7 @@ export interface ContainerRecord {
   /** The container's short ID, or the whole ID of a Nomad allocation. */
   readonly id: string;
   readonly name: string;
-  /** Absent in the records of older releases. */
+  /** Absent in some saved records. */
   readonly runtime?: string;
   /** The Nomad namespace, or the containerd namespace unless it is `default`. */
   readonly group?: string;
@@ -26,10 +26,7 @@ export interface ContainerRecord {
   readonly link: string;
 }
 
-/**
- * Release a8c58f30 publishes the names in every `.json` record to the whole cluster. The records for which that would be
- * wrong have another extension, so that this release ignores them after a rollback.
- */
+/** Both mean the same. DEL derives the file name of a running container's record, so `selectExtension` must not change. */
 const RECORD_EXTENSIONS = ["json", "record"] as const;
 export type RecordExtension = (typeof RECORD_EXTENSIONS)[number];
 

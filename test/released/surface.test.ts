@@ -6,7 +6,7 @@ import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
 /** These log events and findings needed a retired setting or an older peer, so no program can miss them. */
-const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked", "member not answered"];
+const IMPOSSIBLE = ["passphrase not stretched", "isolation-blocked", "member not answered", "master-replaced"];
 /** The changelog has an upgrade step for each. */
 const CHANGED_DEFAULTS = ["l4lb_pool", "shortcut"];
 

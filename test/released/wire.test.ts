@@ -4,6 +4,7 @@ import * as v from "valibot";
 import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../cluster/join/protocol.ts";
 import { secretFingerprint } from "../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
+import { isOutdated } from "../../cluster/membership/protocol.ts";
 import {
   clientHelloSchema,
   createProofs,
@@ -17,12 +18,17 @@ import { deriveClusterKey, FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { DatagramOpener, MAGIC } from "../../gossip/seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC } from "../../gossip/transport.ts";
+import { listCapabilities } from "../../history/previous-release/peers.ts";
 import { MESSAGES, SENDER } from "../golden/gossip-packets.ts";
+import { PREVIOUS_RELEASE } from "../support/released.ts";
 import type { RpcCapture } from "./record-rpc.ts";
 import type { GossipCapture, JoinCapture } from "./record-wire.ts";
 import { Recording } from "./recording.ts";
 
-for (const recording of Recording.containing("gossip.json")) {
+/** Only the previous release can share a cluster with this one. */
+const listPrevious = (file: string) => Recording.containing(file).filter(({ release }) => release === PREVIOUS_RELEASE);
+
+for (const recording of listPrevious("gossip.json")) {
   describe(`gossip packets of release ${recording.release}`, () => {
     const { version, secret, identity, datagrams, acceptorNonce, stream } =
       recording.json<GossipCapture>("gossip.json");
@@ -42,7 +48,7 @@ for (const recording of Recording.containing("gossip.json")) {
   });
 }
 
-for (const recording of Recording.containing("join.json")) {
+for (const recording of listPrevious("join.json")) {
   describe(`the join handshake of release ${recording.release}`, () => {
     const capture = recording.json<JoinCapture>("join.json");
     const key = deriveTokenKey(capture.token);
@@ -62,6 +68,11 @@ for (const recording of Recording.containing("join.json")) {
       expect(parseJoinRequest(request)).to.deep.equal(JSON.parse(request.toString()));
     });
 
+    it("accepts the host, and lists the same capabilities", () => {
+      const request = parseJoinRequest(decrypt("acceptor", server, client));
+      expect([isOutdated(request), request.features]).to.deep.equal([false, listCapabilities().features]);
+    });
+
     it("reads every field of the response and derives the same cluster key", () => {
       const envelope = decrypt("initiator", client, server);
       expect(parseJoinEnvelope(envelope)).to.deep.equal(JSON.parse(envelope.toString()));
@@ -72,7 +83,7 @@ for (const recording of Recording.containing("join.json")) {
   });
 }
 
-for (const recording of Recording.containing("rpc.json")) {
+for (const recording of listPrevious("rpc.json")) {
   describe(`peer RPC of release ${recording.release}`, () => {
     it("reads every message and derives the same proofs", () => {
       const key = deriveClusterKey(Buffer.from(readFileSync(recording.path("secret"), "utf8").trimEnd()), undefined);

@@ -27,7 +27,7 @@ describe("operators' changes", () => {
     expect(await runHistories(HISTORIES, true)).to.deep.equal([]);
   });
 
-  it("are lost under the rules of release 0.4.0", async () => {
+  it("are lost without change records", async () => {
     const violations = (await runHistories(100, false)).join("\n");
     for (const subject of ["setting", "binding", "policy", "pool"])
       expect(violations).to.match(new RegExp(`${subject}: .* was lost silently`));

@@ -62,7 +62,7 @@ describe("a cluster that is being migrated from DC/OS", () => {
         follower: hasOverlay ? new AllocationFollower({ ...context, mesos: { get } }) : undefined,
       },
     });
-    startDiscovery({ ...context, masters: () => masterList, otherHosts: () => [], mayBeFirst: role === "master" });
+    startDiscovery({ ...context, masters: () => masterList, mayBeFirst: role === "master" });
     listeners.push(() => (initialSync.isSettled && !masters.isReady ? masters.start() : masters.schedule()));
     while (!masters.isReady) await network.time.run(500);
     await network.time.run(3000);

@@ -3,7 +3,9 @@ import * as v from "valibot";
 import { readDefinition } from "../../cluster/definition/file.ts";
 import { contactKind } from "../../cluster/definition/kinds/contact.ts";
 import type { RecordKind } from "../../cluster/definition/record.ts";
-import { requireSupport } from "../../cluster/definition/support.ts";
+import { requireCurrentPeer } from "../../cluster/membership/protocol.ts";
+import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import { messageOf } from "../../lib/error.ts";
 import { byLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { Network } from "./operations/network.ts";
@@ -57,7 +59,6 @@ describe("replication of the cluster definition", () => {
 
   it("reports which nodes have stored a write", async () => {
     const full = await start();
-    await startReplica(network, network.addHost(), { seeds: [a.host], features: [] });
     network.cutPower(c.host);
     await network.time.run(15_000);
     full.host.disk.onStep = () => {
@@ -69,10 +70,59 @@ describe("replication of the cluster definition", () => {
       stored: ["n1", "n2"],
       failed: [{ node: "n4", problem: "ENOSPC" }],
       unreachable: ["n3"],
-      unsupported: ["n5"],
     });
     expect(readDefinition(b.host.disk.files(), STATE_DIR).get(NOTE, "k")).to.equal("value");
-    expect(() => requireSupport(a.member.view.snapshot(), "test")).to.throw("an older release: n5;");
+  });
+
+  describe("with an outdated node", () => {
+    const REFUSAL = "older than 0.5.0 on n4; upgrade through 0.5.0, or stop all agents and upgrade them together";
+    let old: Replica;
+    beforeEach(async () => {
+      old = await startReplica(network, network.addHost(), { seeds: [a.host], isOutdated: true });
+      await network.time.run(5000);
+    });
+
+    it("exchanges neither records nor other requests with it", async () => {
+      const echo = defineMethod({ name: "echo", request: v.string(), response: v.string() });
+      for (const { process } of [a, old]) process.rpc.handle(echo, (text) => text);
+      for (const [from, to] of [
+        [a, old],
+        [old, a],
+      ] as const) {
+        const call = from.process.rpc.call(to.host.id, echo, "answered").catch(messageOf);
+        expect(await network.time.complete(call)).to.include(REFUSAL);
+        from.definition.put(NOTE, from.host.id, "value");
+      }
+      await network.time.run(120_000);
+      expect([b, old].map((node) => Object.keys(notesOn(node)))).to.deep.equal([["n1"], ["n4"]]);
+    });
+
+    it("reports it, and refuses every change but its removal", () => {
+      expect(a.definition.report()).to.deep.include({ outdatedPeers: [{ id: "n4", name: "n4" }], failingPeers: [] });
+      expect(() => a.definition.requireWritable("change")).to.throw(REFUSAL);
+      a.definition.requireWritable("remove", "n4");
+    });
+
+    it("is not blocked once its agent has stopped, and includes it after its upgrade", async () => {
+      network.cutPower(old.host);
+      await network.time.run(30_000);
+      expect(a.member.view.snapshot().nodes.has("n4")).to.equal(true);
+      expect(a.definition.report().outdatedPeers).to.deep.equal([]);
+      a.definition.requireWritable("change");
+      a.definition.put(NOTE, "k", "value");
+      const upgraded = await start(old.host);
+      await network.time.run(10_000);
+      expect(notesOn(upgraded)).to.deep.equal({ k: "value" });
+    });
+
+    it("is not blocked by its saved fact after all agents have stopped", async () => {
+      const state = a.member.stateToSave(true);
+      for (const { host } of [a, b, c, old]) network.cutPower(host);
+      const first = await startReplica(network, a.host, { seeds: [], state });
+      expect(first.member.view.snapshot().nodes.has("n4")).to.equal(true);
+      first.definition.requireWritable("change");
+      requireCurrentPeer(first.member, "n4", "call");
+    });
   });
 
   it("heals a 30-day partition after the only seed has died, and does not restore deleted records", async () => {

@@ -53,7 +53,7 @@ const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.ts)/;
 
 /** Code of any layer calls the converter for the previous release, so that deleting it reveals all of its callers. */
-const CONVERTER = /^history\/previous-release\/(?:peers|release)\.ts$/;
+const CONVERTER = /^history\/previous-release\/(?:peers|release|group-label)\.ts$/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =

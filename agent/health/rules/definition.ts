@@ -1,4 +1,6 @@
 import type { DefinitionReport } from "../../../cluster/definition/definition.ts";
+import { UPGRADE_REMEDY } from "../../../cluster/membership/protocol.ts";
+import { PREVIOUS_VERSION } from "../../../history/previous-release/release.ts";
 import { formatList } from "../../../lib/log.ts";
 import type { ConflictEntry } from "../../definition/state.ts";
 import type { DiagnosisRule } from "../rule.ts";
@@ -68,6 +70,20 @@ export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] 
         object: "cluster definition",
         cause: `this release cannot interpret these records: ${formatList(records, MAX_SHOWN)}`,
         remedy: "upgrade this node to the newest release in the cluster",
+      };
+    },
+  },
+  {
+    kind: "node-outdated",
+    severity: "failing",
+    *find({ definition }) {
+      const names = definition?.outdatedPeers?.map(({ name }) => name).sort() ?? [];
+      if (names.length === 0) return;
+      yield {
+        object: `${names.length === 1 ? "node" : "nodes"} ${formatList(names, MAX_SHOWN)}`,
+        cause: `dcos-net is older than ${PREVIOUS_VERSION} there, so this node exchanges no requests, policies or settings with it`,
+        remedy: UPGRADE_REMEDY,
+        impact: "the cluster refuses changes",
       };
     },
   },

@@ -81,7 +81,7 @@ export function listConflicts(definition: DefinitionReader): Conflict[] {
     if (open.length < 2) return [];
     const { read, format } = SUBJECTS[subject];
     const { value: current, version } = read(definition, key);
-    // A node with an older release has changed the object since, and keeps no record of its changes.
+    // A write without a change record, such as a restored or imported one, has replaced the object since.
     if (version > deriveOutcome(open).version) return [];
     const discarded = open.flatMap(({ author, at, value }) =>
       Bun.deepEquals(value, current) ? [] : { node: author, at, value: format(value) },

@@ -14,7 +14,7 @@ import { decodeRecord, encodeEntries, mergeEntries } from "../policy-documents.t
 import { anonymousRecord, type DefinitionRecord } from "../record.ts";
 import type { DefinitionReader } from "../record-set.ts";
 
-/** An object's value, and its position in the order by which every release merges the object's records. */
+/** An object's value, and its position in the order by which every node merges the object's records. */
 export type Stored = Pick<Change, "rank" | "version" | "value">;
 
 /** One type of object that operators change. */

@@ -19,7 +19,7 @@ export interface ActiveNetworkValue {
   /** The overlay configuration, in the format of the allocation store. */
   readonly network: object;
   readonly tunnel: { readonly vni: number; readonly port: number };
-  /** Absent if the leader has a file store or an older release. */
+  /** Absent if the leader has a file store, and in some saved records. */
   readonly engine?: "etcd" | "ZooKeeper" | undefined;
 }
 

@@ -3,9 +3,6 @@ import type { DrainBody } from "../../../facts/kinds/drain.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import type { RecordKind } from "../record.ts";
 
-/** A node lists this feature in its node fact if it stores its drains in the cluster definition. */
-export const DRAIN_FEATURE = "stored-drains";
-
 /**
  * The drains that were requested on one node. Key: that node's ID. One record for each drain would leave a permanent
  * tombstone for every task that was ever drained.

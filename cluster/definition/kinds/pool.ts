@@ -14,7 +14,7 @@ export interface StoredPool {
   readonly nodes?: readonly string[];
 }
 
-/** A layer 7 pool definition. The key is the pool name. The rank selects the same winner as older releases do. */
+/** A layer 7 pool definition. The key is the pool name. The latest write wins, as among pool facts. */
 export const poolKind: RecordKind<StoredPool> = {
   name: "pool",
   schema: v.object({

@@ -1,5 +1,6 @@
+import { implyGroupLabel } from "../../../history/previous-release/group-label.ts";
 import { canonicalizeIp } from "../../../lib/address.ts";
-import { DEFAULT_GROUP, extractL7Labels, hasHostnameWithoutGroup } from "../../l7-labels.ts";
+import { extractL7Labels } from "../../l7-labels.ts";
 import { applyPortLabels, isVipLabel } from "../../port-labels.ts";
 import type { NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../../task.ts";
 import { taskShape } from "../../task-shape.ts";
@@ -38,7 +39,7 @@ export function containerToTask(
   const labeled = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const ports = mode === "container" ? labeled.map((port) => shareIfPublished(port, container, agent)) : labeled;
   const framework = labels["dcos.framework"] || "docker";
-  const l7 = extractL7Labels(Object.entries({ ...defaultL7Labels(container, overlays), ...labels }));
+  const l7 = extractL7Labels(Object.entries({ ...implyGroupLabel(container, overlays), ...labels }));
   const identity = identifyContainer(container);
   const task: Task = {
     id: container.Id,
@@ -89,19 +90,6 @@ export function shouldRegister(labels: Readonly<Record<string, string>>): boolea
   const isNamed = labels["dcos.task"] !== undefined || labels["dcos.framework"] !== undefined;
   const hasL7Labels = extractL7Labels(Object.entries(labels)) !== undefined;
   return isNamed || hasL7Labels || Object.keys(labels).some(isVipLabel);
-}
-
-/** The load balancers of the previous release need the group label, even for a Compose service. */
-function defaultL7Labels(
-  container: ContainerInspection,
-  overlays: Pick<LocalOverlays, "find">,
-): Record<string, string> {
-  const names = Object.keys(container.Config.Labels ?? {});
-  const needsGroup =
-    names.includes("com.docker.compose.project") &&
-    hasHostnameWithoutGroup(names) &&
-    containerAddresses(container).some(({ address }) => overlays.find(address)?.closed === true);
-  return needsGroup ? { HAPROXY_GROUP: DEFAULT_GROUP } : {};
 }
 
 function containerState(container: ContainerInspection, stopping: boolean): TaskState | undefined {

@@ -2,8 +2,7 @@ import { ALLOCATION_ID, ALLOCATION_ID_LENGTH, NOMAD_RUNTIME } from "../../../lib
 import type { Task } from "../../task.ts";
 
 // An allocation's own task has the allocation ID. The IDs of its other tasks extend that ID, so the own task sorts
-// first and names the workload. Older releases treat the tasks as a pod, which its first task names too. They append `@`
-// to each ID before sorting, so the separator must sort after that character.
+// first and names the workload. Drains refer to these IDs, so they must not change.
 
 const SHORT_ID_LENGTH = 8;
 

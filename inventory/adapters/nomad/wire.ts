@@ -4,10 +4,9 @@ import type { Task } from "../../task.ts";
 import { taskShape } from "../../task-shape.ts";
 import { findAllocationId } from "./ids.ts";
 
-// Before 0.5.0, an allocation on an overlay is an unknown CNI container. The policies of such a node select it with the
-// framework `cni`, or through a task file that describes its address. The wire format keeps both working.
+// On the wire, an allocation on an overlay has the framework `cni`, and its namespace is in an extra field.
 
-/** Those releases give an address to the latest task, so a task file always wins. */
+/** Marks a task in the wire form. */
 const EARLIEST = 1;
 
 export function toWire(task: Task): object {

@@ -122,7 +122,6 @@ export class LabeledSource implements Source {
       if (labeling === undefined || (labeling.task && keyOfTask(labeling.task) === key)) continue;
       // The plugin registers every container, because it does not know the labels.
       if (labeling.identity?.isOneOff) continue;
-      // Older releases may take the identity from any of the container's tasks.
       tasks.set(key, addIdentity(task, labeling));
     }
     return tasks;

@@ -1,4 +1,4 @@
-import { RpcDispatcher } from "../../../cluster/rpc/dispatcher.ts";
+import { type PeerCheck, RpcDispatcher } from "../../../cluster/rpc/dispatcher.ts";
 import { DEFAULT_RPC_TIMEOUT_MS, MAX_RPC_BYTES } from "../../../cluster/rpc/rpc.ts";
 import { findKey, type KeyRing } from "../../../gossip/key.ts";
 import type { Outgoing } from "../../../gossip/message.ts";
@@ -71,6 +71,7 @@ export class HostProcess {
   readonly rpc: RpcDispatcher;
   /** Number of gossip packets that were sealed with an unknown key. */
   foreignPackets = 0;
+  checkPeer: PeerCheck = () => {};
   readonly #network: Network;
   readonly #host: Host;
   #gossip: { readonly node: TransportOptions["node"]; keys: KeyRing } | undefined;
@@ -86,8 +87,10 @@ export class HostProcess {
       monotonic: () => time.now,
       schedule: (delayMs, action) => time.schedule(delayMs, () => host.process === this && action()),
     };
-    this.rpc = new RpcDispatcher(host.id, (node, { name, timeoutMs }, request) =>
-      this.#call(node, name, request, timeoutMs),
+    this.rpc = new RpcDispatcher(
+      host.id,
+      (node, { name, timeoutMs }, request) => this.#call(node, name, request, timeoutMs),
+      (node, tried) => this.checkPeer(node, tried),
     );
   }
 

@@ -4,9 +4,9 @@ import { hasLeft } from "../../../cluster/definition/contacts.ts";
 import { ClusterDefinition } from "../../../cluster/definition/definition.ts";
 import { contactKind } from "../../../cluster/definition/kinds/contact.ts";
 import { Replicator } from "../../../cluster/definition/replicator.ts";
-import { DEFINITION_FEATURE } from "../../../cluster/definition/support.ts";
 import { InitialSync } from "../../../cluster/membership/initial-sync.ts";
 import { ClusterMember } from "../../../cluster/membership/member.ts";
+import { PROTOCOL, requireCurrentPeer } from "../../../cluster/membership/protocol.ts";
 import { OwnFacts } from "../../../cluster/view/own-facts.ts";
 import { deriveClusterKey, type KeyRing } from "../../../gossip/key.ts";
 import type { NodeState } from "../../../gossip/state.ts";
@@ -23,7 +23,8 @@ export interface ReplicaOptions {
   readonly keys?: KeyRing;
   /** The gossip snapshot of the previous run. */
   readonly state?: NodeState | undefined;
-  readonly features?: readonly string[];
+  /** Simulates a node that announces no protocol and no capabilities, and still tries to replicate. */
+  readonly isOutdated?: boolean;
 }
 
 export interface Replica {
@@ -39,7 +40,7 @@ export interface Replica {
 
 /** Starts gossip and the cluster definition on a host, connected as in cluster/cluster-mode.ts. */
 export async function startReplica(network: Network, host: Host, options: ReplicaOptions): Promise<Replica> {
-  const { seeds, state, keys = FIRST_KEYS, features = [DEFINITION_FEATURE] } = options;
+  const { seeds, state, keys = FIRST_KEYS, isOutdated = false } = options;
   const process = new HostProcess(network, host);
   const { clock, rpc } = process;
   const environment = { clock, random: network.random, log: SILENT_LOG, files: host.disk.files() };
@@ -77,7 +78,7 @@ export async function startReplica(network: Network, host: Host, options: Replic
       addresses: [host.ip],
       wish: defaultAllocationRequest("agent"),
       versions: {},
-      features,
+      ...(!isOutdated && { protocol: PROTOCOL }),
     },
     new ContainerCounter(environment.files, "/leases"),
   );
@@ -90,10 +91,9 @@ export async function startReplica(network: Network, host: Host, options: Replic
     member.flush();
     onChange();
   });
-  if (features.includes(DEFINITION_FEATURE)) {
-    const isMembershipSettled = (): boolean => initialSync.isSettled;
-    const replicator = new Replicator({ ...environment, definition, rpc, member, isMembershipSettled });
-    listeners.push(() => replicator.update());
-  }
+  if (!isOutdated) process.checkPeer = (node, tried) => requireCurrentPeer(member, node, tried);
+  const isMembershipSettled = (): boolean => initialSync.isSettled;
+  const replicator = new Replicator({ ...environment, definition, rpc, member, isMembershipSettled });
+  listeners.push(() => replicator.update());
   return { host, process, member, ownFacts, definition, initialSync, listeners };
 }

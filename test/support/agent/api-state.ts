@@ -238,6 +238,7 @@ export function sampleState(): SampleState {
         digest: 7,
         exchanges: { succeeded: 2, failed: 0 },
         failingPeers: [],
+        outdatedPeers: [],
         saveProblem: undefined,
         unrecoveredFile: undefined,
         unreadableRecords: [],

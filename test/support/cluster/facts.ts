@@ -1,3 +1,4 @@
+import { PROTOCOL } from "../../../cluster/membership/protocol.ts";
 import type {
   AssignmentFact,
   CertificateFact,
@@ -60,6 +61,7 @@ export function nodeFact(owner: string, authority: Partial<NodeAuthority> = {}, 
       addresses: ["10.0.0.1"],
       wish: { allocateSubnet: true, mesosBridge: true, dockerBridge: false },
       versions: { "dcos-net": "0.1.0" },
+      protocol: PROTOCOL,
       speaks: { agents: [], ...authority },
     },
   };

@@ -13,7 +13,7 @@ describe("the report after a secret rotation", () => {
       node("live", "trusted", "alive"),
       node("down", "trusted", "unreachable"),
       node("expired", "unknown", "forgotten"),
-      node("departed", "unsupported", "left"),
+      node("departed", "unknown", "left"),
       node("revoked", "removed", "forgotten"),
       { ...node("released", "unknown", "forgotten"), allocated: false },
     ];

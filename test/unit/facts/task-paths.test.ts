@@ -244,7 +244,7 @@ describe("an address on a network that its node reports as local", () => {
   });
 });
 
-describe("the tasks of an older release in the view of a joining node", () => {
+describe("the tasks of a node that has not listed its interfaces, in the view of a joining node", () => {
   it("do not change when the node learns the overlays", () => {
     const view = new FactView("n2");
     const fact = taskFact("n1", sampleTask({ addresses: [OVERLAY], agent: { id: "S1", addresses: ["10.0.0.1"] } }));

@@ -125,6 +125,7 @@ describe("known-answer vectors", () => {
       settings: {},
       seeds: [],
       ranges: [],
+      nat: { source: "10.0.0.2", memberAddress: "10.0.0.1", isMemberBehindNat: false },
     };
     const server = new JoinServer({
       tokens,

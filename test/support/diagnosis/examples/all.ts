@@ -191,7 +191,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         ...CLUSTER,
         isAddressProblem: true,
         problem: "cannot find the address of this node",
-        masters: { hasMaster: false, replacedMasters: [], conflicts: [] },
+        masters: { hasMaster: false, conflicts: [] },
       },
     },
     { uplink: { name: "eth0", isUp: false, isRunning: false } },
@@ -251,15 +251,12 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "address-outdated": [{ outdatedAddresses: [{ container: "web", address: "9.0.3.2" }] }],
   "no-master": [{}, { engine: "etcd" as const }, { engine: "etcd" as const, hasMaster: true, areAllWaiting: true }].map(
     (state) => ({
-      cluster: { ...CLUSTER, masters: { hasMaster: false, replacedMasters: [], conflicts: [], ...state } },
+      cluster: { ...CLUSTER, masters: { hasMaster: false, conflicts: [], ...state } },
     }),
   ),
-  "master-replaced": [
-    { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: ["node-a"], conflicts: [] } } },
-  ],
   "subnet-conflict": [true, false].map((isAlive) => {
     const conflict = { node: "node-d-5f3a", name: "node-d", isAlive, holder: "node-e", addresses: ["9.0.3.0/24"] };
-    return { cluster: { ...CLUSTER, masters: { hasMaster: true, replacedMasters: [], conflicts: [conflict] } } };
+    return { cluster: { ...CLUSTER, masters: { hasMaster: true, conflicts: [conflict] } } };
   }),
   "node-copied": [{ cluster: { ...CLUSTER, hasDuplicateNodeId: true } }],
   "dns-dropped": [

@@ -111,7 +111,7 @@ describe("the HTTP API on a loopback port", () => {
     const status = async () => ({ store: "file", masters: ["m1"] });
     const masters: MasterControl = {
       commands: { status, promote: status, demote: status, moveStore: status, renumber: async () => ({ subnets: [] }) },
-      report: () => ({ hasMaster: true, replacedMasters: [], conflicts: [] }),
+      report: () => ({ hasMaster: true, conflicts: [] }),
       allocatedNodes: () => new Map(),
     };
     Object.assign(sample.state, { masters: () => masters });

@@ -3,7 +3,6 @@ import { type ChangeContext, changeSetting } from "../../../../agent/settings/ch
 import { CHECK_SETTING } from "../../../../agent/settings/host-check.ts";
 import { FEATURES, SCHEMA } from "../../../../cli/features.ts";
 import { settingKind } from "../../../../cluster/definition/kinds/setting.ts";
-import { DEFINITION_FEATURE } from "../../../../cluster/definition/support.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
 import { REMOVAL_NOTICE } from "../../../../cluster/trust/commands.ts";
 import { FactView } from "../../../../facts/view.ts";
@@ -16,8 +15,7 @@ import { nodeFact } from "../../../support/cluster/facts.ts";
 /** Creates node "a", whose calls to its peer "b" fail. */
 function createNode(peerStatus: MemberStatus, rejection?: typeof REMOVAL_NOTICE, isPeerUp = true) {
   const view = new FactView();
-  for (const fact of [nodeFact("a"), nodeFact("b")])
-    view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, features: [DEFINITION_FEATURE] } } }]);
+  for (const fact of [nodeFact("a"), nodeFact("b")]) view.apply([{ type: "put", fact }]);
   const rpc = new RpcDispatcher("a");
   rpc.handle(CHECK_SETTING, () => ({ effect: "live" as const }));
   const disk = new FakeDisk();

@@ -39,10 +39,4 @@ describe("the wait for the cluster definition after init and join", () => {
     await clock.advance(30_100);
     expect(events.join("\n")).to.match(/^this node cannot change the cluster .*\ndone$/);
   });
-
-  it("does not apply to the agent of an earlier release", async () => {
-    const { clock, events } = startWait({ isSettled: true });
-    await clock.advance(0);
-    expect(events).to.deep.equal(["done"]);
-  });
 });

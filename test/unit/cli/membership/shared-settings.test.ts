@@ -12,6 +12,7 @@ describe("the record of a literal secret on a joining host", () => {
       settings: { cluster_identity: "east" },
       seeds: [],
       ranges: [],
+      nat: { source: "10.0.0.2", memberAddress: "10.0.0.1", isMemberBehindNat: false },
     };
     const offer = { ...member, secret: "", fingerprint: secretFingerprint(secret, "east", isLiteral) };
     return planLiteralSecret({ state_dir: "/state" }, offer, secret.toBase64()).map(({ path }) => path);

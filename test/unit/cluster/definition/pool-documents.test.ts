@@ -46,7 +46,7 @@ describe("conflicting pool definitions", () => {
   });
 });
 
-describe("pool definitions and older releases", () => {
+describe("pool definitions and pool facts", () => {
   it("imports an update and a deletion that arrive as facts", async () => {
     const { view, pools } = nodeWith([]);
     await pools.write("web", "local");

@@ -12,11 +12,14 @@ import {
   encryptionKind,
 } from "../../../../cluster/definition/kinds/encryption.ts";
 import { KeyAgreement } from "../../../../cluster/join/agreement.ts";
+import type { JoinRequest } from "../../../../cluster/join/protocol.ts";
 import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import type { KnownMember } from "../../../../cluster/membership/member.ts";
+import { PROTOCOL } from "../../../../cluster/membership/protocol.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../../../gossip/stream-seal.ts";
+import { listCapabilities } from "../../../../history/previous-release/peers.ts";
 import { linuxFiles } from "../../../../kernel/system/file.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
 import { parseDcosNodes } from "../../../support/cluster/dcos-nodes.ts";
@@ -52,7 +55,7 @@ describe("the cluster secret in a join response", () => {
 
   /** Returns the decrypted response. The secret must never be logged, or be readable with the token alone. */
   function request(
-    fields: { trial: boolean; id?: string; features?: string[]; address?: string; callback?: string },
+    fields: Pick<JoinRequest, "trial" | "id" | "features" | "address" | "callback"> & { protocol?: undefined },
     afterHandshake?: () => void,
   ): Record<string, unknown> {
     const logged: string[] = [];
@@ -89,7 +92,11 @@ describe("the cluster secret in a join response", () => {
     connection.receive(Buffer.concat([primary.fingerprint, client.hello()]));
     afterHandshake?.();
     connection.receive(
-      client.seal(Buffer.from(JSON.stringify({ release: "1", name: "b", key: agreement.publicKey, ...fields }))),
+      client.seal(
+        Buffer.from(
+          JSON.stringify({ release: "1", protocol: PROTOCOL, name: "b", key: agreement.publicKey, ...fields }),
+        ),
+      ),
     );
     connection.closed();
     expectNoSecret(text + logged.join());
@@ -117,12 +124,18 @@ describe("the cluster secret in a join response", () => {
     expect(request({ trial: false }, () => request({ trial: false }))).to.have.all.keys("refusal");
   });
 
-  it("is withheld from a host that cannot encrypt only if the cluster requires encryption", () => {
-    definition.put(encryptionKind, ENCRYPTION_KEY, { mode: "preferred" as EncryptionMode, port: 7 });
-    expect(request({ trial: true })).to.deep.include({ encryption: { mode: "preferred", port: 7 } });
-    definition.put(encryptionKind, ENCRYPTION_KEY, { mode: "required" as EncryptionMode, port: 7 });
-    expect(request({ trial: false })).to.have.all.keys("refusal");
-    expect(request({ trial: false, features: ["encryption"] })).to.include({ secret: SECRET.toBase64() });
+  it("comes with the protocol and the encryption mode", () => {
+    const encryption = { mode: "required" as EncryptionMode, port: 7 };
+    definition.put(encryptionKind, ENCRYPTION_KEY, encryption);
+    expect(request({ trial: true })).to.deep.include({ protocol: PROTOCOL, encryption });
+  });
+
+  it("is withheld from an outdated host, whose token stays valid for the previous release", () => {
+    const { refusal } = request({ trial: false, protocol: undefined, features: ["definition", "encryption", "nat"] });
+    expect(refusal).to.include({ remedy: "upgrade through 0.5.0, or stop all agents and upgrade them together" });
+    expect(request({ trial: false, protocol: undefined, ...listCapabilities() })).to.include({
+      secret: SECRET.toBase64(),
+    });
   });
 
   it("is withheld from a clone with the private address of a running node, but not from that node", () => {

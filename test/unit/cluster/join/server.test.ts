@@ -8,6 +8,7 @@ import type { JoinRequest, JoinResponse } from "../../../../cluster/join/protoco
 import { JoinServer } from "../../../../cluster/join/server.ts";
 import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
+import { PROTOCOL } from "../../../../cluster/membership/protocol.ts";
 import { deriveClusterKey } from "../../../../gossip/key.ts";
 import { GossipNode } from "../../../../gossip/node.ts";
 import { RPC_MAGIC, startTransport, type Transport } from "../../../../gossip/transport.ts";
@@ -26,6 +27,8 @@ const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Ui
 const JOIN_RESPONSE: JoinResponse = {
   node: "node-a",
   release: "1",
+  protocol: PROTOCOL,
+  nat: { source: "10.0.0.2", memberAddress: "10.0.0.1", isMemberBehindNat: false },
   time: 0,
   secret: "c2VjcmV0",
   fingerprint: "00000000",
@@ -43,7 +46,7 @@ describe("the join server", () => {
   let logged: string[];
   let buildResponse: (request: JoinRequest) => JoinResponse;
 
-  /** Starts a member, optionally without a join server to simulate an older release. */
+  /** Starts a member, optionally without a join server. */
   const start = async (hasJoinServer: boolean): Promise<void> => {
     endpoint = `127.0.0.1:${await freePort()}`;
     const options = {
@@ -185,10 +188,18 @@ describe("the join server", () => {
     expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(true);
   });
 
-  it("is reported as unsupported if an older release rejects the connection", async () => {
+  it("is refused by the host if its release is too old, and accepted if it is the previous one", async () => {
+    const { protocol: _protocol, nat, ...fields } = JOIN_RESPONSE;
+    buildResponse = () => ({ ...fields, release: "0.4.0" }) as JoinResponse;
+    expect(await refusal(sendJoin(token, true))).to.contain("older than 0.5.0 on node-a; upgrade through 0.5.0");
+    buildResponse = () => ({ ...fields, nat, release: "0.5.0" });
+    expect(await sendJoin()).to.include({ secret: JOIN_RESPONSE.secret });
+  });
+
+  it("is reported as unsupported if the peer rejects the connection", async () => {
     transport.stop(false);
     await start(false);
-    expect(await refusal(sendJoin())).to.contain("its release does not support join tokens");
+    expect(await refusal(sendJoin())).to.contain("not a dcos-net node that accepts join tokens");
     expect(logged.join("")).to.contain("gossip from a stranger was refused").and.contain("unsupported format 74");
     expect(await checkUdpConnectivity(endpoint, await freePort())).to.equal(false);
   });

@@ -68,7 +68,7 @@ describe("saved tasks", () => {
     expect(visible()).to.deep.equal(["container"]);
   });
 
-  it("stay if an older release saved them without a boot ID", () => {
+  it("stay if they were saved without a boot ID", () => {
     expect(restart(undefined, [CONTAINER]).visible()).to.deep.equal(["container"]);
   });
 

@@ -134,12 +134,6 @@ describe("secret rotation and node removal", () => {
     expectAgreement(a, b, c, d);
   });
 
-  it("refuses to rotate while a node runs an older release", async () => {
-    a.lastContactAt.set("old", 0);
-    for (const id of ["old", "b"]) a.learn(id, undefined);
-    expect(await a.trust.commands.rotate().catch(messageOf)).to.include("older release: b, old");
-  });
-
   it("needs an operator's approval for a replaced key", async () => {
     await d.stop();
     d.publicKey = "ab".repeat(32);

@@ -1,18 +1,20 @@
 import { rejects } from "node:assert/strict";
 import { expect } from "chai";
-import { DRAIN_FEATURE, drainKind } from "../../../../cluster/definition/kinds/drain.ts";
+import { drainKind } from "../../../../cluster/definition/kinds/drain.ts";
 import { Drains } from "../../../../cluster/view/drains.ts";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
 import type { Fact } from "../../../../facts/fact.ts";
+import { STATIC_CAPABILITIES } from "../../../../history/previous-release/peers.ts";
 import { memoryDefinition, SILENT_LOG } from "../../../support/cluster/definition.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 const REQUEST = { tried: "drain", force: false };
 const NODE = { target: "node", ids: ["n9"] } as const;
 
-function upgraded(id: string): Fact {
+function withoutProtocol(id: string, capabilities = {}): Fact {
   const fact = nodeFact(id);
-  return { ...fact, body: { ...fact.body, features: [DRAIN_FEATURE] } };
+  const { protocol: _protocol, ...body } = fact.body;
+  return { ...fact, body: { ...body, ...capabilities } };
 }
 
 function start(id: string, known: readonly Fact[], definition = memoryDefinition(id)) {
@@ -29,31 +31,35 @@ function start(id: string, known: readonly Fact[], definition = memoryDefinition
 
 describe("drains", () => {
   it("follow the cluster definition after a crash that left an outdated snapshot", async () => {
-    const { drains, definition } = start("n1", [upgraded("n1")]);
+    const { drains, definition } = start("n1", [nodeFact("n1")]);
     await drains.add(NODE, REQUEST);
     drains.stop();
-    const restarted = start("n1", [upgraded("n1"), drainFact("n1", "node", "canceled")], definition);
+    const restarted = start(
+      "n1",
+      [withoutProtocol("n1", STATIC_CAPABILITIES), drainFact("n1", "node", "canceled")],
+      definition,
+    );
     expect(restarted.listPublished()).to.deep.equal(["node/n9"]);
   });
 
-  it("keep what an older release has published, also during a rollback", async () => {
-    const first = start("n1", [nodeFact("n1"), drainFact("n1", "node", "old")]);
+  it("keep those that a saved state has only as facts", async () => {
+    const first = start("n1", [withoutProtocol("n1"), drainFact("n1", "node", "old")]);
     await first.drains.add(NODE, REQUEST);
     expect(first.listPublished()).to.have.members(["node/old", "node/n9"]);
     first.drains.stop();
-    const second = start("n1", [nodeFact("n1"), drainFact("n1", "node", "other")], first.definition);
+    const second = start("n1", [withoutProtocol("n1"), drainFact("n1", "node", "other")], first.definition);
     await Promise.resolve();
     expect(second.listPublished()).to.deep.equal(["node/other"]);
   });
 
   it("all succeed if one node receives them at once", async () => {
-    const { drains, listPublished } = start("n1", [upgraded("n1")]);
+    const { drains, listPublished } = start("n1", [nodeFact("n1")]);
     await Promise.all(["n1", "n9"].map((id) => drains.add({ target: "node", ids: [id] }, REQUEST)));
     expect(listPublished()).to.have.members(["node/n1", "node/n9"]);
   });
 
   it("cover all targets of a request or none", async () => {
-    const { drains, listPublished } = start("n1", [upgraded("n1")]);
+    const { drains, listPublished } = start("n1", [nodeFact("n1")]);
     await rejects(drains.add({ target: "node", ids: ["n9", "gone"] }, REQUEST), /no such node: gone/);
     expect(listPublished()).to.deep.equal([]);
     await drains.add(NODE, REQUEST);
@@ -62,7 +68,7 @@ describe("drains", () => {
   });
 
   it("outlive the node that received them, and can then be canceled anywhere", async () => {
-    const owner = start("n3", [upgraded("n3")]);
+    const owner = start("n3", [nodeFact("n3")]);
     for (const id of ["n3", "n9"]) await owner.drains.add({ target: "node", ids: [id] }, REQUEST);
     const known = [...["n1", "n2", "n3"].map(upgraded), drainFact("n3", "node", "n9", 5)];
     const [first, second] = [start("n1", known), start("n2", known)];
