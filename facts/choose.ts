@@ -38,8 +38,8 @@ function complete(chosen: TaskFact, reports: readonly TaskFact[], context: Choic
 }
 
 /**
- * Some saved reports have no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task never
- * change, so they come from the task's own node if possible, and otherwise from any report that has some.
+ * Some saved reports have no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task
+ * never change, so they come from the task's own node if possible, and otherwise from any report that has some.
  */
 function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): Task {
   if (reports.length === 1) return chosen.body;

@@ -125,8 +125,8 @@ export class TaskEnds {
 
   /**
    * Ends the tasks that a working stream lacks in two consecutive audits, if their reporter cannot correct itself: a
-   * master with a broken stream, or a node that does not arbitrate. One audit is not enough, because an update may be in
-   * transit. Checks only Mesos agents for which the stream has every task (`hasAgent`). `before` is the previous result.
+   * master with a broken stream, or a node that does not arbitrate. One audit is not enough, because an update may be
+   * in transit. Checks only Mesos agents for which the stream has every task (`hasAgent`). `before` is the last result.
    */
   audit(before: Suspects, hasAgent: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
     const suspects = new Map<string, number>();

@@ -54,14 +54,12 @@ export function findWorkload(inventory: Inventory, word: string): Workload {
   return found[0];
 }
 
-/** Lists the names of a workload, including those that earlier releases accepted. May repeat a name. */
+/** Lists the names of a workload, including those by which policies select it. May repeat a name. */
 export function listNames(workload: WorkloadNames): string[] {
-  const { runtime, service, instance, runtimeId, legacy, tasks, container } = workload;
+  const { service, instance, runtimeId, legacy, tasks, container } = workload;
   const names = [formatService(workload), service, instance, runtimeId];
   if (container !== undefined) names.push(container.name, container.id);
-  if (legacy !== undefined) names.push(legacy.id, legacy.name, `${legacy.name}.${legacy.framework}`);
-  // The label `dcos.framework` used to replace the project as the group.
-  if (legacy !== undefined && legacy.framework !== runtime) names.push(`${service}.${legacy.framework}`);
+  if (legacy !== undefined) names.push(legacy.name, `${legacy.name}.${legacy.framework}`);
   for (const { body } of tasks) names.push(body.id, body.name);
   return names;
 }

@@ -2,6 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { diagnose } from "../agent/health/diagnose.ts";
 import type { Finding, Severity } from "../agent/health/finding.ts";
+import { PREVIOUS_VERSION } from "../history/previous-release/release.ts";
 import { RULES } from "../test/support/agent/features.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../test/support/diagnosis/examples/all.ts";
 import { formatCell } from "./markdown.ts";
@@ -31,7 +32,8 @@ export function findingsPage(): string {
     const rows = findings.filter((finding) => finding.severity === severity).map(formatRow);
     return `\n## ${title}\n| Kind | Example message | Suggested fix |\n|---|---|---|\n${[...new Set(rows)].join("")}`;
   });
-  return `${HEAD}${parts.join("")}`;
+  // Only the changelog and the upgrade page name releases.
+  return `${HEAD}${parts.join("")}`.replaceAll(` ${PREVIOUS_VERSION}`, " the previous release");
 }
 
 function formatRow({ kind, area, object, cause, remedy }: Finding): string {

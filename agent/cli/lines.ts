@@ -3,9 +3,9 @@ export type Tone = "good" | "warning" | "bad";
 
 /** A text that a terminal shows differently from a pipe. */
 export interface StyledText {
-  /** The text for pipes, which programs may parse. */
+  /** The complete text. */
   readonly text: string;
-  /** Replaces the text on a terminal, such as a node's name for its ID. */
+  /** Replaces the text on a terminal, such as a file's name for its path. */
   readonly short?: string | undefined;
   readonly tone?: Tone | undefined;
   /** Whether a terminal wraps this line. By default, it wraps only the notes around a table. */

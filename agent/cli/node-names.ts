@@ -2,16 +2,14 @@ import { NetError } from "../../lib/error.ts";
 import type { App } from "../feature.ts";
 import type { NodeEntry } from "../http/nodes.ts";
 import { type ApiOptions, queryAgent } from "./api-option.ts";
-import type { StyledText } from "./lines.ts";
-import { isTerminal } from "./output.ts";
 
-/** Returns a node's ID or address, which a terminal shows as the node's name. */
-export type NodeNamer = (idOrAddress: string) => StyledText;
+/** Returns the name of the node with this ID or address, or else the argument. */
+export type NodeNamer = (idOrAddress: string) => string;
 
-export const keepNodeId: NodeNamer = (text) => ({ text });
+export const keepNodeId: NodeNamer = (text) => text;
 
 export async function loadNodeNames(app: App, options: ApiOptions): Promise<NodeNamer> {
-  if (options.json === true || !isTerminal(app.out)) return keepNodeId;
+  if (options.json === true) return keepNodeId;
   try {
     return nameNodes((await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[]);
   } catch (error) {
@@ -29,5 +27,5 @@ export function nameNodes(nodes: readonly Pick<NodeEntry, "id" | "hostname" | "a
     if (hostname === "" || byName.get(hostname)?.length !== 1) continue;
     for (const key of [id, ...addresses]) names.set(key, names.has(key) && key !== id ? key : hostname);
   }
-  return (text) => ({ text, short: names.get(text) });
+  return (text) => names.get(text) ?? text;
 }

@@ -69,11 +69,6 @@ export const terminal: Output = {
   hasColor: () => !process.env["NO_COLOR"] && process.env["TERM"] !== "dumb",
 };
 
-/** Returns true if a person reads the output. Programs get the complete, released format. */
-export function isTerminal(out: Output): boolean {
-  return out.columns?.() !== undefined;
-}
-
 /** Prints `value` as one JSON document, or as the text that `lines` returns. */
 export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) => readonly Line[]): void {
   if (json) out.line(JSON.stringify(value, null, 2));

@@ -2,7 +2,7 @@ import { compareWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
 import { isReachable, prefer } from "../../inventory/reachable.ts";
 import { formatInstance, formatService, shortenId } from "../../inventory/workload.ts";
-import { NetError } from "../../lib/error.ts";
+import { asNetError, NetError } from "../../lib/error.ts";
 import { escapeControls } from "../../lib/text/controls.ts";
 import type { App } from "../feature.ts";
 import type { FoundWorkload, WorkloadEntry, WorkloadPage } from "../http/workloads.ts";
@@ -26,14 +26,20 @@ export async function fetchWorkloads<Entry extends WorkloadEntry>(
   return entries.sort(compareWorkloads);
 }
 
+/** Returns the workloads that `dcos-net ps WORD` lists. They only serve a note, so a failure returns none. */
+export async function fetchMatches(app: App, options: ApiOptions, word: string): Promise<WorkloadEntry[]> {
+  const found = await fetchWorkloads(app, options, "/v1/workloads", { name: word }).catch(asNetError);
+  return found instanceof NetError ? [] : found;
+}
+
 /** Returns the replicas that a word names. Throws a NetError `not-found`, or `invalid` if the word is ambiguous. */
 export function findReplicas(app: App, options: ApiOptions, name: string): Promise<FoundWorkload[]> {
   return fetchWorkloads(app, options, "/v1/workloads/find", { name });
 }
 
-/** Replaces the error for an unknown name, and the error of an agent without an inventory, with an empty list. */
+/** Replaces the error for an unknown name with an empty list. */
 export function ignoreUnknownWorkload(error: unknown): FoundWorkload[] {
-  if (error instanceof NetError && (error.code === "not-found" || error.code === "unsupported")) return [];
+  if (error instanceof NetError && error.code === "not-found") return [];
   throw error;
 }
 

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { isTerminal, show } from "../../agent/cli/output.ts";
+import { show } from "../../agent/cli/output.ts";
 import type { SettingValue } from "../../agent/config/kinds.ts";
 import { judgeRetired } from "../../agent/config/retired.ts";
 import { isKey, listRetired } from "../../agent/config/schema.ts";
@@ -112,8 +112,7 @@ async function changeCluster(app: App, [key, value]: Assignment, options: Option
   show(app.out, options.json === true, result, formatChange);
   const { overriddenOn, receipt } = result;
   if (receipt?.storedOn.length === overriddenOn.length && value !== undefined) app.exitCode = EXIT.bad;
-  else if (options.json !== true && isTerminal(app.out) && hasLocalValue)
-    app.out.note(`This is the value for all nodes. ${localHint}`);
+  else if (options.json !== true && hasLocalValue) app.out.note(`This is the value for all nodes. ${localHint}`);
 }
 
 async function changeNode(app: App, assignments: readonly Assignment[], options: Options): Promise<void> {

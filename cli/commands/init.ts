@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import { integerInRange, repeatable } from "../../agent/cli/checked.ts";
-import { formatAge, isTerminal, show } from "../../agent/cli/output.ts";
+import { formatAge, show } from "../../agent/cli/output.ts";
 import type { Key } from "../../agent/config/schema.ts";
 import { isSetLocally } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
@@ -135,7 +135,7 @@ export async function init(app: App, options: InitOptions, saved: SavedCluster |
     throw alreadyMemberError(OPERATION, "the cluster was created with a different token", remedy);
   }
   const output = { address, ranges, files: describeFiles(plan), settings };
-  const report = formatReport(host, settings, !dryRun && isTerminal(out));
+  const report = formatReport(host, settings, !dryRun);
   const warnings = wasComplete ? [] : listWarnings(app, existing?.host ?? host, plan, options, saved);
   if (dryRun) {
     for (const warning of warnings) out.note(`warning: ${warning}`);

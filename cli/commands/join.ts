@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import { parseDuration } from "../../agent/cli/arguments.ts";
-import { isTerminal, show } from "../../agent/cli/output.ts";
+import { show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
@@ -133,7 +133,7 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   const others = await listLivePeers(host.config);
   const health = reportHealth(app, host);
   show(out, json, { node, ...output, others, changed }, () => [
-    ...formatReport(host, settings, isTerminal(app.out)),
+    ...formatReport(host, settings, true),
     `${node} is ${health} and has joined the cluster through ${offer.node}. Peers: ${others.join(", ")}.`,
   ]);
 }
@@ -168,7 +168,7 @@ async function repeatJoin(
   if (isJoining && member !== undefined) await completeJoin(app, host, member, ports);
   const others = await listLivePeers(host.config);
   show(out, json, { node, member, files, settings, others, changed }, () => [
-    ...(isJoining ? formatReport(host, settings, isTerminal(app.out)) : []),
+    ...(isJoining ? formatReport(host, settings, true) : []),
     `${node} ${isJoining ? "has joined" : "is already a member of"} the cluster. Peers: ${others.join(", ") || "none"}.`,
   ]);
 }

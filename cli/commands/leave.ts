@@ -8,7 +8,7 @@ import {
   PROTECTS_CONTAINERS,
 } from "../../agent/cleanup/resource.ts";
 import { findConfigFile } from "../../agent/cli/app.ts";
-import { formatCount, isTerminal, show } from "../../agent/cli/output.ts";
+import { formatCount, show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { hasUnfinishedLeave, leaveMarkerPath } from "../../agent/host/membership-files.ts";
@@ -48,7 +48,7 @@ export function addLeave(program: Command, app: App): void {
     .command("leave")
     .description("remove this host from the cluster and undo `init` or `join`")
     .option("--force", "leave even if this is the last master or containers will be disconnected")
-    .option("--verbose", "list each removed resource, as the output in a pipe does")
+    .option("--verbose", "list each removed resource")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
@@ -64,7 +64,7 @@ async function leave(app: App, { force = false, json = false, verbose = false }:
   const { node, steps, projects, hint } = await leaveCluster(app, force);
   const composeProjects = projects.map(({ project, directory }) => ({ project, directory }));
   show(app.out, json, { node, steps, composeProjects }, () => [
-    ...(verbose || !isTerminal(app.out) ? formatCleanupSteps(steps) : summarizeSteps(steps)),
+    ...(verbose ? formatCleanupSteps(steps) : summarizeSteps(steps)),
     ...projects.map(
       (record) => `To run project ${record.project} on plain Docker, run: ${formatRemoveCommand(record)}`,
     ),

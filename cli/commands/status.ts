@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { EXIT } from "../../agent/cli/app.ts";
-import { isTerminal, print, show } from "../../agent/cli/output.ts";
+import { print, show } from "../../agent/cli/output.ts";
 import { readTolerantSettings } from "../../agent/cli/tolerant-config.ts";
 import type { App, Feature } from "../../agent/feature.ts";
 import { isApplicationFailure } from "../../agent/health/finding.ts";
@@ -28,14 +28,14 @@ export function addStatus(program: Command, app: App): void {
   program
     .command("status")
     .description("show this node's health, problems and suggested fixes; exits 1 if clients are affected")
-    .option("--verbose", "also show the agent's state and checks, as the output in a pipe does")
+    .option("--verbose", "show the agent's state and checks instead of the summary")
     .option("--network", "judge only the network; failing applications are listed but do not count")
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
     .action(async (options: StatusOptions) => {
       const output = await inspectNode(app, options);
       const { json = false, verbose = false } = options;
-      if (json || verbose || !isTerminal(app.out))
+      if (json || verbose)
         show(app.out, json, output, () => toProse(output, formatStatus(output, Date.now(), app.features)));
       else {
         // The verdict comes first, because the summary can wait for a busy agent.

@@ -1,21 +1,14 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { loadNodeNames, type NodeNamer } from "../../agent/cli/node-names.ts";
-import { fetchMatches, hasAnyTask, warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { fields, formatAge, formatCount, type Line, print, show, table } from "../../agent/cli/output.ts";
-import {
-  findReplicas,
-  formatPort,
-  formatState,
-  formatWorkload,
-  ignoreUnknownWorkload,
-} from "../../agent/cli/workloads.ts";
+import { fetchMatches, findReplicas, formatPort, formatState, formatWorkload } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
-import { discoveryName, keyOfTask } from "../../inventory/task.ts";
+import { prefer } from "../../inventory/reachable.ts";
+import { keyOfTask } from "../../inventory/task.ts";
 import { formatService, shortenId } from "../../inventory/workload.ts";
 import { NetError } from "../../lib/error.ts";
-import { findClosestMatch } from "../../lib/text/nearest.ts";
 import { quoteWord } from "../../lib/text/shell.ts";
 
 interface Options extends ApiOptions {
@@ -46,19 +39,12 @@ export function addTask(program: Command, app: App): void {
 async function showTasks(app: App, selector: string | undefined, options: ApiOptions): Promise<void> {
   if (selector === undefined) return list(app, options);
   const json = options.json === true;
-  const printTasks = (tasks: readonly TaskEntry[]) =>
-    show(app.out, json, tasks, () => tasks.flatMap(formatTaskDetails));
-  const reachable = await fetchTasks(app, options, {});
-  const named = matchTasks(selector, reachable);
-  if (named.length > 0) {
-    printTasks(named);
-    return warnOfOtherServices(app, options, selector, hasAnyTask(named.map(keyOfTask)));
-  }
-  const replicas = await findReplicas(app, options, selector).catch(ignoreUnknownWorkload);
-  if (replicas.length === 0) throw unknownTaskError(selector, reachable);
+  const replicas = await findReplicas(app, options, selector);
   const keys = new Set(replicas.flatMap(({ tasks }) => tasks));
-  if (keys.size > 0)
-    return printTasks((await fetchTasks(app, options, { all: "true" })).filter((task) => keys.has(keyOfTask(task))));
+  const tasks = (await fetchTasks(app, options, { all: "true" })).filter((task) => keys.has(keyOfTask(task)));
+  // A task's ID selects only that task of its workload.
+  const named = prefer(tasks, ({ id }) => id === selector);
+  if (named.length > 0) return show(app.out, json, named, () => named.flatMap(formatTaskDetails));
   const [said, remedy] = ["the container has no task", "run `dcos-net inspect` with this name"];
   // The JSON format describes only tasks.
   if (json) throw new NetError("not-found", { tried: describeSearch(selector), said, remedy });
@@ -71,24 +57,6 @@ async function showTasks(app: App, selector: string | undefined, options: ApiOpt
 
 function fetchTasks(app: App, options: ApiOptions, filters: Record<string, string | undefined>): Promise<TaskEntry[]> {
   return queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
-}
-
-/** Finds tasks by ID, or else by name. Unlike a workload's name, a task name selects the tasks of all frameworks. */
-function matchTasks(selector: string, tasks: readonly TaskEntry[]): readonly TaskEntry[] {
-  const found = tasks.filter((task) => task.id === selector || keyOfTask(task) === selector);
-  return found.length > 0 ? found : tasks.filter((task) => task.name === selector || discoveryName(task) === selector);
-}
-
-function unknownTaskError(selector: string, tasks: readonly TaskEntry[]): NetError {
-  const suggestion = findClosestMatch(selector, new Set(tasks.flatMap(({ id, name }) => [id, name])));
-  return new NetError("not-found", {
-    tried: describeSearch(selector),
-    said: `no task has this ID or name${suggestion === undefined ? "" : `, did you mean ${JSON.stringify(suggestion)}?`}`,
-    remedy:
-      suggestion === undefined
-        ? "run `dcos-net ps` to list the containers and tasks"
-        : "run `dcos-net task ls` to list the tasks",
-  });
 }
 
 function describeSearch(selector: string): string {

@@ -10,7 +10,7 @@ const QUERY_TIMEOUT_MS = 5000;
 const MAX_ROUTES = 3;
 const UNKNOWN = "unknown, because the agent's API did not answer";
 
-/** Summarizes the cluster for a terminal. An agent that is not working has no current state to summarize. */
+/** Summarizes the cluster. An agent that is not working has no current state to summarize. */
 export async function summarizeNode(
   app: App,
   { agent, findings }: StatusReport,

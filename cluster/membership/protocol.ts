@@ -48,7 +48,7 @@ export function outdatedError(tried: string, names: readonly string[]): NetError
   return new NetError("conflict", { tried, said, remedy: UPGRADE_REMEDY });
 }
 
-/** Such a node shares its tunnel with DC/OS, so it has no policies, encryption, canary, multicast or peers behind NAT. */
+/** Such a node shares its tunnel with DC/OS, so it has no policies, encryption, canary, multicast or NAT peers. */
 export function isInDcosMode(node: Pick<NodeBody, "dcos" | "features">): boolean {
   return node.dcos === undefined ? inferDcosMode(node) : node.dcos.mode === "dcos";
 }

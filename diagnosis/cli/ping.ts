@@ -2,14 +2,13 @@ import type { Command } from "commander";
 import { queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
-import { warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { show } from "../../agent/cli/output.ts";
 import { findReplicas, ignoreUnlessMisspelled, listUsableAddresses, preferServers } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { FoundWorkload } from "../../agent/http/workloads.ts";
 import { type ProbeResult, probe } from "../../kernel/sockets/probe.ts";
 import { isL4lbUnavailable } from "../../l4lb/api/error-cause.ts";
-import { hasVipLabel, listVipLabels } from "../../l4lb/cli/workload-vips.ts";
+import { listVipLabels } from "../../l4lb/cli/workload-vips.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
@@ -85,10 +84,7 @@ async function findDestination(app: App, destination: string, options: Options):
   const query = (path: string) => queryAgent(app, options, path);
   const vip = await fetchVipTrace(query, { name, port, protocol: "tcp" }).catch(asNetError);
   if (vip instanceof NetError && !isL4lbUnavailable(vip)) throw vip;
-  if (!(vip instanceof NetError) && vip.services.length > 0) {
-    await warnOfOtherServices(app, options, name, (replica) => hasVipLabel(replica, name));
-    return { endpoints: vip.services };
-  }
+  if (!(vip instanceof NetError) && vip.services.length > 0) return { endpoints: vip.services };
   const found = await findReplicas(app, options, name).catch(ignoreUnlessMisspelled).catch(asNetError);
   if (found instanceof NetError && found.code !== "not-found") throw found;
   const replicas = found instanceof NetError ? [] : found;

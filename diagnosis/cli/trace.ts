@@ -1,7 +1,6 @@
 import { type Command, Option } from "commander";
 import { queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
-import { warnOfOtherServices } from "../../agent/cli/other-services.ts";
 import { findReplicas, ignoreUnlessMisspelled } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
@@ -87,7 +86,6 @@ async function runTrace(app: App, options: Options, selector: string): Promise<v
     destination,
     listTasks,
     findWorkloads,
-    warnOfOthers: (isSelected) => warnOfOtherServices(app, options, destination.host, isSelected),
   };
   const hops = await traceDestination(search).catch((error: unknown) => explainBindError(context, origin, error));
   const url = destination.url === undefined ? undefined : new URL(destination.url);

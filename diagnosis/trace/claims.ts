@@ -1,5 +1,5 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
-import { fetchMatches } from "../../agent/cli/other-services.ts";
+import { fetchMatches } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";

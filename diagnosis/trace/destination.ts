@@ -1,4 +1,3 @@
-import { hasAnyTask } from "../../agent/cli/other-services.ts";
 import { listUsableAddresses, preferServers } from "../../agent/cli/workloads.ts";
 import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
@@ -10,7 +9,6 @@ import { isReachable, prefer } from "../../inventory/reachable.ts";
 import { keyOfTask, type TaskPort } from "../../inventory/task.ts";
 import { formatService } from "../../inventory/workload.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
-import { hasVipLabel } from "../../l4lb/cli/workload-vips.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
@@ -56,8 +54,6 @@ export interface Search {
   readonly listTasks: () => Promise<readonly TaskEntry[]>;
   /** Resolves a name with the inventory. Rejects with a NetError if the name is ambiguous or seems misspelled. */
   readonly findWorkloads: (name: string) => Promise<Replicas>;
-  /** Warns about the services that the destination also names. */
-  readonly warnOfOthers: (isSelected: (replica: FoundWorkload) => boolean) => Promise<void>;
 }
 
 /** Traces the path to a virtual IP, a workload, a node or an external destination. */
@@ -76,7 +72,7 @@ export async function traceDestination(search: Search): Promise<Hop[]> {
   if (selected !== undefined) return selected;
   const found = await search.findWorkloads(host).catch(asNetError);
   const service = found instanceof NetError ? [] : found.filter((replica) => formatService(replica) === host);
-  const traced = await traceTasks(search, names, preferServers(service));
+  const traced = found instanceof NetError ? undefined : await traceTasks(search, names, preferServers(found));
   if (traced !== undefined) return traced;
   // Findings print `SERVICE.GROUP`, so that form must work whatever DNS returns for it.
   if (service.length > 0) return traceWorkloads(search, [], service);
@@ -92,33 +88,24 @@ async function traceVipOrNode(search: Search, names: NameTracer): Promise<Hop[] 
   const { context, origin, destination } = search;
   const { host, url } = destination;
   const vip = url === undefined ? await findVip(search, host) : undefined;
-  if (vip !== undefined) {
-    await search.warnOfOthers((replica) => hasVipLabel(replica, host));
-    return traceNamedVip(context, origin, vip, names);
-  }
+  if (vip !== undefined) return traceNamedVip(context, origin, vip, names);
   const node = context.nodes.find(({ hostname, id }) => hostname === host || id === host);
   return node && traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
 }
 
-/**
- * Traces the tasks that have the name. If it is the name of a service, they must be exactly that service's `replicas`,
- * because labels can give the tasks of another group the same name.
- */
+/** Traces the tasks of the `replicas` that the name selects, if each replica has a task with that name. */
 async function traceTasks(search: Search, names: NameTracer, replicas: Replicas): Promise<Hop[] | undefined> {
   const { origin, destination } = search;
   const { host } = destination;
   const tasks = await search.listTasks();
   const own = new Set(replicas.flatMap((replica) => replica.tasks));
   const named = prefer(
-    tasks.filter((task) => isNamed(task, host) && (replicas.length === 0 || own.has(keyOfTask(task)))),
+    tasks.filter((task) => isNamed(task, host) && own.has(keyOfTask(task))),
     isReachable,
   );
-  const isSelected = hasAnyTask(named.map(keyOfTask));
-  if (named.length === 0 || !replicas.every(isSelected)) return undefined;
-  await search.warnOfOthers(isSelected);
-  const services = [...new Set(named.map(formatService))];
-  const owners = services.length > 1 ? `, of the services ${formatList(services)}` : "";
-  const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster${owners}`;
+  const keys = new Set(named.map(keyOfTask));
+  if (named.length === 0 || !replicas.every((replica) => replica.tasks.some((key) => keys.has(key)))) return undefined;
+  const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.
   const lookup = origin.isContainer && names.hasClusterDns ? await names.resolve(READINESS_NAME, [4]) : undefined;

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { fetchMatches } from "../../agent/cli/other-services.ts";
 import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
+import { fetchMatches } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { formatList } from "../../lib/log.ts";

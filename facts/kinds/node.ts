@@ -95,7 +95,7 @@ export interface NodeKeys {
   readonly accepted: readonly string[];
 }
 
-/** A node's tunnel key and the state of its encrypted tunnel. Values are plain text, so that later releases can add more. */
+/** A node's tunnel key and the state of its encrypted tunnel. Values are plain text, so that more can be added. */
 export interface NodeEncryption {
   /** The WireGuard public key in base64. Absent if the node cannot store a key. */
   readonly publicKey?: string;

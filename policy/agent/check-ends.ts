@@ -1,7 +1,7 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { ambiguousError, matchWorkloads, unknownWorkloadError } from "../../inventory/find.ts";
-import { formatService, shortenId, type Workload } from "../../inventory/workload.ts";
+import { formatService, type Workload } from "../../inventory/workload.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTrace } from "../../l4lb/api/vip-trace.ts";
 import { collectBackends } from "../../l4lb/row.ts";
@@ -44,18 +44,13 @@ const MAX_QUOTED_LENGTH = 100;
 
 /** Finds the addresses, nodes or workloads that a word names. Throws a NetError `not-found` or `invalid`. */
 export function findClients(directory: Directory, word: string): Party[] {
-  const { parties, workloads } = findParties(directory, word, "client");
-  return parties.length > 0 ? parties : selectService(directory, word, workloads, "client");
+  return findParties(directory, word, "client");
 }
 
-/** Like {@link findClients}, but also finds the backends of a virtual IP. A task's name takes precedence. */
+/** Like {@link findClients}, but a virtual IP with that port takes precedence, as in `ping` and `trace`. */
 export function findTargets(directory: Directory, word: string, port: ProbedPort): Target[] {
-  const { parties, workloads } = findParties(directory, word, "server");
-  const isTask = parties.some((party) => party.kind === "workload" || (party.kind === "node" && party.task));
-  const backends = isTask && !hasOnlyVipPort(parties, port) ? [] : findBackends(directory, word, port);
-  if (backends.length > 0) return backends;
-  const servers = parties.length > 0 ? parties : selectService(directory, word, workloads, "server");
-  return servers.map((party) => ({ party, port }));
+  const backends = findBackends(directory, word, port);
+  return backends.length > 0 ? backends : findParties(directory, word, "server").map((party) => ({ party, port }));
 }
 
 /** Lists the services that a word also names, but that lost to the meaning which selected `parties`. */
@@ -77,12 +72,6 @@ function listService(party: Party): string[] {
   return subject === undefined ? [] : [formatSubject(subject)];
 }
 
-/** A virtual IP is often named like its tasks. The port shows which of the two the user means. */
-function hasOnlyVipPort(parties: readonly Party[], port: ProbedPort): boolean {
-  const ports = parties.flatMap((party) => (party.kind === "workload" ? party.workload.ports : []));
-  return "port" in port && !ports.some((each) => each.protocol === port.protocol && each.container === port.port);
-}
-
 /** Returns the container that a node's port is published for. */
 export function findPublished(
   { index }: Directory,
@@ -97,23 +86,13 @@ export function findPublished(
   return undefined;
 }
 
-/** `parties` has the meanings that precede a virtual IP's name, and `workloads` all workloads that the word names. */
-function findParties(directory: Directory, word: string, role: Role): { parties: Party[]; workloads: Workload[] } {
+function findParties(directory: Directory, word: string, role: Role): Party[] {
   const { nodes, inventory } = directory.state.facts();
   const ip = tryParseIp(word);
-  if (ip !== undefined) return { parties: [findHolder(directory, formatIp(ip))], workloads: [] };
+  if (ip !== undefined) return [findHolder(directory, formatIp(ip))];
   const named = [...nodes].filter(([id, { fact }]) => id === word || fact.body.name === word);
-  if (named.length > 0) return { parties: named.map(([id]) => toNodeParty(directory, id, role)), workloads: [] };
-  const workloads = matchWorkloads(inventory, word);
-  const legacy = workloads.filter((workload) => hasLegacyName(workload, word));
-  return { parties: listParties(directory, legacy, role), workloads };
-}
-
-/** Such a word has always selected all of its matches, in any group, so it is never ambiguous. */
-function hasLegacyName({ legacy }: Workload, word: string): boolean {
-  if (legacy === undefined) return false;
-  const { id, name, framework } = legacy;
-  return [id, shortenId(id), name, `${name}.${framework}`].includes(word);
+  if (named.length > 0) return named.map(([id]) => toNodeParty(directory, id, role));
+  return selectService(directory, word, matchWorkloads(inventory, word), role);
 }
 
 /** Throws a NetError unless the workloads to which policies can apply belong to exactly one service. */

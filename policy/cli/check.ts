@@ -1,9 +1,9 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
-import { formatOtherServices } from "../../agent/cli/other-services.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList, truncateList } from "../../lib/log.ts";
+import { escapeControls } from "../../lib/text/controls.ts";
 import type { CheckBody, CheckedEnd, CheckedPath, CheckQuery } from "../api/policy-check.ts";
 
 const MAX_PATHS_SHOWN = 4;
@@ -15,7 +15,10 @@ export function fetchCheck(app: App, options: ApiOptions, query: CheckQuery): Pr
 export async function checkConnection(app: App, options: ApiOptions, query: CheckQuery): Promise<void> {
   const body = await fetchCheck(app, options, query);
   show(app.out, options.json === true, body, formatCheck);
-  for (const { word, services } of body.otherServices ?? []) app.out.note(formatOtherServices(word, services));
+  for (const { word, services } of body.otherServices ?? []) {
+    const remedy = "to select such a service, use the name of a replica";
+    app.out.note(escapeControls(`warning: ${JSON.stringify(word)} also matches ${formatList(services)}; ${remedy}`));
+  }
   if (body.result !== "allowed") app.exitCode = EXIT.bad;
 }
 

@@ -41,7 +41,7 @@ export async function compareOnDockerHost(runs: number, names: number): Promise<
     await host.createContainer(CONTAINER, NETWORK);
     await host.startContainer(CONTAINER);
     await publishTasks(host, names);
-    const { stdout } = await host.bare.type("dcos-net status");
+    const { stdout } = await host.bare.type("dcos-net status --verbose");
     const own = { pid: host.outerPid(Number(/^DNS +process (\d+)/m.exec(stdout)?.[1])), port: 53 };
     const enter = enterNamespace(`/proc/${host.bare.init}`);
     const node = { ...own, address: NODE_ADDRESS, enter };

@@ -39,7 +39,7 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
     });
   const reports = (expected: number, ...texts: string[]) =>
     retry(async () => {
-      const { status, stdout } = await lab.tryCommand(1, "status");
+      const { status, stdout } = await lab.tryCommand(1, "status", "--verbose");
       for (const text of texts) expect(stdout).to.include(text);
       expect(status, stdout).to.equal(expected);
     });

@@ -36,7 +36,7 @@ describeLab("the canary", () => {
 
   it("verifies the paths without a lease, a task or a listed virtual IP", async () => {
     await Promise.all([1, 2].map((host) => expectVerified(lab, host, CLUSTER_CHECKS)));
-    const status = await lab.command(1, "status");
+    const status = await lab.command(1, "status", "--verbose");
     expect(status).to.match(/^verified +DNS, peers, virtual IP, host port, masquerading, by traffic in the last \d/m);
     expect(status).to.match(/^not checked +backends: the cluster has no virtual IP$/m);
     const [subnet = ""] = await lab.subnetsOf(1);

@@ -130,7 +130,7 @@ describeLab("the certificate commands", function () {
       });
     await declare(names.join());
     await awaitSeverities(names.map(() => "notice"));
-    await retry(async () => expect(await a.must("dcos-net status")).to.include("intranet"));
+    await retry(async () => expect(await a.must("dcos-net status --verbose")).to.include("intranet"));
     expect(await b.must("dcos-net certificate ls")).to.match(/intranet +none +missing/);
     await declare(names.join(), { HAPROXY_0_REDIRECT_TO_HTTPS: "true" });
     await awaitSeverities(names.map(() => "degraded"));

@@ -29,7 +29,7 @@ describe("the agent in the DC/OS mode", () => {
     machine.script(`until pid=$(${DCOS_NET} status --json | jq .agent.process.pid) && kill $pid; do sleep 0.2; done
       while test -e /proc/$pid; do sleep 0.1; done`);
   const waitForStatus = (pattern: string) =>
-    machine.script(`until ${DCOS_NET} status | grep -q '${pattern}'; do sleep 0.2; done`);
+    machine.script(`until ${DCOS_NET} status --verbose | grep -q '${pattern}'; do sleep 0.2; done`);
 
   before(async function () {
     needsRoot.call(this);

@@ -114,7 +114,7 @@ describeLab("a degraded agent", function () {
   });
 
   it("reports a stop and a restart correctly while the run directory is full", async () => {
-    const readStatus = async () => (await lab.tryRun(1, "status")).stdout;
+    const readStatus = async () => (await lab.tryRun(1, "status --verbose")).stdout;
     await retry(async () => expect(await readStatus()).to.include("records are current"));
     await retry(() => expect(readFileSync(lab.path(1, "run/tables.json"), "utf8")).to.include("dcos_tunnel"));
     // The removal of the PID file would free a block.

@@ -55,7 +55,7 @@ for (const [option, expectation] of [
     it("reports the ranges that it can use", async () => {
       await lab.up("--nodes", "2", option);
       for (const host of [1, 2]) await setDirectRouting(lab, host, "on");
-      await retry(async () => expect(await lab.run(1, "status")).to.match(expectation));
+      await retry(async () => expect(await lab.run(1, "status --verbose")).to.match(expectation));
     });
   });
 }

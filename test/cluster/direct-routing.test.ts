@@ -84,7 +84,7 @@ describeLab("direct routing", function () {
     for (const { greeting } of connections)
       expect([client.address, findIpv6(client)]).to.include(greeting.split(" ")[1]);
     await retry(async () =>
-      expect(await lab.run(1, "status")).to.match(/^direct routing +1 of 1 peer\n +direct +n2$/m),
+      expect(await lab.run(1, "status --verbose")).to.match(/^direct routing +1 of 1 peer\n +direct +n2$/m),
     );
   });
 
@@ -116,7 +116,7 @@ describeLab("direct routing", function () {
       [2, "n1", "eth0 on this node", "\n"],
     ] as const) {
       await retry(async () =>
-        expect(await lab.run(host, "status")).to.include(
+        expect(await lab.run(host, "status --verbose")).to.include(
           [
             "direct routing  0 of 1 peer, and 1 in part",
             `  direct        ${peer} for dcos (IPv6)`,
@@ -266,7 +266,9 @@ describeLab("direct routing", function () {
   it("keeps closed and isolated networks in the tunnel, and closed to the uplink", async () => {
     await lab.run(1, "network create shop --subnet 10.90.0.0/16");
     await lab.run(1, "network update dcos --isolated");
-    await retry(async () => expect(await lab.run(1, "status")).to.include("network dcos, network shop: closed and"));
+    await retry(async () =>
+      expect(await lab.run(1, "status --verbose")).to.include("network dcos, network shop: closed and"),
+    );
     await retry(async () =>
       expect([...(await listDirectObjects(lab, 1)), ...(await listDirectObjects(lab, 2))]).to.deep.equal([]),
     );
@@ -303,7 +305,7 @@ describeLab("direct routing", function () {
     expect(await findLinks(lab, client, 2, server.address)).to.deep.equal([TUNNEL, UPLINK]);
     await expectConnections();
     await openConnections(server.address, findIpv6(server));
-    expect((await lab.tryCommand(2, "status")).stdout).to.include("direct routing  not probed");
+    expect((await lab.tryCommand(2, "status", "--verbose")).stdout).to.include("direct routing  not probed");
     expect((await lab.tryCommand(2, "cleanup", "--dry-run")).stdout).to.include("direct routes in table 4171");
   });
 

@@ -69,7 +69,9 @@ describeLab("the DNS process", function () {
     await signal(dns, "SIGKILL");
     expect((await waitForDnsProcess(lab, 1, false)).staleSince).to.equal(staleSince);
     expect(await dig("first")).to.equal("9.0.77.1\n");
-    expect((await lab.tryRun(1, "status")).stdout).to.match(/^DNS +process \d+, records last updated .* ago$/m);
+    expect((await lab.tryRun(1, "status --verbose")).stdout).to.match(
+      /^DNS +process \d+, records last updated .* ago$/m,
+    );
   });
 
   it("drops the records that ended meanwhile once an agent has loaded its own", async () => {
@@ -168,7 +170,7 @@ describeLab("the DNS process", function () {
     expect(await lab.run(1, "dns remove")).to.include(`removed: DNS process ${dns.pid}\n`);
     expect([isAlive(dns), isAlive(supervisorOf(dns))]).to.deep.equal([false, false]);
     expect(linuxFiles.list(lab.path(1, "run")).filter((name) => name.startsWith("dns"))).to.deep.equal([]);
-    expect((await lab.tryRun(1, "status")).stdout).to.include("containers cannot resolve names");
+    expect((await lab.tryRun(1, "status --verbose")).stdout).to.include("containers cannot resolve names");
   });
 
   it("ends if its run directory is deleted while no agent runs", async () => {

@@ -83,7 +83,9 @@ describeLab("tunnel encryption in a running cluster", function () {
     const nodes: NodeEntry[] = JSON.parse(await lab.run(2, "node ls --json"));
     expect(nodes.map(({ encryption }) => encryption?.state)).to.deep.equal(["encrypted", undefined, "encrypted"]);
     expect(await lab.run(2, `trace ${backend.address}`)).to.include("traffic to n3 is encrypted");
-    await retry(async () => expect(await lab.run(2, "status")).to.match(/^encryption +required .* 2 encrypted$/m));
+    await retry(async () =>
+      expect(await lab.run(2, "status --verbose")).to.match(/^encryption +required .* 2 encrypted$/m),
+    );
     const metrics = await lab.onHost(2, "curl", "-sS", "http://127.0.0.1:62080/metrics");
     expect(metrics).to.include('dcos_net_encryption_peers{state="encrypted"} 2');
   });
@@ -125,7 +127,7 @@ describeLab("tunnel encryption in a running cluster", function () {
       await expectFinding(lab, 2, "encryption-key-refused", "n3");
       await expectPeers(lab, 2, { n1: "encrypted", n3: "cut-off" });
       await Remedies.inLab(lab, 2).follow("encryption-key-refused", /^run `dcos-net status` on n3$/, async () => {
-        const { stdout } = await lab.tryCommand(3, "status");
+        const { stdout } = await lab.tryCommand(3, "status", "--verbose");
         await lab.run(1, /node trust \S+ [0-9a-f]{64}/.exec(stdout.replace(/\s+/g, " "))?.[0] ?? expect.fail(stdout));
         await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
       });
@@ -165,7 +167,7 @@ describeLab("tunnel encryption in a running cluster", function () {
         await expectFinding(lab, 2, "peer-plaintext", "n3 cannot encrypt");
         expect(await findTunnels(lab, client, backend)).to.deep.equal(["vxlan"]);
         await Remedies.inLab(lab, 2).follow("peer-plaintext", /^run `dcos-net status` on n3$/, async () => {
-          expect((await lab.tryCommand(3, "status")).stdout).to.include("wireguard-go");
+          expect((await lab.tryCommand(3, "status", "--verbose")).stdout).to.include("wireguard-go");
           await Remedies.inLab(lab, 3).follow("encryption-unavailable", /^install the wireguard-go package/, () =>
             symlinkSync(Bun.which("wireguard-go") ?? "", lab.path(3, "bin/wireguard-go")),
           );

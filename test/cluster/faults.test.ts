@@ -88,7 +88,7 @@ describeLab("fault diagnosis in a cluster", function () {
       await lab.signal(3, "SIGKILL");
       await Remedies.inLab(lab, 1).command("node-missing", "systemctl restart");
       await fetch();
-      expect(await lab.command(1, "status"))
+      expect(await lab.command(1, "status", "--verbose"))
         .to.include("its task stays in service")
         .and.not.include("11.9.9.9");
       await lab.plug(3, false);

@@ -142,7 +142,9 @@ describeLab("the flow cache", function () {
       const flow = await openCachedFlow(lab, "tcp", path);
       lab.keep(RawSocket.serve(path.server, "tcp", 4, path.port));
       await keepBusy([flow], async () => {
-        await retry(async () => expect((await lab.tryCommand(1, "status")).stdout).to.match(/^flow cache +active/m));
+        await retry(async () =>
+          expect((await lab.tryCommand(1, "status", "--verbose")).stdout).to.match(/^flow cache +active/m),
+        );
         const trace = await lab.command(1, "trace", "--from", getClient(lab).netns, `${path.address}:${path.port}`);
         expect(trace).to.match(/flow cache/);
       });

@@ -72,7 +72,7 @@ describeLab("the flow cache's shortcut", function () {
       expect([await countEntries(1, flow), await countEntries(2, flow)]).to.deep.equal([0, 0]);
     }
     await runIn(lab.host(1), "nft list table inet dcos_egress | nft --check --file -");
-    const { stdout } = await lab.tryCommand(1, "status");
+    const { stdout } = await lab.tryCommand(1, "status", "--verbose");
     expect(stdout)
       .to.match(/^shortcut +active on dcos$/m)
       .and.match(/^flow cache .*, 1 peer$/m);
@@ -123,7 +123,9 @@ describeLab("the flow cache's shortcut", function () {
     });
     expectCut(flows);
     expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
-    expect((await lab.tryCommand(2, "status")).stdout).to.match(/^shortcut +suspended: chain inet operator forward/m);
+    expect((await lab.tryCommand(2, "status", "--verbose")).stdout).to.match(
+      /^shortcut +suspended: chain inet operator forward/m,
+    );
     await lab.undo();
     await openShortFlow(lab, "tcp", path);
   });

@@ -123,7 +123,7 @@ describeLab("the guards of isolated networks", function () {
   itAtFullLevel("reports one task with backends on two networks, until a binding refuses its label", async () => {
     const ports = [{ container: 80, vips: ["192.0.2.9:80"] }];
     lab.setTask(1, "mixed", { addresses: [address("db"), "10.90.0.77"], ports });
-    const status = async () => (await lab.tryCommand(1, "status")).stdout.replace(/\s+/g, " ");
+    const status = async () => (await lab.tryCommand(1, "status", "--verbose")).stdout.replace(/\s+/g, " ");
     await retry(async () => expect(await status()).to.include("red are not shared"));
     await lab.command(1, "binding", "add", "192.0.2.0/24", "another", "--force");
     await retry(async () => expect(await status()).not.to.include("red are not shared"));
@@ -158,7 +158,7 @@ describeLab("the guards of isolated networks", function () {
     const rule = "add rule ip test out udp dport 64000 ip saddr set 10.78.0.99";
     await shell(2, `nft '${chain}; ${rule}'; ip address add 10.78.0.99/32 dev eth0 scope link`);
     expect(await reaches("far", address("db"))).to.equal(false);
-    const status = async () => (await lab.tryCommand(1, "status")).stdout;
+    const status = async () => (await lab.tryCommand(1, "status", "--verbose")).stdout;
     await retry(async () => expect(await status()).to.include("no known member: 10.78.0.99"));
     const remedies = Remedies.inLab(lab, 1);
     await remedies.follow("tunnel-source-dropped", /vxlan_extra_sources .* 10\.78\.0\.99\/32$/, () =>

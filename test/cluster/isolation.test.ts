@@ -43,7 +43,7 @@ describeLab("isolated overlays in a cluster", () => {
     lab.setTask(1, "service", { addresses: [server], ports: [{ container: 80, vips: [VIP], ...port }], labels });
   const trace = async (from: string, to: string) =>
     (await lab.tryCommand(2, "trace", "--from", namespaces.get(from) ?? "", to)).stdout.replace(/\s+/g, " ");
-  const readStatus = async () => (await lab.tryCommand(1, "status")).stdout.replace(/\s+/g, " ");
+  const readStatus = async () => (await lab.tryCommand(1, "status", "--verbose")).stdout.replace(/\s+/g, " ");
 
   before(async () => {
     await lab.up("--nodes", "2", ...byLevel([], ["--l7"]), ...OVERLAYS.flatMap((overlay) => ["--overlay", overlay]));

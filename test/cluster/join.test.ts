@@ -290,7 +290,7 @@ describeLab("init and join", () => {
       await b.must("dcos-net leave");
       expect(await files(b)).to.equal("/etc/dcos-net\n/opt/cni/bin\n");
       expect(await b.must("ip -brief link | sed 's/[@ ].*//'")).to.equal("lo\neth0\n");
-      const status = () => a.must("dcos-net status || true");
+      const status = () => a.must("dcos-net status --verbose || true");
       await eventually(HANG_MS, status, (text) => /1 alive, 0 unreachable, \d left/.test(text));
     });
 

@@ -171,7 +171,7 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
     expect(await curl(`${NODE}:10003`)).to.equal("");
     expect(standalonePid()).to.equal(pid);
     await retry(async () => {
-      const { status, stdout } = await lab.tryCommand(1, "status");
+      const { status, stdout } = await lab.tryCommand(1, "status", "--verbose");
       expect(stdout).to.include("an application is failing").and.include("/guarded").and.include("/bound");
       expect(status).to.equal(1);
     });

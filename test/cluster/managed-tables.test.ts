@@ -88,7 +88,7 @@ describeLab("the nftables tables of an agent", function () {
 
   for (const signal of ["SIGTERM", "SIGKILL"] as const)
     describe(`while the agent is down after ${signal}`, () => {
-      const readStatus = async () => (await lab.tryCommand(1, "status")).stdout;
+      const readStatus = async () => (await lab.tryCommand(1, "status", "--verbose")).stdout;
 
       for (const [name, buildCommands] of Object.entries(RULESET_DAMAGE))
         it(`are repaired at the next start after ${name}`, async () => {

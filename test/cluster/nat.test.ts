@@ -13,7 +13,7 @@ describeLab("a host behind NAT", function () {
 
   it("reaches its peers, which report it as unreachable", async () => {
     await lab.onHost(2, "ping", "-c", "1", "-w", String(REPLY_SECONDS), "10.77.0.1");
-    const status = () => lab.labs.exec({ node: "1" }, "dcos-net", "status");
+    const status = () => lab.labs.exec({ node: "1" }, "dcos-net", "status", "--verbose");
     await eventually(HANG_MS, status, ({ stdout }) => /! (?:node n2.*10\.78\.0\.2|tunnel to n2)/.test(stdout));
   });
 });

@@ -49,7 +49,7 @@ for (const release of RELEASES_BEFORE_0_3) {
     });
 
     it("does not report the older node while there are no policies", async () => {
-      expect((await lab.tryRun(1, "status")).stdout).not.to.include("network policy");
+      expect((await lab.tryRun(1, "status --verbose")).stdout).not.to.include("network policy");
     });
 
     it("reports the older node as not enforcing in apply, ls, check and status", async () => {
@@ -78,7 +78,7 @@ for (const release of RELEASES_BEFORE_0_3) {
         await waitForOutput(lab, 1, "policy ls", /enforced on 2 of 2 nodes/);
       });
       await expectConnection(lab, "blog", "old", "refused");
-      await waitForOutput(lab, 1, "status", /^healthy\nnode /);
+      await waitForOutput(lab, 1, "status --verbose", /^healthy\nnode /);
     });
   });
 }

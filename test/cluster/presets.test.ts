@@ -55,7 +55,7 @@ describeLab("presets", () => {
   restAtFullLevel();
 
   it("leave a Mesos master without a Mesos agent healthy", async () => {
-    await retry(async () => expect(await a.must("dcos-net status")).not.to.match(/mesos-agent|Mesos-DNS/));
+    await retry(async () => expect(await a.must("dcos-net status --verbose")).not.to.match(/mesos-agent|Mesos-DNS/));
   });
 
   it("make a joining Mesos master serve the names too", async () => {
@@ -118,7 +118,7 @@ describeLab("presets", () => {
     expect(await readConfig(b)).not.to.have.any.keys("dns_resolv_conf", "mesos_agent", "join_defaults");
     expect(await a.refused("dcos-net init --preset mesos")).to.contain("without the preset's settings");
 
-    expect((await b.type("dcos-net status")).stdout).not.to.contain(".mesos");
+    expect((await b.type("dcos-net status --verbose")).stdout).not.to.contain(".mesos");
     await b.type("dig +tries=1 @198.51.100.1 leader.mesos");
     await retry(async () => expect((await b.type("dcos-net status")).stdout).to.contain("no master serves them"));
   });

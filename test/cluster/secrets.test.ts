@@ -158,7 +158,7 @@ atFullLevel(() => {
     it("suggest a promotion after the only master was removed, and let that host leave", async () => {
       const { a, b } = hosts;
       expect(await b.must("dcos-net node remove node-a --force")).to.include("dcos-net node promote");
-      const status = () => a.must("dcos-net status || true");
+      const status = () => a.must("dcos-net status --verbose || true");
       await eventually(HANG_MS, status, (text) => text.includes("was removed"));
       expect(await a.refused("dcos-net network create rogue")).to.include("was removed");
       expect(await a.must("dcos-net leave")).to.include("To rejoin, run `dcos-net join`");

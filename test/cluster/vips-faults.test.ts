@@ -256,7 +256,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
       () => lab.agentStatus(host),
       ({ vips }) => (vips?.repairs ?? 0) > count,
     );
-    const readStatus = () => lab.labs.ok("--config", lab.path(host, "config.json"), "status");
+    const readStatus = () => lab.labs.ok("--config", lab.path(host, "config.json"), "status", "--verbose");
     await eventually(HANG_MS, readStatus, (text) => new RegExp(`repaired .*${named}`).test(text));
     const peer = containers.client.node === host ? containers.client.peer : undefined;
     if (peer !== undefined) expect(Object.values(await peer.probe(TCP, 3))).to.not.include("refused");

@@ -153,7 +153,7 @@ describeLab("virtual IPs on three hosts", function () {
         (output) => /^200 /m.test(output),
       );
     }
-    const status = ["dcos-net", "--config", lab.path(1, "config.json"), "status"];
+    const status = ["dcos-net", "--config", lab.path(1, "config.json"), "status", "--verbose"];
     await eventually(
       HANG_MS,
       () => lab.onHost(1, ...status),

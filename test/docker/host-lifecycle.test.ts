@@ -72,7 +72,7 @@ describeDocker("a host that was set up with init and runs Docker containers", []
     expect(await fails(INIT)).to.include("did not finish");
 
     await machine.script(`umount ${file}; setsid ${EXECUTABLE} agent >/run/agent.log 2>&1 </dev/null &`);
-    const status = async () => (await machine.run([EXECUTABLE, "status"])).stdout;
+    const status = async () => (await machine.run([EXECUTABLE, "status", "--verbose"])).stdout;
     await eventually(HANG_MS, status, (text) => text.startsWith("healthy"));
     await eventually(HANG_MS, networks, (names) => names.includes("red"));
     await engine.docker("network", "connect", "red", "red");

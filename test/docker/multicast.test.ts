@@ -112,7 +112,7 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
   const listKinds = (node: number) => lab.findings(node).map(({ kind }) => kind);
   const expectFinding = (node: number, kind: string) =>
     retry(async () => {
-      await lab.tryRun(node, "status");
+      await lab.tryRun(node, "status --verbose");
       const finding = lab.findings(node).find((each) => each.kind === kind);
       if (finding === undefined) throw new Error(`no finding ${kind} among ${listKinds(node)}`);
       return finding;
@@ -341,7 +341,7 @@ describeDocker("multicast on project networks", ["perl", "wireguard-go"], functi
     await lab.shell(1, `nft 'table inet site { chain c { type filter hook forward priority 0; ${drop}; }; }'`);
     const findings = await retry(async () => {
       for (const destination of [BROADCAST, b.address]) await send(a, destination, 64, 5);
-      await lab.tryRun(1, "status");
+      await lab.tryRun(1, "status --verbose");
       const text = JSON.stringify(lab.findings(1));
       expect(text, "the finding about the dropped unicast").to.include(b.address);
       return text;

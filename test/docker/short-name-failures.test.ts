@@ -7,7 +7,7 @@ import { prepareHost } from "../support/manual/hosts.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 const AGENT = "$(cat /run/dcos-net/agent.pid)";
-const DNS_PROCESS = "$(dcos-net status | sed -n 's/^DNS *process \\([0-9]*\\).*/\\1/p')";
+const DNS_PROCESS = "$(dcos-net status --verbose | sed -n 's/^DNS *process \\([0-9]*\\).*/\\1/p')";
 const DNS_BROKER = `$(cut -d " " -f 4 /proc/${DNS_PROCESS}/stat)`;
 const FIRST_QUERIES = 10;
 
@@ -42,7 +42,7 @@ atFullLevel(() => {
         expect(entries.map(({ container, stale }) => (stale ? `${container}?` : container))).to.deep.equal(listing);
       });
     const waitFor = (host: BareHost, condition: string) => retry(() => host.must(condition));
-    const waitForAgent = () => waitFor(b, "dcos-net status | grep 'records are current'");
+    const waitForAgent = () => waitFor(b, "dcos-net status --verbose | grep 'records are current'");
 
     before(async () => {
       hosts = await bareHosts(engine.directories);
@@ -92,7 +92,7 @@ atFullLevel(() => {
     it("answers after the local agent is killed, and after the DNS process is killed too", async () => {
       await b.must(`kill -KILL ${AGENT}`);
       expect(await resolve("db")).to.deep.equal([addresses.get("db")]);
-      await waitFor(b, "dcos-net status | grep 'records last updated'");
+      await waitFor(b, "dcos-net status --verbose | grep 'records last updated'");
       await b.must(`kill -KILL ${DNS_PROCESS}`);
       await expectName("db", ["db"]);
       await b.must("systemctl start dcos-net-agent");

@@ -38,12 +38,12 @@ const expectAnswer = (host: BareHost, container: string, target: string, answer:
   retry(async () => expect(await fetchFrom(host, container, target), `${container} to ${target}`).to.equal(answer));
 const addressOf = async (host: BareHost, container: string): Promise<string> =>
   (await host.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' ${container}`)).trim();
-const statusOf = async (host: BareHost): Promise<string> => (await host.type("dcos-net status")).stdout;
+const statusOf = async (host: BareHost): Promise<string> => (await host.type("dcos-net status --verbose")).stdout;
 const expectInSync = (host: BareHost) =>
   retry(async () => {
     const { missing, conflicts } = JSON.parse((await host.type("dcos-net overlay show --json")).stdout);
     expect([...missing, ...conflicts]).to.deep.equal([]);
-    expect(await host.must("dcos-net status")).not.to.match(/172\.2[01]\./);
+    expect(await host.must("dcos-net status --verbose")).not.to.match(/172\.2[01]\./);
   });
 
 atFullLevel(() => {

@@ -48,7 +48,7 @@ describe("a feature that edits only the feature list", () => {
     agent.kill("SIGHUP");
     await until(() => status()?.findings?.some(({ kind }) => kind === "ssh-blocked") === true, "the finding appears");
     expect(await connect()).to.equal("ECONNREFUSED");
-    expect(await run("status"))
+    expect(await run("status", "--verbose"))
       .to.include("port 22: SSH is refused")
       .and.to.include("\nblocked port    22\n");
     expect(await run("blocked")).to.equal("22\n");

@@ -237,7 +237,9 @@ describePeer("external names on twin hosts with and without dcos-net", NEEDS, fu
         await expectView(node, "glibc", { "db.*.corp.example": result }, "cached", true);
     });
     if (heldBack !== undefined)
-      await retry(async () => expect((await node.machine.run([EXECUTABLE, "status"])).stdout).to.match(/held\s+back/));
+      await retry(async () =>
+        expect((await node.machine.run([EXECUTABLE, "status", "--verbose"])).stdout).to.match(/held\s+back/),
+      );
     const label = `after${index}`;
     await Promise.all(
       ["glibc", "musl"].flatMap((client) => [

@@ -335,7 +335,7 @@ describePeer("a host firewall", NEEDS, function () {
     await eventually(HANG_MS, zones, (listed) => !/vtep1024|m-dcos|64000|62501/.test(listed));
     expect(await machine.must(onHost(1, "iptables-save"))).not.to.contain("DCOS-NET");
     await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === true);
-    const status = async () => (await machine.run(onHost(1, ...CONFIGURED, "status"))).stdout;
+    const status = async () => (await machine.run(onHost(1, ...CONFIGURED, "status", "--verbose"))).stdout;
     await eventually(HANG_MS, status, (text) => /table inet firewalld\) drops incoming tunnel/.test(text));
     await stopAgent();
     await startAgent();
@@ -393,7 +393,7 @@ describePeer("a host firewall", NEEDS, function () {
     expect(await zones())
       .to.contain("dcos-wg")
       .and.contain("64001/udp");
-    expect(await command("status")).not.to.match(/dcos_|firewall/);
+    expect(await command("status --verbose")).not.to.match(/dcos_|firewall/);
     await command("policy rm one");
     await command("encryption set off");
     await command("config unset canary");

@@ -64,7 +64,7 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
   });
 
   it("is reported by status and trace, and leaves dcos-net resources intact", async () => {
-    expect(await lab.onHost(1, "dcos-net", "status"))
+    expect(await lab.onHost(1, "dcos-net", "status", "--verbose"))
       .to.match(/^other networks +flannel$/m)
       .and.include("0 of them repairs");
     expect(await lab.onHost(1, "dcos-net", "trace", flannelAddresses.get(2) ?? "")).to.include(

@@ -47,7 +47,7 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
     after(() => hosts?.stop());
 
     it("are only a notice while the socket is missing", async () => {
-      expect(await host.must("dcos-net status || true")).not.to.contain(NOTICE);
+      expect(await host.must("dcos-net status --verbose || true")).not.to.contain(NOTICE);
       await serve("early", "--label tier=front --expose 80 --label VIP_0=/early:80");
       await expectWorkload("early", "early.podman");
       await retry(async () =>
@@ -65,7 +65,7 @@ for (const runtime of [PODMAN_5, PODMAN_4]) {
       await expectWorkload("early", "early.podman");
       await expectWorkload("other", "cron.blog");
       expect((await host.must("dcos-net task ls")).match(/^.*early.*$/gm)).to.have.length(1);
-      await retry(async () => expect(await host.must("dcos-net status || true")).not.to.contain(NOTICE));
+      await retry(async () => expect(await host.must("dcos-net status --verbose || true")).not.to.contain(NOTICE));
     });
 
     it("name a task, and give it a route", async () => {

@@ -43,7 +43,7 @@ describePeer("Podman 5 backends", { ...PODMAN_5.needs, programs }, () => {
       await expectRow(name, "running");
       await host.machine.start(["sh", "-c", `echo started; exec podman ${command} --time 3600 ${name}`]);
       await expectRow(name, "killing");
-      expect(await host.must("dcos-net status || true")).not.to.contain("source podman");
+      expect(await host.must("dcos-net status --verbose || true")).not.to.contain("source podman");
       await host.must(`podman kill ${name}`);
       await retry(async () => expect(await host.must("dcos-net vip ls")).not.to.contain("p.podman"));
     });

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { requestJoin } from "../../cluster/join/client.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
+import { PROTOCOL } from "../../cluster/membership/protocol.ts";
 import { encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { DatagramSealer, SESSION_BYTES } from "../../gossip/seal.ts";
@@ -69,7 +70,7 @@ export async function captureJoin(netns: string, token: string): Promise<JoinCap
     const response = await requestJoin({
       endpoint: `127.0.0.1:${(relay.address() as AddressInfo).port}`,
       key: deriveTokenKey(token),
-      request: { release: VERSION, name: "n4", id: "n4-000000000000", trial: false },
+      request: { release: VERSION, protocol: PROTOCOL, name: "n4", id: "n4-000000000000", trial: false },
       randomBytes,
       limitMs: HANG_MS,
     });

@@ -19,6 +19,7 @@ import { loadTunnelKey, signTunnelKey } from "../../cluster/encryption/tunnel-ke
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
 import { readSavedId } from "../../cluster/membership/identity.ts";
+import { isOutdated } from "../../cluster/membership/protocol.ts";
 import { loadPreviousState } from "../../cluster/saved/snapshot-writer.ts";
 import { loadIdentityKey } from "../../cluster/trust/identity-key.ts";
 import { Keyring } from "../../cluster/trust/keyring.ts";
@@ -31,6 +32,7 @@ import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { type Fact, factName } from "../../facts/fact.ts";
 import { decodeSnapshot } from "../../gossip/snapshot.ts";
 import { undoRollbacks } from "../../history/migrations/undo-rollback.ts";
+import { listCapabilities } from "../../history/previous-release/peers.ts";
 import { linuxFiles as files } from "../../kernel/system/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
@@ -47,6 +49,7 @@ import { runCommand } from "../support/agent/command-line.ts";
 import { readConfig } from "../support/agent/settings.ts";
 import { StoredHost } from "../support/agent/stored-host.ts";
 import { fakeClock } from "../support/fake-clock.ts";
+import { PREVIOUS_RELEASE } from "../support/released.ts";
 import type { JoinCapture } from "./record-wire.ts";
 import { Recording, setCurrentBootId } from "./recording.ts";
 
@@ -100,6 +103,13 @@ describe("stored state of earlier releases", () => {
     const kinds = ["node", "assignment", "status", "task", "vip"];
     if (release !== "eb7dac5") kinds.push("drain", "certificate", "pool");
     expect(readFacts(path).map(({ kind }) => kind)).to.include.members(kinds);
+  });
+
+  itReads("the protocol of each node", "n1/state/facts.snapshot", (path, { release }) => {
+    for (const { body } of readFacts(path).filter((fact) => fact.kind === "node")) {
+      expect(isOutdated(body)).to.equal(release !== PREVIOUS_RELEASE);
+      if (release === PREVIOUS_RELEASE) expect(body.features).to.have.members([...(listCapabilities().features ?? [])]);
+    }
   });
 
   itReads("the pool definitions", "pool-list.json", (_, recording) => {

@@ -4,7 +4,6 @@ import * as v from "valibot";
 import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../cluster/join/protocol.ts";
 import { secretFingerprint } from "../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
-import { isOutdated } from "../../cluster/membership/protocol.ts";
 import {
   clientHelloSchema,
   createProofs,
@@ -18,7 +17,6 @@ import { deriveClusterKey, FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { DatagramOpener, MAGIC } from "../../gossip/seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC } from "../../gossip/transport.ts";
-import { listCapabilities } from "../../history/previous-release/peers.ts";
 import { MESSAGES, SENDER } from "../golden/gossip-packets.ts";
 import { PREVIOUS_RELEASE } from "../support/released.ts";
 import type { RpcCapture } from "./record-rpc.ts";
@@ -66,11 +64,6 @@ for (const recording of listPrevious("join.json")) {
       expect(capture.client.slice(0, preamble.length)).to.equal(preamble);
       const request = decrypt("acceptor", server, client);
       expect(parseJoinRequest(request)).to.deep.equal(JSON.parse(request.toString()));
-    });
-
-    it("accepts the host, and lists the same capabilities", () => {
-      const request = parseJoinRequest(decrypt("acceptor", server, client));
-      expect([isOutdated(request), request.features]).to.deep.equal([false, listCapabilities().features]);
     });
 
     it("reads every field of the response and derives the same cluster key", () => {

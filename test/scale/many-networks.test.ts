@@ -16,7 +16,7 @@ for (const count of [200]) {
       for (const host of hosts) {
         await eventually(
           HANG_MS,
-          () => lab.tryCommand(host, "status"),
+          () => lab.tryCommand(host, "status", "--verbose"),
           ({ status }) => status === 0,
         );
         const entries: NetworkEntry[] = JSON.parse(await lab.command(host, "network", "ls", "--json"));

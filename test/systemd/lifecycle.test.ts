@@ -107,7 +107,7 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     }
     const errors = await worker.must(`journalctl --sync; journalctl --unit ${AGENT_UNIT} --priority err`);
     expect(errors).to.include("not-an-address").and.not.include('"level":"info"');
-    expect((await worker.run("dcos-net status")).stdout)
+    expect((await worker.run("dcos-net status --verbose")).stdout)
       .to.include("not-an-address")
       .and.include("config check");
     await worker.must(`cp /root/config.json /etc/dcos-net/config.json; systemctl start ${AGENT_UNIT}`);
@@ -160,7 +160,7 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     expect((await listNodes(worker)).find(({ self }) => self)?.addresses).to.deep.equal([worker.address]);
     await waitForStatus(worker, ({ code, healthy }) => code === 1 && !healthy);
     await worker.retry("report=$(dcos-net status --json || true); [[ $report == *link-dead* ]]");
-    expect((await worker.run("dcos-net status")).stdout).to.not.match(/node promote|advertise_address/);
+    expect((await worker.run("dcos-net status --verbose")).stdout).to.not.match(/node promote|advertise_address/);
     await worker.setCarrier(true);
     await expectTraffic(pair());
     await expectHealthy(pair());
@@ -177,7 +177,7 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     const preflight = await worker.run("dcos-net preflight");
     expect(preflight.stdout).to.include("udp dport 4789 accept").and.include("udp dport 62501 accept");
     await worker.retry("report=$(dcos-net status --json || true); [[ $report == *dns-dropped* ]]");
-    const { code, stdout } = await worker.run("dcos-net status");
+    const { code, stdout } = await worker.run("dcos-net status --verbose");
     expect(code).to.equal(1);
     for (const [, fix = ""] of stdout.matchAll(/`(nft [^`]+)`/g)) await worker.must(fix);
     await expectTraffic(pair());

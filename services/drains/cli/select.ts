@@ -1,6 +1,5 @@
 import { type ApiOptions, queryAgent, queryAgentPages, toCliError } from "../../../agent/cli/api-option.ts";
 import { resolveNodeId } from "../../../agent/cli/arguments.ts";
-import { hasAnyTask, warnOfOtherServices } from "../../../agent/cli/other-services.ts";
 import { findReplicas, ignoreUnknownWorkload } from "../../../agent/cli/workloads.ts";
 import type { App } from "../../../agent/feature.ts";
 import type { NodeEntry } from "../../../agent/http/nodes.ts";
@@ -46,13 +45,15 @@ export async function selectNode(app: App, word: string, options: SelectOptions)
   return { target: "node", ids: [id], name: id, title: `node ${id}` };
 }
 
-/** Selects the task that has this ID, or else all tasks of the replicas that have this name. */
+/** Selects the task that has this key, or else all tasks of the replicas that have this name. */
 export async function selectTasks(app: App, word: string, options: SelectOptions): Promise<Selection> {
   const tried = `find task ${JSON.stringify(word.slice(0, 100))}`;
   const drains = options.off ? (await fetchDrains(app, options)).filter(({ target }) => target === "task") : [];
   // A drain outlives its task, which then has no other names than those in `drain ls`.
   const listed = drains.find(({ id }) => [id, shortenKey(id)].includes(word));
-  const key = listed?.id ?? (await findTaskKey(app, word, options, tried));
+  if (listed !== undefined) return selectOne([listed.id]);
+  const tasks = await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
+  const key = tasks.map(keyOfTask).find((each) => [each, shortenKey(each)].includes(word));
   if (key !== undefined) return selectOne([key]);
   // The name of a stopped service must not select a container that once had this name.
   const isStopped = drains.some(({ service }) => service === word);
@@ -61,6 +62,9 @@ export async function selectTasks(app: App, word: string, options: SelectOptions
   );
   const replicas = found.filter((each) => each.tasks.length > 0 && (!isStopped || formatService(each) === word));
   const [first] = replicas;
+  // A task's ID selects only that task of its workload.
+  const own = tasks.find((task) => task.id === word && first?.tasks.includes(keyOfTask(task)));
+  if (own !== undefined && replicas.length === 1) return selectOne([keyOfTask(own)]);
   if (first !== undefined && replicas.length > 1 && !startsWithService(word, first))
     throw toCliError(ambiguousError(word, replicas.map(formatInstance)));
   const service = first === undefined ? word : formatService(first);
@@ -93,18 +97,4 @@ function selectOne(ids: readonly string[]): Selection {
 /** Compose gives replicas on different hosts the same container name, which must not stand for all of them. */
 function startsWithService(word: string, { service }: FoundWorkload): boolean {
   return word === service || word.startsWith(`${service}.`) || word.startsWith(`${service}@`);
-}
-
-async function findTaskKey(app: App, word: string, options: ApiOptions, tried: string): Promise<string | undefined> {
-  const tasks = await queryAgentPages(app, options, "/v1/tasks", {}, (page: TaskPage) => page.tasks);
-  const keys = tasks.flatMap((task) => {
-    const key = keyOfTask(task);
-    return [task.id, key, shortenKey(key)].includes(word) ? key : [];
-  });
-  if (keys.length > 1) {
-    const said = `${keys.length} frameworks have a task with this ID`;
-    throw new NetError("not-found", { tried, said, remedy: `use one of ${formatList(keys)}` });
-  }
-  if (keys.length === 1) await warnOfOtherServices(app, options, word, hasAnyTask(keys));
-  return keys[0];
 }

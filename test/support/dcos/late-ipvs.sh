@@ -32,7 +32,7 @@ agent=$!
 
 # Prints the status once it matches a pattern.
 await_status() {
-  until dist/dcos-net status >/run/status 2>&1; grep -q "$1" /run/status; do
+  until dist/dcos-net status --verbose >/run/status 2>&1; grep -q "$1" /run/status; do
     kill -0 $agent || { cat /run/agent.log; exit 1; }
     test $SECONDS -lt 600 || { cat /run/status /run/agent.log; exit 1; }
     sleep 1

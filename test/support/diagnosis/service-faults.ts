@@ -113,7 +113,7 @@ export const SERVICE_FAULTS: readonly Fault[] = [
         2,
         "bash",
         "-c",
-        `until ${query} && ${query} && dcos-net status | grep -q SERVFAIL; do sleep 1; done`,
+        `until ${query} && ${query} && dcos-net status --verbose | grep -q SERVFAIL; do sleep 1; done`,
       );
     },
     cause: /^DNS upstreams: all resolvers .* \(answers SERVFAIL to every query\)/,

@@ -297,7 +297,7 @@ const TROUBLESHOOTING: readonly Walk[] = [
     page: "docs/troubleshooting/status.md",
     on: ["a"],
     steps: {
-      "dcos-net status": { prints: /^verified +all paths/m },
+      "dcos-net status": { prints: /^healthy/, verify: "dcos-net status --verbose | grep -E '^verified +all paths'" },
       "dcos-net config set": { verify: "! ip link show dcos-net-canary" },
       "dcos-net config unset": { verify: "ip link show dcos-net-canary" },
     },
@@ -480,7 +480,12 @@ const AFTERWARD: readonly Walk[] = [
     page: "docs/troubleshooting/status.md",
     on: ["a"],
     until: "## The canary",
-    steps: { "dcos-net status": { before: "ip link delete m-dcos", prints: /m-dcos/, verify: "ip link show m-dcos" } },
+    steps: {
+      "dcos-net status": {
+        before: "ip link delete m-dcos",
+        verify: "ip link show m-dcos && dcos-net status --verbose | grep m-dcos",
+      },
+    },
   },
   {
     page: "docs/troubleshooting/symptoms.md",

@@ -49,12 +49,10 @@ describe("finding workloads", () => {
     expect(() => findWorkload(inventory, "web")).to.throw("one of shop-web-1@host1, shop-web-1@host2");
   });
 
-  it("accepts the label dcos.framework as the group, unless a service has that name", () => {
+  it("does not take the label dcos.framework for the group of a Compose service", () => {
     const relabeled = composeReplica("n2", "hello-db-1", "db.hello", "9.0.2.9", { "dcos.framework": "shop" });
     const alone = viewWith(relabeled).snapshot().inventory;
-    const both = viewWith(relabeled, composeFact("n1", "shop", "db", "9.0.1.2", "aaaaaa111111")).snapshot().inventory;
-    expect([matchServices(alone, "db.shop"), matchServices(alone, "db.docker")]).to.deep.equal([["db.hello"], []]);
-    expect([matchServices(both, "db.shop"), matchServices(both, "db.shop@n2")]).to.deep.equal([["db.shop"], []]);
+    expect([matchServices(alone, "db.hello"), matchServices(alone, "db.shop")]).to.deep.equal([["db.hello"], []]);
   });
 
   it("suggests a similar name, or `ps`", () => {

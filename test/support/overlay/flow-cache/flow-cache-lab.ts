@@ -76,7 +76,7 @@ export async function startCachingHosts(lab: ClusterLab, ...options: string[]): 
   if (isKernelAtLeast(6, 6)) return;
   for (const node of NODES) {
     await retry(async () =>
-      expect(await lab.tryCommand(node, "status").then(({ stdout }) => stdout)).to.include(
+      expect(await lab.tryCommand(node, "status", "--verbose").then(({ stdout }) => stdout)).to.include(
         "set flow_cache_qdisc to on",
       ),
     );

@@ -119,7 +119,7 @@ describe("terminal output", () => {
       { id: "b-1", hostname: "b", addresses: ["10.0.0.2"] },
       { id: "b-2", hostname: "b", addresses: ["10.0.0.2"] },
     ]);
-    const names = ["a-1", "10.0.0.1", "b-1", "10.0.0.2", "c-1"].map((key) => nameNode(key).short);
-    expect(names).to.deep.equal(["a", "a", undefined, undefined, undefined]);
+    const names = ["a-1", "10.0.0.1", "b-1", "10.0.0.2", "c-1"].map(nameNode);
+    expect(names).to.deep.equal(["a", "a", "b-1", "10.0.0.2", "c-1"]);
   });
 });

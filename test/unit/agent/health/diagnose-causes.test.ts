@@ -12,39 +12,34 @@ const kindsOf = (...seen: readonly (object | undefined)[]) => find(...seen).map(
 const example = (kind: string) => EXAMPLES[kind]?.[0];
 
 /** Returns the observation that other nodes have if n2 publishes these findings. */
-function relayFrom(release: "this" | "older", seen: object | undefined) {
+function relay(seen: object | undefined) {
   const remoteFindings = find(seen).map((finding) => {
-    const { object, cause, remedy } = finding;
-    const report = release === "this" ? { ...toReport(finding), object: "a", cause: "b" } : { object, cause, remedy };
+    const report = { ...toReport(finding), object: "a", cause: "b" };
     return { node: "n2-84c6", name: "n2", ...report, since: SEEN_AT };
   });
   return { remoteFindings };
 }
 
 describe("a finding", () => {
-  for (const release of ["this", "older"] as const) {
-    const relay = (seen: object | undefined) => relayFrom(release, seen);
+  it(`from another node hides a silent tunnel only if it is a rule that drops tunnel packets`, () => {
+    const silent = example("tunnel-silent");
+    for (const kind of ["not-listening", "disk", "address-twice", "changed-by-others"])
+      expect(kindsOf(silent, relay(example(kind))), kind).to.deep.equal(["tunnel-silent", "elsewhere"]);
+    for (const dropped of EXAMPLES["dropped"] ?? []) {
+      const isCause = dropped.droppers?.[0]?.traffic === "tunnel";
+      const [first] = find(silent, relay(dropped));
+      expect(first).to.include({ kind: isCause ? "elsewhere" : "tunnel-silent", severity: "failing" });
+    }
+  });
 
-    it(`from a node of ${release} release hides a silent tunnel only if it is a rule that drops tunnel packets`, () => {
-      const silent = example("tunnel-silent");
-      for (const kind of ["not-listening", "disk", "address-twice", "changed-by-others"])
-        expect(kindsOf(silent, relay(example(kind))), kind).to.deep.equal(["tunnel-silent", "elsewhere"]);
-      for (const dropped of EXAMPLES["dropped"] ?? []) {
-        const isCause = dropped.droppers?.[0]?.traffic === "tunnel";
-        const [first] = find(silent, relay(dropped));
-        expect(first).to.include({ kind: isCause ? "elsewhere" : "tunnel-silent", severity: "failing" });
-      }
+  it(`from another node keeps its area and its task`, () => {
+    const subjects = [{ type: "task", id: "web.1" }];
+    expect(find(relay(example("not-listening")))[0]).to.deep.include({ area: "application", subjects });
+    expect(find(relay(example("disk")))[0]).to.deep.include({
+      area: "network",
+      subjects: [{ type: "node", id: "n2-84c6" }],
     });
-
-    it(`from a node of ${release} release keeps its area and its task`, () => {
-      const subjects = [{ type: "task", id: "web.1" }];
-      expect(find(relay(example("not-listening")))[0]).to.deep.include({ area: "application", subjects });
-      expect(find(relay(example("disk")))[0]).to.deep.include({
-        area: "network",
-        subjects: [{ type: "node", id: "n2-84c6" }],
-      });
-    });
-  }
+  });
 
   it("about dropped gossip does not hide a silent tunnel", () => {
     const gossip = EXAMPLES["dropped"]?.find(({ droppers }) => droppers?.[0]?.traffic === "gossip");

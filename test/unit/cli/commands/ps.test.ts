@@ -75,15 +75,15 @@ describe("dcos-net ps", () => {
     expect(lines.join("\n")).to.match(/^orders-x+…x+\.marathon +m1\.example /m);
   });
 
-  for (const [command, piped, named] of [
-    ["task ls", /^app .* 10\.\S+ +9\.0\.1\.6/m, /^app .* m1\.example +9\.0\.1\.6/m],
-    ["facts --kind node", /^node +n2 +n2 /m, /^node +n2 +n2\.example /m],
+  for (const [command, named] of [
+    ["task ls", /^app .* m1\.example +9\.0\.1\.6/m],
+    ["facts --kind node", /^node +n2 +n2\.example /m],
   ] as const)
-    it(`names nodes in \`${command}\` only on a terminal`, async () => {
+    it(`names nodes in \`${command}\` in a pipe and on a terminal`, async () => {
       const node = nodeFact("n2", {}, 2);
       sample().learn({ ...node, body: { ...node.body, addresses: ["10.0.0.2"] } });
       const args = [...command.split(" "), "--api", `127.0.0.1:${port()}`];
-      expect((await runCommand(args)).output).to.match(piped);
+      expect((await runCommand(args)).output).to.match(named);
       expect((await runCommand(args, {}, 100)).output).to.match(named);
     });
 });

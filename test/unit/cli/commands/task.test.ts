@@ -54,9 +54,9 @@ describe("dcos-net task", () => {
     const { status, output } = await run();
     expect(status).to.equal(0);
     expect(output.split("\n")).to.deep.equal([
-      "NAME  FRAMEWORK  ID     STATE             NODE      ADDRESSES    PORTS         SERVICE",
-      "app   marathon   app.1  running           10.0.0.1  9.0.1.6      80/tcp(http)  app.marathon",
-      "dns   dns        dns.1  running, healthy  10.0.0.1  (host mode)  31000→53/udp  dns.dns",
+      "NAME  FRAMEWORK  ID     STATE             NODE        ADDRESSES    PORTS         SERVICE",
+      "app   marathon   app.1  running           m1.example  9.0.1.6      80/tcp(http)  app.marathon",
+      "dns   dns        dns.1  running, healthy  m1.example  (host mode)  31000→53/udp  dns.dns",
       "2 tasks",
     ]);
   });
@@ -79,7 +79,7 @@ describe("dcos-net task", () => {
     const unknown = await request("show", "app.2");
     expect([unknown.status, unknown.notes]).to.deep.equal([
       1,
-      'dcos-net: cannot find task "app.2": no task has this ID or name, did you mean "app.1"?; run `dcos-net task ls` to list the tasks',
+      'dcos-net: cannot find "app.2": no workload has this name, ID or address; did you mean app.1?',
     ]);
   });
 

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../../../cluster/join/protocol.ts";
+import { PROTOCOL } from "../../../../cluster/membership/protocol.ts";
 
 const QUESTION = { release: "1", key: "k", name: "n", trial: false };
 const JOIN_RESPONSE = {
@@ -11,6 +12,8 @@ const JOIN_RESPONSE = {
   settings: { a: 1 },
   seeds: [],
   ranges: [],
+  protocol: PROTOCOL,
+  nat: { source: "10.0.0.2", memberAddress: "10.0.0.1", isMemberBehindNat: false },
 };
 const encode = (value: object): Uint8Array => Buffer.from(JSON.stringify(value));
 

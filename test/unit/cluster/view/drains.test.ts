@@ -70,7 +70,7 @@ describe("drains", () => {
   it("outlive the node that received them, and can then be canceled anywhere", async () => {
     const owner = start("n3", [nodeFact("n3")]);
     for (const id of ["n3", "n9"]) await owner.drains.add({ target: "node", ids: [id] }, REQUEST);
-    const known = [...["n1", "n2", "n3"].map(upgraded), drainFact("n3", "node", "n9", 5)];
+    const known = [...["n1", "n2", "n3"].map((id) => nodeFact(id)), drainFact("n3", "node", "n9", 5)];
     const [first, second] = [start("n1", known), start("n2", known)];
     for (const { definition } of [first, second]) definition.merge(owner.definition.records());
     await rejects(second.drains.cancel(NODE, REQUEST), /created on another node/);

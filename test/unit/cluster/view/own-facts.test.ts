@@ -14,11 +14,11 @@ describe("the published result of an overlay pass", () => {
   const id = "node-1";
   const names = Array.from({ length: 200 }, (_, index) => `net${index}`);
   const cluster = {
-    overlays: names.map((name) => ({ name, closed: true })),
+    overlays: names.map((name) => ({ name })),
     nodes: [{ name: id, subnets: new Map(names.map((name) => [name, {}])) }],
   } as unknown as Cluster;
 
-  it("has the error once for all closed networks, and reports it for every overlay", () => {
+  it("has the error once, and reports it for every overlay", () => {
     const view = new FactView();
     const history = new History(() => 0);
     let previous = view.snapshot().inventory;
@@ -51,12 +51,6 @@ describe("the published result of an overlay pass", () => {
     facts.recordPass({ cluster, failure: "the disk is read-only" });
     expect(listResults()).to.deep.equal(["failed: the disk is read-only"]);
     expect(written).to.equal(1);
-
-    const open = { ...cluster, overlays: names.map((name) => ({ name })) } as unknown as Cluster;
-    facts.recordPass({ cluster: open, failure: "no route" });
-    expect([...view.snapshot().statuses.values()].map(({ body }) => body.error)).to.deep.equal(
-      names.map(() => "no route"),
-    );
 
     facts.recordPass({ cluster, failure: undefined });
     expect(listResults()).to.deep.equal(["ok: undefined"]);

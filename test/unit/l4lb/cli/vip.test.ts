@@ -102,7 +102,7 @@ describe("virtual IP commands", () => {
     expect((await run("drain", "node", "n2.example", "--force")).output).to.equal("node n2 is drained");
     expect((await run("drain", "task", "app.1", "--force")).output).to.equal(`task ${keyOfTask(TASK)} is drained`);
     expect((await run("drain", "ls")).output).to.match(
-      /^DRAINED +ID .*\nnode +n2 .* m1 +- +-\ntask +F-0000\/app\.1 .* m1 +app\.marathon +app\.1@m1\.example$/,
+      /^DRAINED +ID .*\nnode +n2\S+ .* m1\S+ +- +-\ntask +F-0000\/app\.1 .* m1\S+ +app\.marathon +app\.1@m1\.example$/,
     );
     expect((await run("drain", "node", "n2", "--off")).output).to.equal("node n2 is no longer drained");
     expect((await run("drain", "task", "app.1", "--off")).status).to.equal(0);

@@ -44,17 +44,14 @@ describe("the ends of a policy check", () => {
       expect(find(word), word).to.deep.equal(["web.hello hello-web-1.docker"]);
   });
 
-  it("are all tasks with a name, even if a service has that name too", () => {
-    expect(find("db")).to.deep.equal(["db.ops db.ops", "db.shop db.shop"]);
-  });
-
-  it("report the services that lose to such tasks", () => {
-    const listOthers = (word: string) => listOtherServices(directory, word, findClients(directory, word));
-    expect(listOthers("db")).to.deep.equal(["db.hello"]);
-    for (const word of ["db.hello", "db.shop", "web"]) expect(listOthers(word), word).to.deep.equal([]);
+  it("report the services that lose to another meaning of the word", () => {
+    expect(listOtherServices(directory, "web", [])).to.deep.equal(["web.hello"]);
+    for (const word of ["db.hello", "db.shop", "web"])
+      expect(listOtherServices(directory, word, findClients(directory, word)), word).to.deep.equal([]);
   });
 
   it("must be unambiguous and known", () => {
+    expect(() => find("db")).to.throw("db.hello, db.ops, db.shop");
     expect(() => find("cache")).to.throw("cache.blog, cache.hello");
     expect(() => find("nothing-like-it")).to.throw("dcos-net ps");
   });

@@ -4,7 +4,7 @@ import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
 import { NoResponseError } from "../../../../cluster/rpc/rpc.ts";
 import type { Fact } from "../../../../facts/fact.ts";
 import { FactView } from "../../../../facts/view.ts";
-import { messageOf, NetError } from "../../../../lib/error.ts";
+import { messageOf } from "../../../../lib/error.ts";
 import {
   COUNT_CONNECTIONS,
   type DrainProgress,
@@ -71,12 +71,11 @@ describe("a node's count of connections to a drained node", () => {
 describe("the progress of a drain", () => {
   it("adds up the counts, and names every node without one", async () => {
     const rpc = new RpcDispatcher("self", async (node) => {
-      if (node === "older") throw new NetError("unsupported", { tried: "call" });
       if (node === "frozen") throw new NoResponseError("timeout", "call", "the request timed out");
       return node === "busy" ? { l4: 2, l7: 1 } : { l4: 0, l7: 0 };
     });
     rpc.handle(COUNT_CONNECTIONS, () => ({ l4: 4, l7: 0 }));
-    const live = ["self", "busy", "idle", "older", "frozen"].map((id) => ({ id, status: "alive" }));
+    const live = ["self", "busy", "idle", "frozen"].map((id) => ({ id, status: "alive" }));
     const source = {
       rpc,
       facts: { view: new FactView() },
@@ -89,7 +88,6 @@ describe("the progress of a drain", () => {
       "down: no agent is reachable",
       "expired: no agent is reachable",
       "frozen: the request timed out",
-      "older: the node runs an older release",
     ]);
   });
 });

@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { FactView } from "../../../../facts/view.ts";
-import { listCapabilities } from "../../../../history/previous-release/peers.ts";
-import type { UpgradeContext } from "../../../../history/previous-release/preflight/check.ts";
-import { OUTDATED_NODES_CHECK } from "../../../../history/previous-release/preflight/outdated-nodes.ts";
-import { assessUpgrade, formatUpgrade } from "../../../../history/previous-release/preflight/report.ts";
-import { nodeFact } from "../../../support/cluster/facts.ts";
+import { FactView } from "../../../../../facts/view.ts";
+import { listCapabilities } from "../../../../../history/previous-release/peers.ts";
+import type { UpgradeContext } from "../../../../../history/previous-release/preflight/check.ts";
+import { OUTDATED_NODES_CHECK } from "../../../../../history/previous-release/preflight/outdated-nodes.ts";
+import { assessUpgrade, formatUpgrade } from "../../../../../history/previous-release/preflight/report.ts";
+import { nodeFact } from "../../../../support/cluster/facts.ts";
 
 describe("preflight in a cluster with outdated nodes", () => {
   const view = new FactView();
