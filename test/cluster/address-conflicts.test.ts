@@ -37,7 +37,7 @@ describeLab("addresses that the LAN or an isolated overlay also uses", function 
     });
   const reports = (expected: number, ...texts: string[]) =>
     retry(async () => {
-      const { status, stdout } = await lab.tryCommand(1, "status");
+      const { status, stdout } = await lab.tryCommand(1, "status", "--verbose");
       for (const text of texts) expect(stdout).to.include(text);
       expect(status, stdout).to.equal(expected);
     });

@@ -25,7 +25,7 @@ const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   web: [],
   overlay: [
     "cluster/networks/",
-    "cluster/membership/node-features.ts",
+    "cluster/membership/protocol.ts",
     "cni/managed-files.ts",
     "firewall/agent-ports.ts",
     "firewall/forwarding/sysctls.ts",
@@ -53,7 +53,7 @@ const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.ts)/;
 
 /** Code of any layer calls the converter for the previous release, so that deleting it reveals all of its callers. */
-const CONVERTER = /^history\/previous-release\/(?:peers|release|traffic)\.ts$/;
+const CONVERTER = /^history\/previous-release\/(?:group-label|peers|release|traffic)\.ts$/;
 /** Features call these readers for stored data that no numbered migration can convert. */
 const STORED_DATA_READERS = /^history\/migrations\/(?:cni|compose|dcos-journal|leftover-tables|podman)\.ts$/;
 
