@@ -12,6 +12,7 @@ const IMPOSSIBLE = [
   "member not answered",
   "master-replaced",
   "network-unsupported",
+  "setting-mismatch",
   "policy.udp-flows",
 ];
 /** Only agents up to 0.3.0 ran this hidden command, which logged this event. */

@@ -145,7 +145,7 @@ const isMarkdown = ({ path }: SourceFile): boolean => path.endsWith(".md");
 /** All rules, in reporting order. */
 export const RULES: readonly Rule[] = [
   { name: "directories import only their allowed dependencies", check: checkLayers },
-  { name: "every source directory is in one of at most 10 layers", check: checkLayerList },
+  { name: "every source directory is in one of at most 11 layers", check: checkLayerList },
   { name: "scripts/ does not import packaging/", check: checkBuildImports },
   { name: "the agent reads no setting of a feature", check: checkAgentSettings },
   { name: "the agent names no feature", check: checkAgentNames },

@@ -103,5 +103,5 @@ export async function removeDnsProcess(files: Files, runDir: string): Promise<vo
 }
 
 function listProcesses({ pid, start, supervised, broker }: Registration): ProcessId[] {
-  return [supervised?.supervisor, broker, { pid, start }].filter((each) => each !== undefined);
+  return [...(supervised ? [supervised.supervisor] : []), ...(broker ? [broker] : []), { pid, start }];
 }

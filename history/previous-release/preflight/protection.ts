@@ -7,6 +7,7 @@ import { isPoolTask, type RegisteredTask } from "../../../inventory/task.ts";
 import { formatService } from "../../../inventory/workload.ts";
 import { listInstalledNames } from "../../../l7lb/agent/certificate-files.ts";
 import { toWildcard } from "../../../l7lb/tls/wildcard.ts";
+import { readText } from "../../../lib/storage/text-file.ts";
 import { splitWords } from "../../../lib/text/words.ts";
 import { describeEscape, listExposures } from "../../../policy/escapes.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
@@ -15,7 +16,6 @@ import { listServed } from "./defaults.ts";
 
 // The previous release accepted these requests for protection, but fulfilled them only in part.
 
-const MAX_ENVIRONMENT_BYTES = 1 << 20;
 const ALLOW_HTTP = "add the label HAPROXY_0_REDIRECT_TO_HTTPS=false";
 
 export const PROTECTION_CHECKS: readonly UpgradeCheck[] = [
@@ -47,12 +47,7 @@ export const PROTECTION_CHECKS: readonly UpgradeCheck[] = [
     async find({ config, files }) {
       const agent = readStatus(files, config.run_dir)?.process;
       if (agent === undefined || !isAlive(agent)) return [];
-      if (
-        !/(?:^|\0)https?_proxy=[^\0]/i.test(
-          await Bun.file(`/proc/${agent.pid}/environ`).slice(0, MAX_ENVIRONMENT_BYTES).text(),
-        )
-      )
-        return [];
+      if (!/(?:^|\0)https?_proxy=[^\0]/i.test(readText(`/proc/${agent.pid}/environ`) ?? "")) return [];
       return (["mesos_agent", "mesos_master", "nomad_address", "l7_marathon"] as const).filter((key) => config[key]);
     },
   },

@@ -13,7 +13,6 @@ import type { BlockingRule, DnsBlockingRule, Observations } from "../../../../di
 import type { CanaryObservations } from "../../../../diagnosis/rules/canary.ts";
 import type { CapacityObservations } from "../../../../diagnosis/rules/capacity.ts";
 import type { DnsObservations } from "../../../../dns/agent/rules.ts";
-import type { VipPoolObservations } from "../../../../l4lb/agent/pools/rules.ts";
 import type { VipObservations } from "../../../../l4lb/agent/rules/vips.ts";
 import type { BalancerObservations } from "../../../../l7lb/agent/rules/balancers.ts";
 import type { TlsObservations } from "../../../../l7lb/agent/rules/certificates.ts";
@@ -38,7 +37,6 @@ import { L7_EXAMPLES } from "./l7.ts";
 import { TUNNEL_EXAMPLES, type TunnelExample } from "./tunnel.ts";
 
 type Example = SettingsObservations &
-  VipPoolObservations &
   MesosTaskDnsObservations &
   MesosSetupObservations &
   EncryptionObservations &
@@ -553,13 +551,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "setting-ignored": [
     {
       settings: { ignored: [{ key: "vxlan_port", origin: "/etc/dcos-net/config.json", local: 4789, cluster: 64_000 }] },
-    },
-  ],
-  "setting-mismatch": [
-    {
-      poolMismatches: [
-        { node: "n2-84c6", name: "n2", key: "l4lb_pool", address: "12.0.0.7", pool: "11.0.0.0-11.255.255.255" },
-      ],
     },
   ],
   "network-file-not-applied": [

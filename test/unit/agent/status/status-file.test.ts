@@ -3,6 +3,7 @@ import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { diagnose } from "../../../../agent/health/diagnose.ts";
+import type { Finding } from "../../../../agent/health/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../../agent/host/process.ts";
 import { type AgentStatus, readStatus, statusPath, writeStatus } from "../../../../agent/status/status-file.ts";
 import { withoutAgent } from "../../../../cli/commands/status.ts";
@@ -74,23 +75,32 @@ describe("the agent status", () => {
   const now = Date.parse("2026-01-01T00:00:01.000Z");
   const judge = (changes: Partial<AgentStatus>, at = now) => assessHealth(status(changes), "/run", at);
 
-  it("is healthy if the agent is running and its last pass succeeded, even with warnings", () => {
-    expect(judge({})).to.deep.equal({ healthy: true, isReady: true, news: [], findings: [] });
-    expect(judge({ warnings: ["IPv6 left out"] })).to.deep.include({ healthy: true, news: ["overlay: IPv6 left out"] });
+  const reported = (severity: Finding["severity"], cause: string): Finding => ({
+    kind: "overlay-warning",
+    severity,
+    area: "network",
+    subjects: [],
+    object: "overlay",
+    cause,
+    remedy: "none",
+    since: "2026-01-01T00:00:00.000Z",
   });
 
-  it("is unhealthy if the agent has exited, is failing or rejected its nodes file", () => {
+  it("is healthy if the agent is running and its last pass succeeded, even with warnings", () => {
+    expect(judge({})).to.deep.equal({ healthy: true, isReady: true, news: [], findings: [] });
+    expect(judge({ findings: [reported("degraded", "IPv6 left out")] })).to.deep.include({
+      healthy: true,
+      news: ["overlay: IPv6 left out"],
+    });
+  });
+
+  it("is unhealthy if the agent has exited, or reports a failure", () => {
     // A different start time means that the PID was reused.
-    const ended = { pid: running().pid, start: "1" };
-    const failing = { failure: "no room", failuresInARow: 3, clusterProblem: "not JSON", warnings: ["minor"] };
-    const { healthy, isReady, news } = judge({ process: ended, ...failing });
-    expect([healthy, isReady]).to.deep.equal([false, false]);
-    expect(news[0]).to.include("has exited");
-    expect(news.slice(1)).to.deep.equal([
-      "cluster: not JSON",
-      "overlay: reconciliation failed 3 times in a row: no room",
-      "overlay: minor",
-    ]);
+    const exited = judge({ process: { pid: running().pid, start: "1" } });
+    expect([exited.healthy, exited.isReady]).to.deep.equal([false, false]);
+    expect(exited.news[0]).to.include("has exited");
+    const failing = judge({ findings: [reported("failing", "no room")] });
+    expect(failing).to.deep.include({ healthy: false, news: ["overlay: no room"] });
   });
 
   it("measures its age by uptime, so a clock change does not look like a hang", () => {

@@ -4,7 +4,7 @@ import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
 import { NoResponseError } from "../../../../cluster/rpc/rpc.ts";
 import type { Fact } from "../../../../facts/fact.ts";
 import { FactView } from "../../../../facts/view.ts";
-import { messageOf } from "../../../../lib/error.ts";
+import { messageOf, NetError } from "../../../../lib/error.ts";
 import {
   COUNT_CONNECTIONS,
   type DrainProgress,

@@ -155,7 +155,7 @@ tasks:
 
   it("rejects invalid UTF-8 and unbounded alias expansion", () => {
     const bytes = readDefinitions(new Uint8Array([0xff]), "x", AGENT);
-    const message = "invalid UTF-8 character: save the file as UTF-8";
+    const message = "invalid UTF-8 character: save the file as plain text in UTF-8";
     expect(bytes).to.deep.equal({ problem: { line: 1, column: 1, key: "", said: message } });
     const levels = Array.from(
       { length: 12 },
