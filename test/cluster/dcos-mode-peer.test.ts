@@ -39,6 +39,8 @@ describeLab("a cluster with one node in the DC/OS mode", function () {
     await remedies.follow("encryption-unsupported", /full node/, enterFullMode);
     await retry(() => lab.run(1, "encryption set required"));
     await enterDcosMode();
+    // A host that was in the DC/OS mode all along has no such device.
+    await lab.onHost(2, "ip", "link", "delete", "dcos-wg");
     await remedies.follow("peer-cut-off", /full node/, enterFullMode);
     await expectPeers(lab, 1, { n2: "encrypted" });
   });
