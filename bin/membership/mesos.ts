@@ -4,9 +4,9 @@ import type { SocketRow } from "../../agent/host/socket-table.ts";
 import { checkMesosUrls } from "../../cluster/tasks/mesos-sources.ts";
 import { loadEmbeddedMesosDnsConfig } from "../../dns/agent/agent-mesos-dns.ts";
 import { formatIp } from "../../lib/address.ts";
+import { DEFAULT_MESOS_MASTER_PORT } from "../../lib/dcos/names.ts";
 import type { Settings } from "./settings-file.ts";
 
-const MASTER_PORT = 5050;
 const ADDRESS = "{address}";
 
 export interface MesosOptions {
@@ -44,8 +44,9 @@ export function addMasterDefaults(
 ): Settings {
   const { mesos_agent: agent } = defaults;
   if (explicit.mesos_master !== undefined) return { ...defaults, mesos_dns: "on" };
-  if (typeof agent !== "string" || !host.listeners.some(({ port }) => port === MASTER_PORT)) return defaults;
-  return { ...defaults, mesos_master: agent.replace(/\d+$/, String(MASTER_PORT)), mesos_dns: "on" };
+  if (typeof agent !== "string" || !host.listeners.some(({ port }) => port === DEFAULT_MESOS_MASTER_PORT))
+    return defaults;
+  return { ...defaults, mesos_master: agent.replace(/\d+$/, String(DEFAULT_MESOS_MASTER_PORT)), mesos_dns: "on" };
 }
 
 /**
@@ -89,7 +90,7 @@ function locateServer(template: string, { address, listeners }: MesosHost) {
 
 function runsMaster(masters: string, { address, listeners }: MesosHost): boolean {
   const hosts = masters.split(/[\s,/@]+/).map((part) => part.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1"));
-  return hosts.includes(address) || listeners.some(({ port }) => port === MASTER_PORT);
+  return hosts.includes(address) || listeners.some(({ port }) => port === DEFAULT_MESOS_MASTER_PORT);
 }
 
 /** Throws a NetError `invalid` if the agent could not start with these Mesos settings. */

@@ -8,7 +8,7 @@ import type { Source } from "../../inventory/adapters/source.ts";
 import { StandbySource } from "../../inventory/adapters/standby.ts";
 import type { TlsOptions } from "../../lib/clients/http.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { ALL_MASTERS } from "../../lib/dcos/names.ts";
+import { ALL_MASTERS, DEFAULT_MESOS_MASTER_PORT } from "../../lib/dcos/names.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { splitWords } from "../../lib/text/words.ts";
@@ -74,7 +74,8 @@ export function listMesosMasterUrls(
   dcosMasters: readonly string[],
 ): string[] {
   const hasUrls = config.mesos_master !== "" && !config.mesos_master.startsWith("zk://");
-  return splitWords(hasUrls ? config.mesos_master : `${config.mesos_scheme}://${ALL_MASTERS}:5050`).flatMap((text) => {
+  const allMasters = `${config.mesos_scheme}://${ALL_MASTERS}:${DEFAULT_MESOS_MASTER_PORT}`;
+  return splitWords(hasUrls ? config.mesos_master : allMasters).flatMap((text) => {
     const origin = parseOrigin("mesos_master", text);
     if (new URL(origin).hostname !== ALL_MASTERS || dcosMasters.length === 0) return origin;
     return dcosMasters.map((address) => origin.replace(ALL_MASTERS, address));

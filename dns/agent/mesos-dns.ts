@@ -1,5 +1,6 @@
 import type { Snapshot } from "../../facts/view.ts";
 import type { Caller } from "../../inventory/adapters/mesos/http.ts";
+import { DEFAULT_MESOS_MASTER_PORT } from "../../lib/dcos/names.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
@@ -30,7 +31,6 @@ const REFRESH_DELAY_MS = 5000;
 const SLOW_MASTER_MS = 3000;
 /** Requests fail during an election, and `leader.mesos` must follow its result soon. */
 const MAX_RETRY_MS = 2000;
-const MASTER_PORT = 5050;
 
 /** What the cluster knows about Mesos without asking a master. */
 export interface ClusterKnowledge {
@@ -178,7 +178,8 @@ export class MesosDns {
   }
 
   #toMaster(host: string): HostPort {
-    return { host, port: (this.#listed.find((each) => each.host === host) ?? this.#listed[0])?.port ?? MASTER_PORT };
+    const similar = this.#listed.find((each) => each.host === host) ?? this.#listed[0];
+    return { host, port: similar?.port ?? DEFAULT_MESOS_MASTER_PORT };
   }
 
   /** Applies the changes of the cluster while no master responds. */

@@ -2,11 +2,10 @@ import { isEndMarker } from "../../facts/choose.ts";
 import type { FactView } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import { findSource, type Task, taskKey } from "../../inventory/task.ts";
+import { DEFAULT_MESOS_AGENT_PORT } from "../../lib/dcos/mesos-agent-port.ts";
 import type { MesosState, StateAgent, StateFramework, StateTask } from "../mesos/state.ts";
 
 export type MesosView = Pick<FactView, "snapshot" | "taskReports">;
-
-const AGENT_PORT = 5051;
 
 /**
  * Removes the tasks that their own nodes have seen end. A master still lists such a task while its Mesos agent is down,
@@ -35,7 +34,12 @@ export function addMissingAgents(state: MesosState, view: MesosView): MesosState
   if (tasks.length === 0) return state;
   const agents = new Map(tasks.map(({ agent }) => [agent.id, agent.addresses[0]]))
     .entries()
-    .map(([id, host]): StateAgent => ({ id, endpoint: host === undefined ? undefined : { host, port: AGENT_PORT } }));
+    .map(
+      ([id, host]): StateAgent => ({
+        id,
+        endpoint: host === undefined ? undefined : { host, port: DEFAULT_MESOS_AGENT_PORT },
+      }),
+    );
   const frameworks = Map.groupBy(tasks, ({ framework }) => framework.name)
     .entries()
     .map(([name, each]): StateFramework => ({ name, scheduler: undefined, tasks: each.map(toStateTask) }));

@@ -19,6 +19,8 @@ export const CANARY_VIP = "198.51.100.8";
 /** The DNS name of all DC/OS masters. */
 export const ALL_MASTERS = "master.dcos.thisdcos.directory";
 
+export const DEFAULT_MESOS_MASTER_PORT = 5050;
+
 /** Contains one empty file for each role of a DC/OS host. */
 export const DCOS_ROLES = "/etc/mesosphere/roles";
 
