@@ -1,11 +1,20 @@
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
+import type { FlagsReply } from "./flags.ts";
 import { MESOS_SETUP_RULES, WRONG_FLAGS } from "./rules.ts";
 
-/** Maintains the directory from which the local Mesos agent reads networks, and checks that agent's flags. */
+declare module "../../agent/feature.ts" {
+  interface Announcements {
+    /** Follows the first request for the local Mesos agent's flags, and each later one with a different result. */
+    mesosFlagsRead: FlagsReply;
+  }
+}
+
+/** Polls and checks the local Mesos agent's flags, and maintains the directory from which it reads networks. */
 export const mesosSetupFeature: Feature = {
   name: "mesos-setup",
   isOptional: true,
-  isEnabled: (config) => config.mesos_agent !== "" && config.migration_mode === "none",
+  isEnabled: (config) => config.mesos_agent !== "" && !isDcosMode(config),
   start: async (context) => (await import("./start.ts")).startMesosSetup(context),
   // A Mesos agent that dcos-net no longer polls may still use the links.
   disable: async () => {},

@@ -21,15 +21,7 @@ export const mesosTaskDnsFeature: Feature = {
   settings: SETTINGS,
   isEnabled: (config) =>
     config.mesos_task_dns !== "off" && !isDcosMode(config) && listUsableNameServers(config).length > 0,
-  async start(context) {
-    const { config, files, clock } = context;
-    const { RunningMesosTaskDns } = await import("./start.ts");
-    if (config.mesos_agent === "") return new RunningMesosTaskDns(context, undefined);
-    const { createMesosCaller } = await import("../../cluster/tasks/mesos-sources.ts");
-    const { fetchDnsFlags } = await import("./flags.ts");
-    const caller = createMesosCaller(config, files, clock);
-    return new RunningMesosTaskDns(context, (stop) => fetchDnsFlags(caller, config.mesos_agent, stop));
-  },
+  start: async (context) => new (await import("./start.ts")).RunningMesosTaskDns(context),
   disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
   findings: {
     rules: MESOS_TASK_DNS_RULES,

@@ -1,10 +1,8 @@
 import { ALL_NETWORKS, type MesosDnsFlags } from "../../cni/mesos-task-dns-file.ts";
-import { fetchMesosFlags } from "../../inventory/adapters/mesos/flags.ts";
-import type { Caller } from "../../inventory/adapters/mesos/http.ts";
+import type { MesosFlags } from "../../inventory/adapters/mesos/flags.ts";
 
-/** Reads the flags of the Mesos agent at `base` that affect the name servers of its tasks. */
-export async function fetchDnsFlags(caller: Caller, base: string, stop: AbortSignal): Promise<MesosDnsFlags> {
-  const flags = await fetchMesosFlags(caller, base, stop);
+/** Selects the flags of a Mesos agent that affect the name servers of its tasks. */
+export function selectDnsFlags(flags: MesosFlags): MesosDnsFlags {
   const exceptNetworks = listCniNetworks(flags.get("default_container_dns") ?? "");
   return { exceptNetworks, hasImages: flags.has("image_providers") };
 }

@@ -8,66 +8,37 @@ import {
   type MesosTaskDns,
   mesosTaskDnsPath,
 } from "../../cni/mesos-task-dns-file.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
-import { type Controller, startController } from "../../lib/scheduling/controller.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
+import type { FlagsReply } from "../mesos-setup/flags.ts";
+import { selectDnsFlags } from "./flags.ts";
 import { FLAGS_REFUSAL_STATE } from "./rules.ts";
 
-/** The flags change only when Mesos restarts, but must be known before it starts the next task. */
-const POLL_INTERVAL_MS = 2000;
-const RETRY_MS = 1000;
-
-type Dependencies = Pick<FeatureContext, "config" | "files" | "clock" | "random" | "retries" | "log">;
-type FetchFlags = (stop: AbortSignal) => Promise<MesosDnsFlags>;
+type Dependencies = Pick<FeatureContext, "config" | "files" | "retries">;
 
 /** Keeps the file with the name servers for Mesos tasks in sync with the settings and the Mesos agent's flags. */
 export class RunningMesosTaskDns implements RunningFeature {
   readonly state: SlotValues = { ...FLAGS_REFUSAL_STATE.provide(() => this.#refusal) };
   readonly #dependencies: Dependencies;
   readonly #path: string;
-  readonly #stop = new AbortController();
-  readonly #controller: Controller | undefined;
   #flags: MesosDnsFlags | undefined;
   #refusal: string | undefined;
   #written: string | undefined;
 
-  /** `fetchFlags` is undefined if the node has no `mesos_agent`. */
-  constructor(dependencies: Dependencies, fetchFlags: FetchFlags | undefined) {
-    const { config, clock, random, log } = dependencies;
+  constructor(dependencies: Dependencies) {
+    const { config } = dependencies;
     this.#dependencies = dependencies;
     this.#path = mesosTaskDnsPath(config.state_dir);
-    if (fetchFlags === undefined) {
-      this.#write();
-      return;
-    }
-    this.#flags = this.#readSavedFlags();
-    this.#controller = startController(clock, {
-      name: "mesos-flags",
-      run: () => this.#poll(fetchFlags),
-      pace: POLL_INTERVAL_MS,
-      minGapMs: RETRY_MS,
-      backoff: { first: RETRY_MS, max: RETRY_MS },
-      random,
-      // The task source reports an unavailable Mesos agent.
-      onFailure: (error) => log.debug("cannot read the Mesos agent's flags", { problem: messageOf(error) }),
-    });
+    if (config.mesos_agent === "") this.#write();
+    else this.#flags = this.#readSavedFlags();
   }
 
-  async stop(): Promise<void> {
-    this.#stop.abort();
-    await this.#controller?.stop();
-  }
-
-  async #poll(fetchFlags: FetchFlags): Promise<void> {
-    try {
-      this.#flags = await fetchFlags(this.#stop.signal);
+  /** The last known flags apply while the Mesos agent is down or refuses the request. */
+  mesosFlagsRead(reply: FlagsReply): void {
+    if (reply.flags !== undefined) {
+      this.#flags = selectDnsFlags(reply.flags);
       this.#refusal = undefined;
-    } catch (error) {
-      if (!(error instanceof NetError && error.code === "permission")) throw error;
-      this.#refusal = messageOf(error);
-    } finally {
-      if (!this.#stop.signal.aborted) this.#write();
-    }
+    } else if (reply.isRefusal) this.#refusal = reply.problem;
+    this.#write();
   }
 
   #write(): void {

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { createBridgePlugin } from "../../../cni/bridge.ts";
 import { mesosTaskDnsPath } from "../../../cni/mesos-task-dns-file.ts";
 import { buildSampleConfig } from "../../../containers/cli/cni-samples.ts";
-import { fetchDnsFlags } from "../../../containers/mesos-task-dns/flags.ts";
+import { requestFlags } from "../../../containers/mesos-setup/flags.ts";
 import { FLAGS_REFUSAL_STATE } from "../../../containers/mesos-task-dns/rules.ts";
 import { RunningMesosTaskDns } from "../../../containers/mesos-task-dns/start.ts";
 import { parsePrefix } from "../../../lib/address.ts";
@@ -16,6 +16,7 @@ import { addHostEnd, callPlugin, cniMachine } from "../../support/cni/host.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 const FILE = mesosTaskDnsPath("/state");
+const AGENT = "http://127.0.0.1:5051";
 const SERVERS = ["198.51.100.1", "192.168.7.1"];
 
 /** Formats one entry of `--default_container_dns` as Mesos reports it. */
@@ -38,7 +39,7 @@ describe("the name servers of a Mesos task", () => {
 
   /** `reply` is the flag's value or an HTTP status, and undefined without `mesos_agent`. Returns the refusal. */
   async function runAgent(reply: string | number | undefined, settings: object = {}, flags: object[] = []) {
-    const text = JSON.stringify({ state_dir: "/state", ...settings });
+    const text = JSON.stringify({ state_dir: "/state", mesos_agent: reply === undefined ? "" : AGENT, ...settings });
     const { config } = readConfig({ text, file: "config.json", env: {} });
     const clock = fakeClock();
     async function* body(): AsyncGenerator<Uint8Array> {
@@ -48,13 +49,9 @@ describe("the name servers of a Mesos task", () => {
     }
     const status = typeof reply === "number" ? reply : 200;
     const http: HttpSend = async () => ({ status, header: () => undefined, body: body() });
-    const running = new RunningMesosTaskDns(
-      { config, files, clock, random: () => 0.5, log: SILENT_LOG, retries: new Retries(clock, SILENT_LOG) },
-      reply === undefined ? undefined : (stop) => fetchDnsFlags({ http, clock }, "http://127.0.0.1", stop),
-    );
-    await clock.advance(1);
-    await new Promise(setImmediate);
-    await running.stop();
+    const running = new RunningMesosTaskDns({ config, files, retries: new Retries(clock, SILENT_LOG) });
+    if (reply !== undefined)
+      running.mesosFlagsRead(await requestFlags({ http, clock }, AGENT, new AbortController().signal));
     return FLAGS_REFUSAL_STATE.read(running.state);
   }
 
