@@ -17,7 +17,7 @@ import { buildMesosZone } from "../mesos/zone.ts";
 import type { Name } from "../name.ts";
 import type { DnsRecord } from "../record.ts";
 import type { Zone } from "../zone.ts";
-import { addMissingAgents, type MesosView, removeEndedTasks } from "./mesos-inventory.ts";
+import { addMissingAgents, type MesosView, removeEndedTasks, updateTasks } from "./mesos-inventory.ts";
 import { createMasterDiscovery, type MesosMasters } from "./mesos-masters.ts";
 import { fetchState } from "./mesos-state.ts";
 import { listHostAddresses } from "./own-addresses.ts";
@@ -71,6 +71,7 @@ export class MesosDns {
   #publishing: Promise<void> = Promise.resolve();
   #listed: readonly HostPort[] = [];
   #state: MesosState | undefined;
+  /** The inventory behind the current records. Undefined while a master responds. */
   #followed: Snapshot | undefined;
   #generated: MesosRecords | undefined;
   #members: ReadonlySet<string> = new Set();
@@ -151,6 +152,7 @@ export class MesosDns {
       });
     if (state === undefined) return;
     this.#state = state;
+    this.#followed = undefined;
     await this.#publish();
     onProblem?.(undefined);
     // The return of an agent changes no task, so nothing else would announce it.
@@ -215,10 +217,11 @@ export class MesosDns {
     const { cluster } = this.#options;
     if (cluster === undefined) return this.#state;
     this.#state &&= removeEndedTasks(this.#state, cluster.view);
-    if (this.#state !== undefined) return addMissingAgents(this.#state, cluster.view);
+    if (this.#state !== undefined && this.#followed === undefined) return addMissingAgents(this.#state, cluster.view);
+    const last = this.#state ?? { leader: undefined, agents: [], frameworks: [] };
     const host = cluster.findLeader();
-    const leader = host === undefined ? undefined : this.#toMaster(host);
-    const state = addMissingAgents({ leader, agents: [], frameworks: [] }, cluster.view);
+    const leader = host === undefined || host === last.leader?.host ? last.leader : this.#toMaster(host);
+    const state = updateTasks({ ...last, leader }, cluster.view);
     return state.agents.length > 0 || this.#generated !== undefined ? state : undefined;
   }
 

@@ -5,7 +5,7 @@ import { findSource, type Task, taskKey } from "../../inventory/task.ts";
 import { DEFAULT_MESOS_AGENT_PORT } from "../../lib/dcos/mesos-agent-port.ts";
 import type { MesosState, StateAgent, StateFramework, StateTask } from "../mesos/state.ts";
 
-export type MesosView = Pick<FactView, "snapshot" | "taskReports">;
+export type MesosView = Pick<FactView, "snapshot" | "taskReports" | "hasMasterStream">;
 
 /**
  * Removes the tasks that their own nodes have seen end. A master still lists such a task while its Mesos agent is down,
@@ -13,12 +13,7 @@ export type MesosView = Pick<FactView, "snapshot" | "taskReports">;
  */
 export function removeEndedTasks(state: MesosState, view: MesosView): MesosState {
   const { registrations } = view.snapshot().inventory;
-  const hasEnded = ({ frameworkId, id }: StateTask): boolean => {
-    const key = taskKey({ frameworkId, taskId: id });
-    return !registrations.has(key) && Iterator.from(view.taskReports(key)).some(isEndMarker);
-  };
-  const frameworks = state.frameworks.map((each) => ({ ...each, tasks: each.tasks.filter((task) => !hasEnded(task)) }));
-  return { ...state, frameworks };
+  return keepTasks(state, (key) => registrations.has(key) || !Iterator.from(view.taskReports(key)).some(isEndMarker));
 }
 
 /**
@@ -27,19 +22,46 @@ export function removeEndedTasks(state: MesosState, view: MesosView): MesosState
  */
 export function addMissingAgents(state: MesosState, view: MesosView): MesosState {
   const known = new Set(state.agents.map(({ id }) => id));
+  return addTasks(state, view, (_, { agent }) => !known.has(agent.id));
+}
+
+/**
+ * Brings the tasks of an outdated state up to date. A node can lose its own master while the others keep working. If no
+ * node has a working master, a task that the inventory lacks may still be running.
+ */
+export function updateTasks(state: MesosState, view: MesosView): MesosState {
+  const { registrations } = view.snapshot().inventory;
+  const kept = view.hasMasterStream() ? keepTasks(state, (key) => registrations.has(key)) : state;
+  const known = new Set(kept.frameworks.flatMap(({ tasks }) => tasks.map(keyOf)));
+  return addTasks(kept, view, (key) => !known.has(key));
+}
+
+function keyOf({ frameworkId, id }: StateTask): string {
+  return taskKey({ frameworkId, taskId: id });
+}
+
+function keepTasks(state: MesosState, isKept: (key: string) => boolean): MesosState {
+  const frameworks = state.frameworks.map((each) => ({
+    ...each,
+    tasks: each.tasks.filter((task) => isKept(keyOf(task))),
+  }));
+  return { ...state, frameworks };
+}
+
+function addTasks(state: MesosState, view: MesosView, isMissing: (key: string, task: Task) => boolean): MesosState {
   const tasks = [...view.snapshot().inventory.registrations.values()]
-    .filter((fact) => !known.has(fact.body.agent.id) && fact.body.state === "running" && isReachable(fact))
+    .filter((fact) => isMissing(fact.key, fact.body) && fact.body.state === "running" && isReachable(fact))
     .map(({ body }) => body)
     .filter((task) => findSource(task) === "mesos");
   if (tasks.length === 0) return state;
-  const agents = new Map(tasks.map(({ agent }) => [agent.id, agent.addresses[0]]))
-    .entries()
-    .map(
-      ([id, host]): StateAgent => ({
-        id,
-        endpoint: host === undefined ? undefined : { host, port: DEFAULT_MESOS_AGENT_PORT },
-      }),
-    );
+  const hosts = new Map(tasks.map(({ agent }) => [agent.id, agent.addresses[0]]));
+  for (const { id } of state.agents) hosts.delete(id);
+  const agents = hosts.entries().map(
+    ([id, host]): StateAgent => ({
+      id,
+      endpoint: host === undefined ? undefined : { host, port: DEFAULT_MESOS_AGENT_PORT },
+    }),
+  );
   const frameworks = Map.groupBy(tasks, ({ framework }) => framework.name)
     .entries()
     .map(([name, each]): StateFramework => ({ name, scheduler: undefined, tasks: each.map(toStateTask) }));

@@ -135,6 +135,14 @@ describeLab("a Mesos cluster with three masters", function () {
     }
   });
 
+  it("follows an election and new tasks on a host whose own master has ended", async () => {
+    await masters.get(2)?.stop();
+    elect(3);
+    launch("later", AGENT.hostname, undefined, { type: "MESOS" }, 31_002);
+    await awaitAnswer(2, "leader.mesos", hostAddress(3));
+    await awaitAnswer(2, "later.shop.mesos", AGENT.hostname);
+  });
+
   it("keeps the names of running tasks through a restart without masters, and until the agents return", async () => {
     const tasks = state.tasksOf(AGENT.id);
     await stopMasters();
@@ -151,10 +159,10 @@ describeLab("a Mesos cluster with three masters", function () {
     expect(await resolve(2, "web.shop.mesos")).to.equal(webAddress);
 
     state = state.successor();
-    leader = 3;
+    leader = 1;
     startMasters();
     for (const host of lab.hosts) {
-      await awaitAnswer(host, "leader.mesos", hostAddress(3));
+      await awaitAnswer(host, "leader.mesos", hostAddress(1));
       expect(await resolve(host, "web.shop.mesos")).to.equal(webAddress);
       expect(await resolve(host, "_bridged._tcp.shop.mesos", "SRV")).to.match(/^0 1 31000 /);
     }
