@@ -29,7 +29,13 @@ import {
   rejectLeftoverDefinition,
 } from "../membership/existing.ts";
 import { parseJoinDefaults, readOfferedDefaults } from "../membership/join-defaults.ts";
-import { addMasterDefaults, type MesosOptions, mesosAgentOption, readMesosOptions } from "../membership/mesos.ts";
+import {
+  addMasterDefaults,
+  type MesosOptions,
+  mesosAgentOption,
+  preferZooKeeper,
+  readMesosOptions,
+} from "../membership/mesos.ts";
 import { planNat } from "../membership/nat.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
@@ -73,7 +79,7 @@ export function addJoin(program: Command, app: App): void {
     )
     .option(
       "--mesos-master <urls>",
-      "serve .mesos names from these Mesos masters (default with the mesos preset: port 5050 of this host, if it is in use)",
+      "serve .mesos names from these Mesos masters (default with the mesos preset: those of the Mesos master on port 5050 of this host, if any)",
     )
     .addOption(mesosAgentOption())
     .option("--dry-run", "show the files without writing them")
@@ -115,7 +121,8 @@ async function join(app: App, address: string, options: Options): Promise<void> 
     const explicit = readMesosOptions(options);
     const listeners = listBoundSockets(app.files, "tcp");
     const offered = addMasterDefaults(readOfferedDefaults(trial.offer, out.note), explicit, { listeners });
-    const defaults = planDefaults(app, trial.address, offered, explicit);
+    const located = await preferZooKeeper(offered, { address: trial.address, listeners });
+    const defaults = planDefaults(app, trial.address, located, explicit);
     const own = { needed: { ...addressSettings, ...explicit }, offered: defaults.settings };
     const checked = await planJoin(app, host, seed, trial, own, publicAddress);
     const secret = dryRun ? "" : await requestSecret(app, trial);

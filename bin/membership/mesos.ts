@@ -3,8 +3,13 @@ import type { Config } from "../../agent/config/config.ts";
 import type { SocketRow } from "../../agent/host/socket-table.ts";
 import { checkMesosUrls } from "../../cluster/tasks/mesos-sources.ts";
 import { loadEmbeddedMesosDnsConfig } from "../../dns/agent/agent-mesos-dns.ts";
+import { fetchMasterFlags } from "../../inventory/adapters/mesos/flags.ts";
+import { type Caller, createMesosClient } from "../../inventory/adapters/mesos/http.ts";
+import { parseZooKeeperUrl } from "../../inventory/adapters/mesos/zookeeper-url.ts";
 import { formatIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { DEFAULT_MESOS_MASTER_PORT } from "../../lib/dcos/names.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { Settings } from "./settings-file.ts";
 
 const ADDRESS = "{address}";
@@ -60,7 +65,7 @@ export function deriveMesosUrls(
   note: (message: string) => void,
 ): Settings {
   const derived = { ...defaults };
-  if (typeof defaults.mesos_master === "string") {
+  if (typeof defaults.mesos_master === "string" && defaults.mesos_master.includes(ADDRESS)) {
     const { url, isListening } = locateServer(defaults.mesos_master, host);
     derived.mesos_master = url;
     if (!isListening) note(`no Mesos master listens at ${url} yet; if it runs on another host, change mesos_master`);
@@ -73,6 +78,28 @@ export function deriveMesosUrls(
     else if (!isListening) note(`no Mesos agent listens at ${url} yet; if this host will run none, remove mesos_agent`);
   }
   return derived;
+}
+
+/**
+ * Replaces the URL of a joining host's own Mesos master with that master's ZooKeeper URL, because only ZooKeeper lists
+ * the other masters. The URL stays if the master refuses the request or its flag has a password.
+ */
+export async function preferZooKeeper(
+  defaults: Settings,
+  host: MesosHost,
+  caller: Caller = createCaller(),
+): Promise<Settings> {
+  if (typeof defaults.mesos_master !== "string") return defaults;
+  const base = locateServer(defaults.mesos_master, host).url;
+  const flags = await fetchMasterFlags(caller, base).catch(() => undefined);
+  const url = flags?.get("zk") ?? "";
+  const isUsable =
+    url.startsWith("zk://") && !url.includes("@") && tryOr(() => parseZooKeeperUrl(url), undefined) !== undefined;
+  return isUsable ? { ...defaults, mesos_master: url } : defaults;
+}
+
+function createCaller(): Caller {
+  return { http: createMesosClient(), clock: systemClock };
 }
 
 /** Mesos binds only the address in its `--ip` flag, which need not be the node's address. */

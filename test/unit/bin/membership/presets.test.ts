@@ -5,10 +5,12 @@ import {
   parseJoinDefaults,
   readOfferedDefaults,
 } from "../../../../bin/membership/join-defaults.ts";
-import { deriveMesosUrls } from "../../../../bin/membership/mesos.ts";
+import { deriveMesosUrls, preferZooKeeper } from "../../../../bin/membership/mesos.ts";
 import { PRESETS } from "../../../../bin/membership/presets.ts";
 import type { JoinResponse } from "../../../../cluster/join/protocol.ts";
 import { parseIp } from "../../../../lib/address.ts";
+import type { HttpSend } from "../../../../lib/clients/http.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 
 describe("join_defaults", () => {
   function receive(settings: JoinResponse["settings"]) {
@@ -100,4 +102,33 @@ describe("a host's Mesos URLs", () => {
     });
     expect(notes[0]).to.contain("no Mesos master listens at http://[fd00::5]:5050");
   });
+});
+
+describe("the masters of a Mesos master that joins", () => {
+  const ZOOKEEPER = "zk://10.0.0.1:2181,10.0.0.2:2181/mesos";
+  const OWN = "http://10.0.0.5:5050";
+  const host = { address: "10.0.0.5", listeners: [] };
+  const CASES = [
+    ["come from its ZooKeeper", 200, { zk: ZOOKEEPER }, ZOOKEEPER],
+    ["are itself without ZooKeeper", 200, {}, OWN],
+    ["are itself if the URL has a password", 200, { zk: "zk://me:pw@10.0.0.1:2181/mesos" }, OWN],
+    ["are itself if the URL is in a file", 200, { zk: "/etc/mesos/zk" }, OWN],
+    ["are itself if it requires credentials", 401, { zk: ZOOKEEPER }, OWN],
+  ] as const;
+
+  for (const [title, status, flags, expected] of CASES) {
+    it(title, async () => {
+      const urls: string[] = [];
+      async function* body(): AsyncGenerator<Uint8Array> {
+        yield Buffer.from(JSON.stringify({ flags }));
+      }
+      const http: HttpSend = async ({ url }) => {
+        urls.push(url);
+        return { status, header: () => undefined, body: body() };
+      };
+      const located = await preferZooKeeper(PRESETS.mesos.master, host, { http, clock: fakeClock() });
+      expect(deriveMesosUrls(located, "", host, () => {}).mesos_master).to.equal(expected);
+      expect(urls).to.deep.equal([`${OWN}/flags`]);
+    });
+  }
 });
