@@ -39,6 +39,11 @@ export interface MesosMasterStatus {
 /** Maximum tasks per report. The sink computes DNS records and virtual IPs synchronously. */
 const BATCH_SIZE = 32;
 const BACKOFF_MS = { first: 1_000, max: 15_000 } as const;
+/**
+ * A new leader can learn of its election after this node does. Until then it redirects to the previous leader, which
+ * may be cut off, so that the request would hang. It also refuses requests while it reads its registry.
+ */
+const TAKEOVER_MS = { duration: 10_000, retry: 250 } as const;
 
 /**
  * Reports all cluster tasks from the leading master's event stream. After a disconnect or failover, it keeps the known
@@ -64,6 +69,8 @@ export class MesosMasterSource implements Source {
   #leader: string | undefined;
   #leaderFoundAt: number | undefined;
   #leaderUrl = "";
+  /** The last announced election, with its monotonic time, until its winner accepts the subscription. */
+  #election: { readonly at: number; winner?: string } | undefined;
   #isCheckingVisibility = false;
   /** True while an ACL hides every task. The stream then says nothing about which tasks exist. */
   #isBlind = false;
@@ -155,22 +162,30 @@ export class MesosMasterSource implements Source {
       const { signal } = this.#stream;
       const subscribed = await this.#runSubscription(signal);
       failuresInARow = subscribed ? 1 : failuresInARow + 1;
-      if (!signal.aborted) await sleep(caller.clock, backoffMs(BACKOFF_MS, failuresInARow, random), signal);
+      if (this.#election !== undefined) failuresInARow = 0;
+      const delayMs = failuresInARow === 0 ? TAKEOVER_MS.retry : backoffMs(BACKOFF_MS, failuresInARow, random);
+      if (!signal.aborted) await sleep(caller.clock, delayMs, signal);
     }
   }
 
   /** Runs one subscription until it ends. Returns true if it delivered a snapshot. */
   async #runSubscription(signal: AbortSignal): Promise<boolean> {
     const { caller, leader, limits } = this.#options;
+    if (caller.clock.monotonic() - (this.#election?.at ?? 0) >= TAKEOVER_MS.duration) this.#election = undefined;
+    const election = this.#election;
     try {
+      const base = election?.winner ?? (await leader.find(signal));
+      if (election !== undefined) election.winner = base;
       await subscribe({
         caller,
-        base: await leader.find(signal),
+        base,
+        isDirect: election !== undefined,
         signal,
         limits: { ...DEFAULT_LIMITS, ...limits },
-        onOpen: (base) => {
-          this.#leaderUrl = base;
-          this.#leader = new URL(base).hostname.replace(/^\[(.*)\]$/, "$1");
+        onOpen: (url) => {
+          if (this.#election === election) this.#election = undefined;
+          this.#leaderUrl = url;
+          this.#leader = new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
           this.#hostnames.lookup(this.#leader);
         },
         onEvent: (event) => this.#onEvent(event),
@@ -243,6 +258,7 @@ export class MesosMasterSource implements Source {
   }
 
   #handleLeaderChange(): void {
+    this.#election = { at: this.#options.caller.clock.monotonic() };
     this.#stream.abort(new Error("the leading master changed"));
   }
 }

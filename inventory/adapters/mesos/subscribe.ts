@@ -33,6 +33,8 @@ export interface Subscription {
   readonly caller: Caller;
   /** Base URL of a master; redirects are followed from there. */
   readonly base: string;
+  /** Makes a redirect an error. */
+  readonly isDirect?: boolean;
   /** Ends the subscription. */
   readonly signal: AbortSignal;
   readonly limits: SubscribeLimits;
@@ -88,7 +90,13 @@ export async function subscribe(subscription: Subscription): Promise<never> {
   throw new NetError("unavailable", { tried: `read the events of ${url}`, said: reason, remedy: RECONNECT_REMEDY });
 }
 
-async function open({ caller, base, signal, limits }: Subscription): Promise<{ url: string; answer: HttpResponse }> {
+async function open({
+  caller,
+  base,
+  isDirect,
+  signal,
+  limits,
+}: Subscription): Promise<{ url: string; answer: HttpResponse }> {
   let url = `${base}/api/v1`;
   for (let hop = 0; hop <= MAX_REDIRECT_CHAIN; hop++) {
     const answer = await callMesos(caller, { url, type: "SUBSCRIBE", timeoutMs: limits.answerMs, signal });
@@ -96,6 +104,10 @@ async function open({ caller, base, signal, limits }: Subscription): Promise<{ u
     const target = redirectTarget(url, answer.status, answer.header("location"));
     if (target === undefined) throw await readHttpError(answer, url);
     for await (const _ of answer.body) break;
+    if (isDirect) {
+      const said = "the elected master has not taken over yet";
+      throw new NetError("unavailable", { tried: `call ${url}`, said, remedy: RECONNECT_REMEDY });
+    }
     url = target;
   }
   throw new NetError("unavailable", {

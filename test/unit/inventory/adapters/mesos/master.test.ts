@@ -152,6 +152,26 @@ describe("MesosMasterSource", () => {
     expect(output[2]).to.include("Master has not finished recovery");
   });
 
+  it("waits for an elected master that still redirects to the previous leader", async () => {
+    const [previous, elected] = [master(), master()];
+    for (const each of [previous, elected]) populate(each);
+    elected.role = { follows: previous.url };
+    let [leader, announce] = [previous, (): void => {}];
+    const watch = (changed: () => void): void => {
+      announce = changed;
+    };
+    const { sink, source } = follow({ find: async () => leader.url, watch, stop: async () => {} });
+    await until(() => sink.ids().length === 2, "the snapshot");
+    leader = elected;
+    announce();
+    await passUntil(() => source.status().failures >= 3, "three attempts");
+    elected.role = "leading";
+    const since = clock.monotonic();
+    await passUntil(() => elected.subscriptions === 1, "the subscription");
+    expect(clock.monotonic() - since).to.be.below(1000);
+    expect(previous.subscriptions).to.equal(1);
+  });
+
   it("neither loses nor flaps a task when another master takes over", async () => {
     const [first, second] = [master(), master()];
     populate(first);
