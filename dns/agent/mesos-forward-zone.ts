@@ -8,8 +8,8 @@ import type { ForwardZone } from "../forward/route.ts";
 import { MESOS_DNS_PORT, MESOS_ZONE } from "../mesos/zone.ts";
 
 const MAX_MASTERS = 8;
-/** The Mesos-DNS default of 60 s is too long after a leader change. */
-const MAX_TTL_SECONDS = 5;
+/** `leader.mesos` must change within 5 s of an election, and the masters need a part of that time. */
+const MAX_TTL_SECONDS = 3;
 
 export function servesMesosDns({ fact }: NodeView): boolean {
   return fact.body.features?.includes(MESOS_DNS_FEATURE) === true;
@@ -33,7 +33,8 @@ export function buildMesosForwardZone(addresses: readonly string[], nodes: reado
       .map(toEndpoint)
       .map(formatEndpoint),
     assumed: true,
-    policy: { ...DEFAULT_POLICY, rotates: true },
+    // A master that was cut off denies the names of newer tasks until it has caught up.
+    policy: { ...DEFAULT_POLICY, rotates: true, mergesNames: true },
     maxTtlSeconds: MAX_TTL_SECONDS,
   };
 }
