@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { openLinux } from "../../kernel/linux.ts";
 import { type Peer, type PeerConnection, type PeerTarget, startPeer } from "../support/l4lb/vip-peers.ts";
 import { PROBE_MS, retry } from "../support/wait.ts";
+import { expectResolved, parseGetent } from "./lookups.ts";
 import { FRAMEWORK, type Task } from "./scheduler.ts";
 import { PORT } from "./task-info.ts";
 
@@ -18,11 +19,13 @@ export function directTarget({ addresses: [address = ""] }: Task): PeerTarget {
 
 /** Resolves names and opens connections from inside a task's namespaces. */
 export class Client {
+  readonly name: string;
   readonly peer: Peer;
   readonly #pid: string;
   readonly #loads: (() => Promise<Tally>)[] = [];
 
-  private constructor(peer: Peer, pid: string) {
+  private constructor(name: string, peer: Peer, pid: string) {
+    this.name = name;
     this.peer = peer;
     this.#pid = pid;
   }
@@ -35,7 +38,7 @@ export class Client {
     if (netns === undefined) throw new Error(`task ${id} has exited`);
     const inside = outside.within(netns);
     try {
-      return new Client(await startPeer(inside), pid);
+      return new Client(id, await startPeer(inside), pid);
     } finally {
       for (const handle of [inside, netns, outside]) handle.close();
     }
@@ -48,14 +51,12 @@ export class Client {
 
   /** Resolves a name with the C library and the task's own resolv.conf. */
   async resolve(name: string): Promise<string[]> {
-    const output = await this.run(["getent", "ahostsv4", name]);
-    return [...new Set(output.match(/^\S+/gm))];
+    return parseGetent(await this.run(["getent", "ahostsv4", name]));
   }
 
   /** Waits until the tasks called `name` resolve to exactly these addresses. */
   expectAddresses(name: string, addresses: readonly string[]): Promise<void> {
-    const domain = `${name}.${FRAMEWORK}.containerip.dcos.thisdcos.directory`;
-    return retry(async () => void expect(await this.resolve(domain), domain).to.have.members(addresses));
+    return expectResolved([this], `${name}.${FRAMEWORK}.containerip.dcos.thisdcos.directory`, addresses);
   }
 
   findVip(name: string): Promise<PeerTarget> {
@@ -64,6 +65,13 @@ export class Client {
       if (address === undefined) throw new Error(`the virtual IP ${name} does not resolve`);
       return { address, port: 80 };
     });
+  }
+
+  /** Returns the distinct results of one series of connections. */
+  async sample(target: PeerTarget): Promise<string[]> {
+    const seen = new Set<string>();
+    for (let count = 0; count < SAMPLE_SIZE; count++) seen.add(await this.peer.greeting(target));
+    return [...seen];
   }
 
   /** Waits until a series of connections has exactly these results, which are task IDs or failures. */

@@ -91,7 +91,7 @@ describeMesos("deployments", () => {
       const isServed = (answer: string): boolean => listIds(tasks).includes(answer);
       console.log(`${kind}: ${requests.length} allowed requests, ${attempts.length} forbidden attempts`);
       const lost = requests.filter((answer) => !isServed(answer));
-      if (lost.length > 0) console.log(await cluster.master.must("dcos-net policy denied --json"));
+      if (lost.length > 0) console.log(await cluster.first.must("dcos-net policy denied --json"));
       expect({ lost, admitted: attempts.filter(isServed) }).to.deep.equal({ lost: [], admitted: [] });
       expect(requests).to.have.length.above(REPLACEMENTS);
       expect(attempts).to.include("refused");

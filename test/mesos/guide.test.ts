@@ -4,15 +4,27 @@ import { WORK_DIR } from "../support/manual/hosts.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import { directTarget } from "./client.ts";
-import { quoteGuide } from "./guide.ts";
-import { afterTest, cluster, describeMesos, enterTask, launchClient, launchEachKind, scheduler } from "./suite.ts";
-import { IMAGE, KINDS } from "./task-info.ts";
+import { quoteGuide, readAgentFlags } from "./guide.ts";
+import { expectResolved } from "./lookups.ts";
+import { FRAMEWORK } from "./scheduler.ts";
+import {
+  afterTest,
+  cluster,
+  describeMesos,
+  enterTask,
+  expectFinding,
+  expectHealthy,
+  launchClient,
+  launchEachKind,
+  scheduler,
+} from "./suite.ts";
+import { CONTAINERIZERS, IMAGE, KINDS, PORT } from "./task-info.ts";
 
 const COMPOSE = namedProgram("MESOS_COMPOSE");
 
 describeMesos("the guide", () => {
   it("runs the mesos-execute example", async () => {
-    const { host } = new URL(await retry(() => cluster.findLeader()));
+    const { host } = new URL((await cluster.waitForLeader()).masterUrl);
     const [server = "", client = ""] = quoteGuide(/^ *(mesos-execute (?:.*\\\n)*.*)/gm).map((command) =>
       command.replace("10.0.0.1:5050", host).replace("$PWD", WORK_DIR),
     );
@@ -31,7 +43,7 @@ describeMesos("the guide", () => {
         await client.expectService("web", tasks);
         for (const task of tasks) await client.expectAnswers(directTarget(task), [task.id]);
       }
-      for (const host of cluster.hosts) await retry(() => host.must("dcos-net status"));
+      await expectHealthy();
     });
 
     it(`publishes the host port of a ${kind} task`, async () => {
@@ -51,14 +63,75 @@ describeMesos("the guide", () => {
       const task = await scheduler.launch(cluster.b, { name: "web", kind });
       const client = await launchClient(cluster.a, { kind, networks: [] });
       await client.expectService("web", [task]);
-      await retry(async () => expect(await client.resolve("leader.mesos")).to.deep.equal([cluster.master.address]));
+      await expectResolved([client], "leader.mesos", [(await cluster.waitForLeader()).address]);
     });
   }
+
+  it("runs tasks on a network that is created later", async () => {
+    await cluster.first.must("dcos-net network create team");
+    for (const host of cluster.agents) await retry(() => host.must("docker network inspect team"));
+    const tasks = await launchEachKind(cluster.b, "web", { networks: ["team"] });
+    await (await launchClient(cluster.a, { networks: ["team"] })).expectService("web", tasks);
+    await expectHealthy();
+  });
+
+  it("reports a Mesos agent that reads another CNI directory", async () => {
+    const [wanted = ""] = readAgentFlags().filter((flag) => flag.startsWith("--network_cni_config_dir="));
+    await cluster.b.must("mkdir -p /run/empty");
+    await cluster.restartAgent(cluster.b, ["--network_cni_config_dir=/run/empty"]);
+    try {
+      await expectFinding(cluster.b, ["mesos-agent-flags", wanted]);
+    } finally {
+      await cluster.restartAgent(cluster.b);
+    }
+    await expectHealthy();
+  });
+
+  for (const kind of CONTAINERIZERS) {
+    it(`leads .mesos names to a ${kind} task in overlay, bridge and host mode`, async () => {
+      const bridge = kind === "docker" ? ["bridge"] : quoteGuide(/cni config mesos --name (\S+)/g);
+      const client = await launchClient(cluster.a);
+      const specs = [
+        { name: "overlay" },
+        { name: "mapped", hostPort: 31_000 },
+        { name: "bridged", networks: bridge, hostPort: 31_001 },
+        { name: "host", networks: [] },
+      ];
+      const tasks = await Promise.all(specs.map((spec) => scheduler.launch(cluster.b, { ...spec, kind })));
+      for (const { id, name, networks, hostPort, addresses: own } of tasks) {
+        const [address = ""] = networks === undefined ? own : [cluster.b.address];
+        const port = networks === bridge ? (hostPort ?? 0) : PORT;
+        await expectResolved([...cluster.hosts, client], `${name}.${FRAMEWORK}.mesos`, [address]);
+        await retry(async () => {
+          const answer = await client.run(["dig", "+short", `_${name}._tcp.${FRAMEWORK}.mesos`, "SRV"]);
+          const [, , announced, target = ""] = answer.trim().split(" ");
+          expect([await client.resolve(target), Number(announced)], answer).to.deep.equal([[address], port]);
+        });
+        await client.expectAnswers({ address, port }, [id]);
+      }
+    });
+  }
+
+  it("keeps the names of two frameworks apart", async () => {
+    const own = await scheduler.launch(cluster.b, { name: "web", kind: "mesos" });
+    const client = await launchClient(cluster.a);
+    const { host } = new URL((await cluster.waitForLeader()).masterUrl);
+    await cluster.a.startDaemon("example", [`mesos-execute --master=${host} --task=file://${WORK_DIR}/web.json`]);
+    afterTest(() => cluster.a.stopDaemon("example"));
+    await scheduler.withoutOffers(async () => {
+      for (const target of ["mesos:8080", "l4lb.thisdcos.directory"]) {
+        const curl = ["curl", "-s", "-m", `${PROBE_SECONDS}`, `http://web.mesos-executeinstance.${target}/`];
+        await retry(async () => expect(await client.run(curl), target).to.equal("hello\n"));
+      }
+    });
+    await client.expectService("web", [own]);
+    await expectResolved([client], `web.${FRAMEWORK}.mesos`, own.addresses);
+  });
 
   it("runs the mesos-compose example", async function () {
     if (COMPOSE.unavailable !== undefined) skipBecause(this, COMPOSE.unavailable);
     const { a, agents } = cluster;
-    const { host } = new URL(await retry(() => cluster.findLeader()));
+    const { host } = new URL((await cluster.waitForLeader()).masterUrl);
     const [submit = "", connect = ""] = quoteGuide(/^ *(curl .*(?:compose|\.mc\.).*)/gm).map((command) =>
       command.replace("10.0.0.1", a.address),
     );
@@ -90,13 +163,13 @@ describeMesos("the guide", () => {
   });
 
   it("prefers the operator's --default_container_dns", async () => {
-    const dns = { mesos: [{ network_mode: "CNI", dns: { nameservers: [cluster.master.address] } }] };
+    const dns = { mesos: [{ network_mode: "CNI", dns: { nameservers: [cluster.gateway.address] } }] };
     await cluster.restartAgent(cluster.b, [`--default_container_dns='${JSON.stringify(dns)}'`]);
     afterTest(() => cluster.restartAgent(cluster.b));
     // dcos-net polls the flag, so the first tasks may start before it is known.
     await retry(async () => {
       const text = await (await launchClient(cluster.b)).run(["cat", "/etc/resolv.conf"]);
-      expect(text.match(/(?<=^nameserver ).*/gm)).to.deep.equal([cluster.master.address]);
+      expect(text.match(/(?<=^nameserver ).*/gm)).to.deep.equal([cluster.gateway.address]);
     });
   });
 

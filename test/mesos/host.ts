@@ -5,12 +5,13 @@ import { type BareHost, startBareHost } from "../support/machine/bare-hosts.ts";
 import type { Machine } from "../support/machine/machine.ts";
 import { namedProgram } from "../support/machine/needs.ts";
 import { installSystemctl } from "../support/manual/hosts.ts";
+import { parseGetent } from "./lookups.ts";
 
 /** The installation prefix of Mesos. */
 export const MESOS = namedProgram("DCOS_NET_MESOS");
 
-/** The hosts' upstream DNS server, which knows no names. */
-export const NAME_SERVER = "192.168.7.1";
+/** The hosts' default gateway and upstream DNS server. */
+export const GATEWAY = "192.168.7.1";
 
 const CONFIG = "/etc/dcos-net/config.json";
 const LOGS = "/var/log/dcos-net";
@@ -43,6 +44,10 @@ export class MesosHost {
     return this.#host.machine;
   }
 
+  get masterUrl(): string {
+    return `http://${this.address}:5050`;
+  }
+
   async boot(): Promise<void> {
     this.#running = await startBareHost(this.name, this.address);
     await installSystemctl(this.#running);
@@ -51,7 +56,7 @@ export class MesosHost {
       ln -s ${MESOS.path}/{sbin/mesos-master,sbin/mesos-agent,bin/mesos-execute} /run/ours
       rm -rf /etc/docker /etc/hosts
       printf '127.0.0.1 localhost\\n${this.address} ${this.name}\\n' >/etc/hosts
-      echo nameserver ${NAME_SERVER} >/etc/resolv.conf
+      echo nameserver ${GATEWAY} >/etc/resolv.conf
       # Mesos and dcos-net detect a reboot by the boot ID.
       cat /proc/sys/kernel/random/uuid >/run/boot_id
       mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
@@ -73,8 +78,16 @@ export class MesosHost {
     await this.must(`setsid ${argv.join(" ")} >>${LOGS}/${name}.log 2>&1 </dev/null & echo $! >/run/${name}.pid`);
   }
 
+  /** Signals the daemon's process group. The executors of a Mesos agent have their own groups. */
   async stopDaemon(name: string, signal = "KILL"): Promise<void> {
-    await this.must(`pid=$(cat /run/${name}.pid); kill -${signal} $pid; while [ -e /proc/$pid ]; do sleep 0.1; done`);
+    await this.must(`
+      pid=$(cat /run/${name}.pid)
+      kill -${signal} -- -$pid
+      while kill -0 -- -$pid 2>/dev/null; do sleep 0.1; done`);
+  }
+
+  async resolve(name: string): Promise<string[]> {
+    return parseGetent((await this.machine.run(["getent", "ahostsv4", name])).stdout);
   }
 
   /** Changes settings of dcos-net and restarts its agent. */

@@ -46,7 +46,7 @@ export interface Task extends TaskSpec {
 /** A framework on the v1 HTTP API. It uses curl, because the masters are reachable only from the test's hosts. */
 export class Scheduler {
   readonly #host: MesosHost;
-  readonly #findLeader: () => Promise<string>;
+  readonly #findLeader: () => Promise<MesosHost>;
   readonly #offers = new Map<string, Offer>();
   readonly #updates: Status[] = [];
   readonly #following: Promise<void>;
@@ -55,7 +55,7 @@ export class Scheduler {
   #launches = 0;
   #isStopped = false;
 
-  constructor(host: MesosHost, findLeader: () => Promise<string>) {
+  constructor(host: MesosHost, findLeader: () => Promise<MesosHost>) {
     this.#host = host;
     this.#findLeader = findLeader;
     this.#following = this.#follow();
@@ -64,7 +64,8 @@ export class Scheduler {
   /** Launches a task and returns its ID without waiting for the task. */
   async submit(host: MesosHost, spec: TaskSpec): Promise<string> {
     const id = `${spec.name}-${++this.#launches}`;
-    const offers = await retry(() => {
+    const offers = await retry(async () => {
+      if (!this.#url.startsWith((await this.#findLeader()).masterUrl)) throw new Error("the leader has changed");
       const held = [...this.#offers.values()].filter(({ hostname }) => hostname === host.address);
       if (held.length === 0) throw new Error(`no offer from ${host.name}`);
       for (const offer of held) this.#offers.delete(offer.id.value);
@@ -106,7 +107,7 @@ export class Scheduler {
 
   async killAll(): Promise<void> {
     const ids = [...new Set(this.#updates.map(({ task_id }) => task_id.value))].filter((id) => !this.#hasEnded(id));
-    for (const id of ids) await this.kill(id);
+    for (const id of ids) await retry(() => this.kill(id));
     for (const id of ids) await this.waitForEnd(id);
   }
 
@@ -149,7 +150,7 @@ export class Scheduler {
   }
 
   async #subscribe(): Promise<void> {
-    this.#url = `${await this.#findLeader()}/api/v1/scheduler`;
+    this.#url = `${(await this.#findLeader()).masterUrl}/api/v1/scheduler`;
     const body = this.#encode("SUBSCRIBE", {
       framework_info: {
         id: this.#frameworkId,
@@ -161,8 +162,9 @@ export class Scheduler {
       },
     });
     const decoder = new RecordDecoder(MAX_EVENT_BYTES);
-    const curl = ["curl", "--silent", "--fail", "--no-buffer", "--dump-header", HEADER_FILE, "--json", body, this.#url];
-    for await (const chunk of this.#host.machine.stream(curl)) {
+    // A leader that is cut off does not close the stream.
+    const curl = ["curl", "--silent", "--fail", "--no-buffer", "--keepalive-time", "1", "--dump-header", HEADER_FILE];
+    for await (const chunk of this.#host.machine.stream([...curl, "--json", body, this.#url])) {
       for (const record of decoder.push(chunk)) await this.#handle(JSON.parse(Buffer.from(record).toString()));
     }
   }

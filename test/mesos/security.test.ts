@@ -27,7 +27,7 @@ const MARKER = "plaintext-payload-marker";
 
 describeMesos("security", () => {
   before(async () => {
-    await cluster.master.must("for kind in isolated internal; do dcos-net network create $kind --$kind; done");
+    await cluster.first.must("for kind in isolated internal; do dcos-net network create $kind --$kind; done");
     for (const host of cluster.agents) {
       await retry(() =>
         host.must("ls /etc/cni/mesos.d/*{isolated,internal}.conf; docker network inspect isolated internal"),
@@ -89,14 +89,14 @@ describeMesos("security", () => {
     const vip = await client.expectService("web", tasks);
     const stopLoad = client.startLoad(() => [vip]);
     await cluster.restartMasters([formatAcls(HIDE_ALL)]);
-    afterTest(() => cluster.restartMasters([]));
-    await expectFinding(cluster.master, ["the Mesos master has running tasks, but lists none"]);
+    afterTest(() => cluster.restartMasters());
+    await expectFinding(cluster.first, ["the Mesos master has running tasks, but lists none"]);
     await client.expectService("web", tasks);
     expect(await stopLoad()).to.have.all.keys(listIds(tasks));
   });
 
   it("authenticates to masters and agents that grant only the guide's permissions", async () => {
-    const { master, a, b } = cluster;
+    const { masters, a, b } = cluster;
     const principals = { values: [CREDENTIAL.principal] };
     const views = Object.fromEntries(
       quoteGuide(/`(view_\w+)`/g).map((view) => [
@@ -108,7 +108,7 @@ describeMesos("security", () => {
       register_agents: [{ principals: ANY, agents: ANY }],
       register_frameworks: [{ principals: ANY, roles: ANY }],
     };
-    for (const host of [master, b]) {
+    for (const host of [...masters, b]) {
       await host.machine.write("/run/credentials", JSON.stringify({ credentials: [CREDENTIAL] }));
       await host.must(`umask 077; echo '${JSON.stringify(CREDENTIAL)}' >/run/token`);
     }
@@ -120,28 +120,30 @@ describeMesos("security", () => {
       "--credentials=/run/credentials",
       formatAcls({ ...views, ...scheduling }),
     ]);
-    afterTest(() => cluster.restartMasters([]));
+    afterTest(() => cluster.restartMasters());
     await cluster.restartAgent(b, [...AUTHENTICATION, "--http_credentials=/run/credentials", formatAcls(views)]);
     afterTest(() => cluster.restartAgent(b));
     const client = await launchClient(a);
-    for (const [reader, agent] of [
-      [b, b],
-      [master, a],
+    for (const [readers, agent] of [
+      [[b], b],
+      [masters, a],
     ] as const) {
-      await expectFinding(reader, ["mesos_token_file"]);
-      await reader.configure({ mesos_token_file: "/run/token" });
-      afterTest(() => reader.configure({ mesos_token_file: undefined }));
+      for (const reader of readers) {
+        await expectFinding(reader, ["mesos_token_file"]);
+        await reader.configure({ mesos_token_file: "/run/token" });
+        afterTest(() => reader.configure({ mesos_token_file: undefined }));
+      }
       // A pod's executor uses the operator API, and can authenticate only if Mesos was built with TLS.
       const tasks = await Promise.all(
         CONTAINERIZERS.map((kind) => scheduler.launch(agent, { name: agent.name, kind })),
       );
       await client.expectService(agent.name, tasks);
-      await retry(() => reader.must("dcos-net status"));
+      for (const reader of readers) await retry(() => reader.must("dcos-net status"));
     }
   });
 
   it("encrypts the traffic between tasks, also if they have host ports", async () => {
-    const { master } = cluster;
+    const { gateway, first } = cluster;
     const client = await launchClient(cluster.a);
     const tasks = await launchEachKind(cluster.b, "web");
     for (const [index, kind] of KINDS.entries()) {
@@ -149,13 +151,13 @@ describeMesos("security", () => {
     }
     const capturePlaintext = async (log: string): Promise<string> => {
       const vip = await client.expectService("web", tasks);
-      await master.startDaemon("capture", [
+      await gateway.startDaemon("capture", [
         "perl",
         join(import.meta.dir, "../support/traffic/marked-traffic.pl"),
         "capture",
         log,
       ]);
-      await retry(() => master.must(`grep ready ${log}`));
+      await retry(() => gateway.must(`grep ready ${log}`));
       for (const task of tasks) {
         for (const target of [vip, directTarget(task)]) {
           const connection = await client.hold(target, task);
@@ -163,13 +165,14 @@ describeMesos("security", () => {
           await connection.close();
         }
       }
-      await master.stopDaemon("capture");
-      return master.must(`cat ${log}`);
+      await gateway.stopDaemon("capture");
+      return gateway.must(`cat ${log}`);
     };
-    expect(await capturePlaintext("/run/before")).to.include("plaintext");
-    await master.must("dcos-net encryption set required");
-    afterTest(() => master.must("dcos-net encryption set off"));
-    expect(await capturePlaintext("/run/after")).to.not.include("plaintext");
+    expect(await capturePlaintext("/run/default")).to.not.include("plaintext");
+    // This control shows that the capture sees the traffic.
+    await first.must("dcos-net encryption set off");
+    afterTest(() => first.must("dcos-net encryption set required"));
+    await retry(async () => expect(await capturePlaintext("/run/control")).to.include("plaintext"));
   });
 });
 

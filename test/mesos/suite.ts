@@ -19,11 +19,13 @@ const cleanups: (() => Promise<unknown>)[] = [];
 /** Declares a suite with its own cluster. Each test starts without tasks, so it can also run alone. */
 export function describeMesos(title: string, body: () => void): void {
   describePeer(`real Mesos: ${title}`, { unavailable: MESOS.unavailable }, () => {
-    printsLogsOfFailures(() => Object.fromEntries(cluster.hosts.flatMap((host) => host.readLogs())));
+    printsLogsOfFailures(() =>
+      Object.fromEntries([cluster.gateway, ...cluster.hosts].flatMap((host) => host.readLogs())),
+    );
     before(async () => {
       cluster = new MesosCluster();
       await cluster.start();
-      scheduler = new Scheduler(cluster.master, () => cluster.findLeader());
+      scheduler = new Scheduler(cluster.gateway, () => cluster.findLeader());
     });
     afterEach("remove the tasks", async () => {
       for (const client of clients.splice(0)) await client.stop();
@@ -74,9 +76,14 @@ export async function expectListed(prefix: string, expected: readonly Task[]): P
 export async function protectWeb(): Promise<void> {
   const ingress = [{ from: [{ framework: FRAMEWORK, name: "client" }], ports: [`tcp/${PORT}`] }];
   const policy = { name: "web", tasks: { framework: FRAMEWORK, name: "web" }, ingress };
-  await cluster.master.machine.write("/run/policy.json", JSON.stringify(policy));
-  await cluster.master.must("dcos-net policy apply /run/policy.json");
-  afterTest(() => cluster.master.must("dcos-net policy rm web"));
+  await cluster.first.machine.write("/run/policy.json", JSON.stringify(policy));
+  await cluster.first.must("dcos-net policy apply /run/policy.json");
+  afterTest(() => cluster.first.must("dcos-net policy rm web"));
+}
+
+/** Waits until `dcos-net status` succeeds on every host. */
+export async function expectHealthy(): Promise<void> {
+  for (const host of cluster.hosts) await retry(() => host.must("dcos-net status"));
 }
 
 /** Waits until `dcos-net status` has a finding that mentions all of `words`. */

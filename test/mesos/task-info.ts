@@ -14,7 +14,7 @@ export interface TaskSpec {
   /** The task's name, which is also the name of its virtual IP on port 80. */
   readonly name: string;
   readonly kind: Kind;
-  /** Defaults to `dcos`. An empty list selects the host's network. */
+  /** Defaults to `dcos`. An empty list selects the host's network, and `bridge` is Docker's own bridge. */
   readonly networks?: readonly string[];
   readonly hostPort?: number;
   /** Adds a TCP health check. */
@@ -71,6 +71,8 @@ function buildContainer({ kind, networks = ["dcos"], hostPort }: TaskSpec): obje
     port_mappings: hostPort === undefined ? [] : [{ host_port: hostPort, container_port: PORT, protocol: "tcp" }],
   };
   if (kind !== "docker") return { type: "MESOS", network_infos: networks.map((name) => ({ name, ...mappings })) };
+  if (networks.includes("bridge"))
+    return { type: "DOCKER", docker: { image: IMAGE, network: "BRIDGE", ...mappings }, volumes: VOLUMES };
   const docker = { image: IMAGE, network: networks.length === 0 ? "HOST" : "USER", ...mappings };
   return { type: "DOCKER", docker, volumes: VOLUMES, network_infos: networks.map((name) => ({ name })) };
 }

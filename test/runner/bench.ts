@@ -21,6 +21,7 @@ import { LEASES } from "../bench/leases.ts";
 import { MANY_NETWORKS } from "../bench/many-networks.ts";
 import type { Benchmark } from "../bench/measurement.ts";
 import { MESOS } from "../bench/mesos.ts";
+import { MESOS_ELECTION } from "../bench/mesos-election.ts";
 import { NOMAD_CHECK } from "../bench/nomad.ts";
 import { PAGE as NETWORK_PAGE } from "../bench/page.ts";
 import { PEERS_PROGRAMMED } from "../bench/peers.ts";
@@ -81,6 +82,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   L7_ROLLING,
   L7_THROUGHPUT,
   MESOS,
+  MESOS_ELECTION,
   NOMAD_CHECK,
   VIP_IPVS,
   VIP_NFT,

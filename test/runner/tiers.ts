@@ -103,7 +103,7 @@ export const TIERS: readonly Tier[] = [
     runner: "mocha",
     files: ["test/mesos/*.test.ts"],
     needsRoot: true,
-    programs: ["ip", "nft", "dockerd", "java", "busybox", "curl", "jq", "pgrep", "dnsmasq"],
+    programs: ["ip", "nft", "dockerd", "java", "busybox", "curl", "jq", "pgrep", "dnsmasq", "dig"],
     shards: 1,
   },
   {
