@@ -87,31 +87,6 @@ describeMesos("the guide", () => {
     await expectHealthy();
   });
 
-  for (const kind of CONTAINERIZERS) {
-    it(`leads .mesos names to a ${kind} task in overlay, bridge and host mode`, async () => {
-      const bridge = kind === "docker" ? ["bridge"] : quoteGuide(/cni config mesos --name (\S+)/g);
-      const client = await launchClient(cluster.a);
-      const specs = [
-        { name: "overlay" },
-        { name: "mapped", hostPort: 31_000 },
-        { name: "bridged", networks: bridge, hostPort: 31_001 },
-        { name: "host", networks: [] },
-      ];
-      const tasks = await Promise.all(specs.map((spec) => scheduler.launch(cluster.b, { ...spec, kind })));
-      for (const { id, name, networks, hostPort, addresses: own } of tasks) {
-        const [address = ""] = networks === undefined ? own : [cluster.b.address];
-        const port = networks === bridge ? (hostPort ?? 0) : PORT;
-        await expectResolved([...cluster.hosts, client], `${name}.${FRAMEWORK}.mesos`, [address]);
-        await retry(async () => {
-          const answer = await client.run(["dig", "+short", `_${name}._tcp.${FRAMEWORK}.mesos`, "SRV"]);
-          const [, , announced, target = ""] = answer.trim().split(" ");
-          expect([await client.resolve(target), Number(announced)], answer).to.deep.equal([[address], port]);
-        });
-        await client.expectAnswers({ address, port }, [id]);
-      }
-    });
-  }
-
   it("keeps the names of two frameworks apart", async () => {
     const own = await scheduler.launch(cluster.b, { name: "web", kind: "mesos" });
     const client = await launchClient(cluster.a);
@@ -191,4 +166,30 @@ describeMesos("the guide", () => {
       await client.expectService("web", [{ ...task, addresses }]);
     }
   });
+
+  // These tests come last, because the previous test needs both hosts to have used the bridge equally often.
+  for (const kind of CONTAINERIZERS) {
+    it(`leads .mesos names to a ${kind} task in overlay, bridge and host mode`, async () => {
+      const bridge = kind === "docker" ? ["bridge"] : quoteGuide(/cni config mesos --name (\S+)/g);
+      const client = await launchClient(cluster.a);
+      const specs = [
+        { name: "overlay" },
+        { name: "mapped", hostPort: 31_000 },
+        { name: "bridged", networks: bridge, hostPort: 31_001 },
+        { name: "host", networks: [] },
+      ];
+      const tasks = await Promise.all(specs.map((spec) => scheduler.launch(cluster.b, { ...spec, kind })));
+      for (const { id, name, networks, hostPort, addresses: own } of tasks) {
+        const [address = ""] = networks === undefined ? own : [cluster.b.address];
+        const port = networks === bridge ? (hostPort ?? 0) : PORT;
+        await expectResolved([...cluster.hosts, client], `${name}.${FRAMEWORK}.mesos`, [address]);
+        await retry(async () => {
+          const answer = await client.run(["dig", "+short", `_${name}._tcp.${FRAMEWORK}.mesos`, "SRV"]);
+          const [, , announced, target = ""] = answer.trim().split(" ");
+          expect([await client.resolve(target), Number(announced)], answer).to.deep.equal([[address], port]);
+        });
+        await client.expectAnswers({ address, port }, [id]);
+      }
+    });
+  }
 });
