@@ -4,8 +4,8 @@ import type { Events } from "../../agent/http/events.ts";
 import type { MetricsPage } from "../../agent/http/metrics.ts";
 import { routes } from "../../agent/http/routes.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import { buildCommandTree } from "../../cli/tree.ts";
 import { FEATURES, KEYS, SCHEMA } from "../../cli/features.ts";
+import { buildCommandTree } from "../../cli/tree.ts";
 
 /** The public interface that external programs may rely on. */
 export interface PublicInterface {
