@@ -12,8 +12,11 @@ BUN := node_modules/.bin/bun
 SOURCES := $(shell find * \( -path node_modules -o -path dist -o -path test -o -path scripts -o -path packaging \) -prune -o -name '*.ts' -print -o -path 'web/*' -type f -print)
 BUILD_SCRIPTS := $(addprefix scripts/,build.ts build-options.ts compile.ts find-compiler notices.ts page.ts relay.ts run.ts sbom.ts)
 
+COMMIT := $(shell scripts/source-commit)
 # The name changes, and forces a rebuild, if the commit changes or a C23 compiler for the CNI relay becomes available.
-BUILD_STAMP := dist/.built-$(if $(shell scripts/find-compiler),with,without)-cc-$(shell scripts/source-commit)
+# Losing the compiler, as the tests do in CI, must not replace the executable with one that has no relay.
+HAS_RELAY := $(or $(wildcard dist/.built-with-cc-$(COMMIT)),$(shell scripts/find-compiler))
+BUILD_STAMP := dist/.built-$(if $(HAS_RELAY),with,without)-cc-$(COMMIT)
 
 # Test selection: TIER=unit,sim by tier, AREA=dns,l4lb by feature, FILE='test/unit/dns test/e2e/cli.bats' by path,
 # TEST=lease by title.
