@@ -106,7 +106,7 @@ describe("the agent in the DC/OS mode", () => {
     await configure({ ...cluster, state_dir: "/run/master", migration_mode: "dcos", dcos_overlay: "off", l4lb: "off" });
     await machine.script(`${DCOS_NET} agent >/run/master.log 2>&1 &`);
     await waitForStatus("^healthy");
-    expect(await machine.script(`${DCOS_NET} status`)).to.include("overlays none");
+    expect(await machine.script(`${DCOS_NET} status --verbose`)).to.include("overlays none");
     expect(await machine.script("ip link show type vxlan")).to.equal("");
   });
 });

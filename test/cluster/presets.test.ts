@@ -35,8 +35,8 @@ describeLab("presets", () => {
   it("make `init` and `join` set up a Mesos master and a Mesos agent", async () => {
     const output = await a.must("dcos-net init --preset mesos");
     expect(output).to.contain("is healthy and is the first node");
-    expect(output).to.match(/^ {2}mesos_master +http:\/\/192\.168\.7\.11:5050$/m);
     expect(await readConfig(a)).to.include({
+      mesos_master: "http://192.168.7.11:5050",
       mesos_dns: "on",
       mesos_agent: "",
       l4lb_pool: "10.239.0.0-10.239.255.255",

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 Bun.plugin({
   name: "sample-feature",
   setup(build) {
-    build.onLoad({ filter: /\/bin\/features\.ts$/ }, ({ path }) => {
+    build.onLoad({ filter: /\/cli\/features\.ts$/ }, ({ path }) => {
       const list = readFileSync(path, "utf8").replace("  memoryFeature,", "  sampleFeature,\n$&");
       return { loader: "ts", contents: `import { sampleFeature } from "../test/sample/feature.ts";\n${list}` };
     });

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { fileURLToPath } from "node:url";
 import type { Config } from "../../../agent/config/config.ts";
 import { SCHEMA } from "../../../cli/features.ts";
+import { buildL7Field } from "../../../cluster/view/node-l7.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { RunningL7 } from "../../../l7lb/agent/start.ts";
@@ -66,7 +67,6 @@ export class L7Balancer {
 
   async start(settings: Partial<Config> = {}): Promise<void> {
     await this.prepare();
-    this.view.apply([{ type: "put", fact: nodeFact(NODE) }]);
     const defaults = Object.fromEntries(Object.entries(SCHEMA).map(([key, { fallback }]) => [key, fallback])) as Config;
     const config: Config = {
       ...defaults,
@@ -81,6 +81,8 @@ export class L7Balancer {
       l7_error_pages: `${this.directory}/error-pages`,
       ...settings,
     };
+    const node = nodeFact(NODE);
+    this.view.apply([{ type: "put", fact: { ...node, body: { ...node.body, ...buildL7Field(config) } } }]);
     const write = (line: string): void => void this.log.push(line);
     this.#running = new RunningL7({
       clock: systemClock,
