@@ -38,7 +38,7 @@ describeDockers(`a host that ${PREVIOUS_RELEASE} has weakened`, ["iptables"], fu
     await host.must(`set -e; dcos-net init --preset docker --encrypt --advertise-addr ${lan.host[4]}
       dcos-net config set mesos_dns on mesos_master http://${master} --local; systemctl restart dcos-net-agent`);
     await site.startDocker({ ip: "127.0.0.1" });
-    await host.must("dcos-net network create shop");
+    await retry(() => host.must("dcos-net network create shop"));
     await retry(() => site.run("web", `--network shop --publish 5432:${PORT} --publish 0.0.0.0:8080:${PORT}`));
     // preflight names the program of a listening socket, so that one must run on the host.
     await host.must("busybox httpd -p 3306 -h /run/test");
