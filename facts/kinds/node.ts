@@ -54,6 +54,8 @@ export interface NodeBody extends NodeMetadata {
   readonly bootId?: string;
   /** Read it with `readProtocol`. */
   readonly protocol?: number;
+  /** Set from the start of `rollback` until the agent stops. See `needsPreviousFormats`. */
+  readonly isRollingBack?: boolean;
   /** Only history/ reads and writes this list. */
   readonly features?: readonly string[];
   /** Set while `mesos_dns` is on, so that other nodes can tell turning it off from an outage. */
@@ -239,6 +241,7 @@ const nodeBody = object<NodeBody>({
   publicAddresses: maybe(list(ipText, LIMIT.addresses)),
   dcosClusterId: maybe(label),
   protocol: maybe(positive),
+  isRollingBack: maybe(flag),
   features: maybe(textSet(label, LIMIT.features)),
   mesosDns: maybe(flag),
   keys: maybe(

@@ -1,4 +1,6 @@
 import type { NodeBody } from "../../facts/kinds/node.ts";
+import type { NodeView, Snapshot } from "../../facts/view.ts";
+import { TrieMap } from "../../lib/collections/trie.ts";
 import { namesPreviousRelease } from "./release.ts";
 
 // Release 0.5.0 has no protocol number. It lists capabilities instead, and looks for them in its peers' lists.
@@ -22,6 +24,18 @@ export function listCapabilities({ dcos, mesosDns }: Pick<NodeBody, "dcos" | "me
     features: [...IN_EVERY_MODE, ...(dcos?.mode === "dcos" ? [] : OUTSIDE_DCOS_MODE), ...(mesosDns ? [MESOS_DNS] : [])],
   };
 }
+
+/**
+ * Returns true while a node runs release 0.5.0, or is about to. Its peers then also write their facts and records in
+ * that release's formats. A node whose agent is stopped counts until it is upgraded or forgotten.
+ */
+export function needsPreviousFormats(nodes: Snapshot["nodes"]): boolean {
+  return countPreviousNodes(nodes) > 0;
+}
+
+const countPreviousNodes = TrieMap.createCounter(
+  ({ fact: { body } }: NodeView) => body.protocol === undefined || body.isRollingBack === true,
+);
 
 /** Returns the protocol of a node or joining host that announces no number. */
 export function inferProtocol({ features = [] }: Capabilities): number {
