@@ -4,6 +4,9 @@ import { SnapshotTail } from "../gossip/snapshot-tail.ts";
 import { listCapabilities } from "../history/previous-release/peers.ts";
 import type { ContainerInspection } from "../inventory/adapters/docker/container.ts";
 import type { FindLocalPorts } from "../inventory/adapters/docker/ports.ts";
+import { createTaskSources } from "../inventory/local/create-sources.ts";
+import type { PreviousBoot, SourceReport, TaskAuthority, TaskSources } from "../inventory/local/sources.ts";
+import { TaskLinks } from "../inventory/local/task-links.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
@@ -21,6 +24,7 @@ import type { DcosCluster, DcosClusterOptions } from "./dcos/dcos-cluster.ts";
 import type { DcosMasterList, MasterListOptions } from "./dcos/master-list.ts";
 import { listDeparted } from "./definition/contacts.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
+import { followForeignProjects } from "./definition/foreign-projects.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
 import { earlyHostKind } from "./definition/kinds/dcos.ts";
 import { PoolDocuments } from "./definition/pool-documents.ts";
@@ -39,9 +43,9 @@ import { probeNode } from "./membership/tunnel-probe.ts";
 import type { NatPaths } from "./nat/paths.ts";
 import type { Cluster } from "./networks/cluster.ts";
 import { markDeparted } from "./networks/departed.ts";
+import { OwnSubnets } from "./networks/own-subnets.ts";
 import { addressCriteria, advertisedEndpoint, type StartupParameters } from "./prepare.ts";
 import type { Rpc } from "./rpc/rpc.ts";
-import type { PreviousBoot } from "./saved/previous-boot.ts";
 import { SnapshotWriter } from "./saved/snapshot-writer.ts";
 import type { MemberSettings } from "./settings.ts";
 import type {
@@ -55,12 +59,7 @@ import type {
   PassOutcome,
   TunnelKeyAccess,
 } from "./source.ts";
-import { snapshotPath } from "./state-paths.ts";
-import { createTaskSources } from "./tasks/create-sources.ts";
-import { followForeignProjects } from "./tasks/foreign-projects.ts";
-import { OwnSubnets } from "./tasks/own-subnets.ts";
-import type { SourceReport, TaskAuthority, TaskSources } from "./tasks/sources.ts";
-import { TaskLinks } from "./tasks/task-links.ts";
+import { snapshotPath, taskLinksPath } from "./state-paths.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
 import { Drains } from "./view/drains.ts";
 import { affectsOverlay, clusterFromFacts, hasUsableAssignments } from "./view/facts-cluster.ts";
@@ -195,7 +194,7 @@ export class ClusterMode implements ClusterSource {
     this.#self.role = this.masters.role;
     const restoredCluster = this.#computeCluster();
     if (restoredCluster !== undefined) this.#setCluster(restoredCluster, false);
-    this.taskLinks = new TaskLinks({ member, stateDir: config.state_dir, files, log, clock: this.#clock });
+    this.taskLinks = new TaskLinks({ member, path: taskLinksPath(config.state_dir), files, log, clock: this.#clock });
     this.#sources = this.#createTaskSources();
     this.#host = new HostWatch({
       kernel: options.kernel,

@@ -1,24 +1,7 @@
-import type { NomadSettings } from "../inventory/adapters/nomad/api.ts";
+import type { TaskSettings } from "../inventory/adapters/settings.ts";
 import type { NatSettings } from "./nat/support.ts";
 
-/** Task source settings. All settings in this file are described in docs/reference/settings.md. */
-export interface TaskSettings extends NomadSettings {
-  readonly task_dir: string;
-  readonly task_reach: "detected" | "declared";
-  readonly run_dir: string;
-  readonly docker_tasks: "on" | "off";
-  readonly docker_socket: string;
-  readonly podman_socket: string;
-  readonly mesos_agent: string;
-  readonly mesos_master: string;
-  readonly mesos_scheme: "http" | "https";
-  readonly mesos_ca_file: string;
-  readonly mesos_verify: "yes" | "no";
-  readonly mesos_token_file: string;
-  readonly mesos_cert_file: string;
-  readonly mesos_key_file: string;
-  readonly migration_mode: string;
-}
+// All settings in this file are described in docs/reference/settings.md.
 
 /** The settings that determine which layer 7 pools the node serves. */
 export interface L7Settings {

@@ -1,3 +1,5 @@
+import { migrateOwnLog } from "../history/migrations/container-facts.ts";
+import { checkMesosUrls } from "../inventory/adapters/mesos/create.ts";
 import { parseIp } from "../lib/address.ts";
 import { memoUntilChange } from "../lib/collections/memo.ts";
 import { validateStore } from "./allocation/open-store.ts";
@@ -20,7 +22,6 @@ import { discardPreviousBootTasks } from "./saved/previous-boot.ts";
 import { loadPreviousState } from "./saved/snapshot-writer.ts";
 import { hasDcosMasters } from "./settings.ts";
 import { snapshotPath } from "./state-paths.ts";
-import { checkMesosUrls } from "./tasks/mesos-sources.ts";
 
 /**
  * Starts this node as a gossip member: restores the snapshot, joins the cluster and publishes the local facts. A master
@@ -50,7 +51,11 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       retries: options.retries,
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
-    const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);
+    const { state, previousBoot } = discardPreviousBootTasks(
+      migrateOwnLog(saved, id),
+      { id, bootId: options.bootId },
+      log,
+    );
     const definition = new ClusterDefinition({
       self: id,
       stateDir: config.state_dir,

@@ -11,7 +11,7 @@ export interface NamedContainer extends Flagged {
   /** Absent in some saved tables. */
   readonly nodeName?: string;
   /** A single-host network has a stand-in for the overlay name; see {@link isSingleHost}. */
-  readonly body: Pick<ContainerReport<ClusterNetwork>, "id" | "name" | "networks">;
+  readonly body: Pick<ContainerReport, "id" | "name"> & { readonly networks: readonly ClusterNetwork[] };
 }
 
 /** The container that sent a query. */

@@ -1,7 +1,6 @@
 import { NetError } from "../lib/error.ts";
 import { interned, object, oneOf, type Parser, readField, ShapeError, text } from "../lib/formats/shape.ts";
-import { WRAPPED_FIELD, wrapFact } from "./envelope.ts";
-import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds, parseFactName } from "./fact.ts";
+import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds } from "./fact.ts";
 import { natural, nodeId, positive } from "./fields.ts";
 import { LIMIT } from "./limit.ts";
 
@@ -35,11 +34,11 @@ export function encodeFact(fact: Fact): Uint8Array {
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
 export function canonicalizeFact(input: Fact): EncodedFact {
   const fact = validateFact(`publish the ${input.kind} fact`, input);
-  const { isWrapped, toWire } = KIND_BY_NAME[fact.kind];
+  const { maxBytes = LIMIT.factBytes, toWire } = KIND_BY_NAME[fact.kind];
   const sent = toWire === undefined ? fact : { ...fact, body: toWire(fact.body) };
-  const bytes = ENCODER.encode(JSON.stringify(isWrapped ? wrapFact(sent) : sent));
-  if (bytes.length > LIMIT.factBytes)
-    throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
+  const bytes = ENCODER.encode(JSON.stringify(sent));
+  if (bytes.length > maxBytes)
+    throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length, maxBytes);
   return { fact, bytes };
 }
 
@@ -49,17 +48,11 @@ export function canonicalizeFact(input: Fact): EncodedFact {
  */
 export function decodeFact(bytes: Uint8Array): Fact {
   const tried = "decode a fact from another node";
-  if (bytes.length > LIMIT.factBytes) throw factTooLargeError(tried, bytes.length);
-  return validateFact(tried, unwrap(parseJson(tried, bytes)));
-}
-
-/** Opens an envelope. The envelope of a kind that this release does not know remains an end marker. */
-function unwrap(value: unknown): unknown {
-  const body = readField(value, WRAPPED_FIELD);
-  const key = readField(value, "key");
-  if (body === undefined || typeof key !== "string") return value;
-  const named = parseFactName(`task/${key}`);
-  return named?.kind === "task" ? value : { ...(value as object), ...named, body };
+  if (bytes.length > LIMIT.workloadBytes) throw factTooLargeError(tried, bytes.length, LIMIT.workloadBytes);
+  const fact = validateFact(tried, parseJson(tried, bytes));
+  const { maxBytes = LIMIT.factBytes } = KIND_BY_NAME[fact.kind];
+  if (bytes.length > maxBytes) throw factTooLargeError(tried, bytes.length, maxBytes);
+  return fact;
 }
 
 function parseJson(tried: string, bytes: Uint8Array): unknown {
@@ -83,10 +76,10 @@ function validateFact(tried: string, value: unknown): Fact {
   }
 }
 
-function factTooLargeError(tried: string, bytes: number): NetError {
+function factTooLargeError(tried: string, bytes: number, limit: number): NetError {
   return new NetError("invalid", {
     tried,
-    said: `the fact has ${bytes} bytes, more than ${LIMIT.factBytes}`,
+    said: `the fact has ${bytes} bytes, more than ${limit}`,
     remedy: "use fewer ports, labels or aliases, or split the pool",
   });
 }

@@ -23,8 +23,8 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   readonly kind: F["kind"];
   /** Position in help text, metrics and events. */
   readonly order: number;
-  /** Set for kinds that are gossiped in an envelope (envelope.ts). */
-  readonly isWrapped?: true;
+  /** The limit of an encoded fact. By default, `LIMIT.factBytes`. */
+  readonly maxBytes?: number;
   /** Validates a body and returns its canonical form. The field order is part of the wire format. */
   readonly body: Parser<F["body"]>;
   /** Converts a body to its wire form. `body` must accept the result, and restore the original. */
@@ -36,7 +36,7 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
    * not depend on the order of the candidates. The rule runs again when a candidate changes or when the state of a
    * candidate's owner changes. If a kind has no rule, the snapshot holds every owner's fact under `<owner>/<key>`.
    */
-  choose?(candidates: Iterable<F>, context: ChoiceContext): F | undefined;
+  choose?(candidates: readonly F[], context: ChoiceContext): F | undefined;
   /** Removes secrets from a body before the API returns it. */
   redact?(body: F["body"], hasWriteAccess: boolean): F["body"];
 }
@@ -51,12 +51,14 @@ export interface ChoiceContext {
   /** Returns false if the owner is unreachable, or has returned after a restart and its new facts have not arrived. */
   isCurrent(owner: string): boolean;
   hasLeft(owner: string): boolean;
-  /** Returns the state of the host that runs a task or endpoint. A Mesos master's report names the host in `task`. */
+  /** Returns the state of the host that runs a workload. A Mesos master's report names the host in `task`. */
   hostOf(owner: string, task?: Task): HostState;
+  /** Returns true if the node is the host that a Mesos master's report names, and has not left. */
+  runsTask(node: string, task: Task): boolean;
   /** Returns true if the view's node reaches the task only through the tunnel. */
   needsTunnel(task: Task): boolean;
-  /** Returns the result of the probes of one container, which takes precedence over the state of its host. */
-  probeResultOf(fact: { readonly kind: "task" | "endpoint"; readonly key: string }): boolean | undefined;
+  /** Returns the result of the probes of one workload, which takes precedence over the state of its host. */
+  probeResultOf(workload: string): boolean | undefined;
   /** Returns true if a live node is authoritative for the agent. */
   hasAuthority(agent: string): boolean;
   readonly master: MasterAuthority | undefined;

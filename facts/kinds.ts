@@ -2,15 +2,11 @@
 // becomes the field that holds the kind's facts in snapshots and deltas.
 
 export * from "./kinds/assignment.ts";
-export * from "./kinds/attachment.ts";
 export * from "./kinds/certificate.ts";
 export * from "./kinds/claim.ts";
 export * from "./kinds/drain.ts";
-export * from "./kinds/endpoint.ts";
-export * from "./kinds/host-ports.ts";
-export * from "./kinds/local-endpoint.ts";
 export * from "./kinds/node.ts";
 export * from "./kinds/pool.ts";
 export * from "./kinds/status.ts";
-export * from "./kinds/task.ts";
 export * from "./kinds/vip.ts";
+export * from "./kinds/workload.ts";

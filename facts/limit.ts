@@ -7,6 +7,8 @@ export const LIMIT = {
   staticAddresses: 128,
   /** Bytes of an encoded fact. */
   factBytes: 32_768,
+  /** Bytes of a workload's fact, which has several parts. Gossip takes little more. */
+  workloadBytes: 59_000,
   /** Characters in a key. Task keys are the longest and are ASCII, so kind and key fit in 1024 bytes. */
   key: 1000,
   /** Characters of an overlay's name. */
@@ -21,8 +23,6 @@ export const LIMIT = {
   probedAddresses: 256,
   /** Frameworks in one binding. */
   boundFrameworks: 64,
-  /** Ranges of host ports that lead to one address. This many fit in one fact. */
-  hostPortRanges: 400,
   overlays: 256,
   /** Characters in a layer 7 pool definition. */
   document: 30_000,

@@ -1,9 +1,11 @@
+import { TaskReports } from "../inventory/local/task-reports.ts";
+import { LocalWorkloads } from "../inventory/local/workloads.ts";
+import { qualifyId } from "../inventory/record.ts";
 import { KeyedValues } from "../lib/collections/keyed-values.ts";
 import { type NetError, wrapError } from "../lib/error.ts";
 import { canonicalizeFact, type EncodedFact } from "./codec.ts";
 import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
 import type { GossipedValue } from "./gossiped.ts";
-import { TaskReports } from "./task-reports.ts";
 
 /** Maximum writes per batch. */
 const MAX_BATCH_SIZE = 4096;
@@ -30,8 +32,10 @@ function hasEqualFields(a: object, b: object): boolean {
 
 /** Publishes this node's facts. Repeating an unchanged statement causes no write and keeps its timestamp. */
 export class Publisher {
+  /** Joins the local reports into one record for each workload. */
+  readonly workloads: LocalWorkloads;
   /** Merges task reports from multiple sources. */
-  readonly tasks = new TaskReports(this);
+  readonly tasks: TaskReports;
   readonly #options: PublisherOptions;
   readonly #statements = new KeyedValues<Fact>(factName);
   readonly #pending = new Map<string, EncodedFact | undefined>();
@@ -42,6 +46,14 @@ export class Publisher {
 
   constructor(options: PublisherOptions) {
     this.#options = options;
+    const keyOf = (id: string): string => qualifyId(id, options.owner);
+    this.workloads = new LocalWorkloads({
+      put: (id, body) => this.put({ kind: "workload", key: keyOf(id), body }),
+      check: (body) => void this.check("workload", body),
+      // An inherited record has no statement.
+      remove: (id) => this.#erase(factName({ kind: "workload", key: keyOf(id) })),
+    });
+    this.tasks = new TaskReports(this.workloads);
   }
 
   /** This node's ID. */
@@ -118,7 +130,12 @@ export class Publisher {
   /** Queues the withdrawal of a statement. */
   remove(statement: Pick<Statement, "kind" | "key">): void {
     const name = factName(statement);
-    if (this.#statements.delete(name)) this.#pending.set(name, undefined);
+    if (this.#statements.has(name)) this.#erase(name);
+  }
+
+  #erase(name: string): void {
+    this.#statements.delete(name);
+    this.#pending.set(name, undefined);
   }
 
   /** Number of queued writes, including any that gossip rejected. */

@@ -3,7 +3,7 @@ import { TrieMap } from "../lib/collections/trie.ts";
 
 export interface TableRules<F, V> {
   /** Selects the visible value for a key, if any. Must be deterministic and independent of the candidates' order. */
-  readonly choose: (candidates: Iterable<F>, key: string) => V | undefined;
+  readonly choose: (candidates: readonly F[], key: string) => V | undefined;
   readonly same: (a: V, b: V) => boolean;
   /** The fact that was chosen. */
   readonly factOf: (shown: V) => F;

@@ -1,6 +1,7 @@
+import type { OverlayPrefix } from "../inventory/merged/site.ts";
 import { type AddressPath, findSource, type Task, type TaskAddress } from "../inventory/task.ts";
 import { contains, formatIp, type Prefix, parseIp, parsePrefix, tryParseIp } from "../lib/address.ts";
-import { listOverlayPrefixes } from "./inventory/site.ts";
+import { memoWeak } from "../lib/collections/memo.ts";
 import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
 
@@ -28,6 +29,16 @@ export interface TaskNode {
   readonly node: NodeBody;
   readonly assignment: AssignmentBody | undefined;
 }
+
+/** Every assignment lists all overlays of the cluster. */
+export const listOverlayPrefixes = memoWeak(({ overlays, closed }: AssignmentBody): readonly OverlayPrefix[] => {
+  const parse = (name: string, ranges: readonly (string | undefined)[]): OverlayPrefix[] =>
+    ranges.flatMap((text) => (text === undefined ? [] : { name, prefix: parsePrefix(text) }));
+  return [
+    ...overlays.flatMap(({ name, range, range6 }) => parse(name, [range?.subnet, range6?.subnet])),
+    ...(closed?.overlays ?? []).flatMap(({ name, v4, v6 }) => parse(name, [v4?.split(" ")[0], v6?.split(" ")[0]])),
+  ];
+});
 
 export function buildViewpoint(
   node: NodeBody,

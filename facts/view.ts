@@ -1,6 +1,10 @@
 import { type ClaimOptions, Ownership, type OwnershipReader } from "../inventory/claims/ownership.ts";
+import { MergedInventory } from "../inventory/merged/inventory.ts";
+import { Registrations } from "../inventory/merged/registrations.ts";
+import type { OverlayPrefix } from "../inventory/merged/site.ts";
 import type { HostState } from "../inventory/reachable.ts";
-import type { RegisteredTask, Task, TaskAgent } from "../inventory/task.ts";
+import type { Report } from "../inventory/report-order.ts";
+import type { RegisteredTask, Task } from "../inventory/task.ts";
 import type { Inventory } from "../inventory/workload.ts";
 import { type Changes, hasNoChanges, NO_CHANGES } from "../lib/collections/delta.ts";
 import { IndexedKeys } from "../lib/collections/indexed-keys.ts";
@@ -8,9 +12,8 @@ import type { TrieMap } from "../lib/collections/trie.ts";
 import type { Bindings } from "../lib/net/bindings.ts";
 import { type SubscriberOwner, Subscribers } from "../lib/scheduling/subscribers.ts";
 import { AuthorityIndex } from "./authority.ts";
-import { chooseTask } from "./choose.ts";
+import { chooseWorkload } from "./choose.ts";
 import {
-  type EndpointFact,
   type Fact,
   type FactKind,
   type FactOf,
@@ -19,10 +22,8 @@ import {
   type NodeFact,
   parseFactName,
   type RegisteredKind,
-  type TaskFact,
+  type WorkloadFact,
 } from "./fact.ts";
-import { FactInventory, type ListNodeFacts } from "./inventory/inventory.ts";
-import { Registrations } from "./inventory/registrations.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
 import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
@@ -32,6 +33,7 @@ import {
   addUnprotected,
   buildViewpoint,
   isInLocalSubnet,
+  listOverlayPrefixes,
   needsTunnel,
   type ReachSettings,
   type TaskNode,
@@ -51,16 +53,13 @@ interface Entries extends Omit<FactsByTable, "nodes"> {
   readonly nodes: NodeView;
 }
 
-/** A fact that describes a container, and can therefore be unreachable. */
-export type HostedFact = TaskFact | EndpointFact;
-
 /**
  * An immutable snapshot of the cluster's merged facts. Kinds with a merge rule are indexed by the fact's key, and all
  * other kinds by `<owner>/<key>`. The generation increases by one with each delta.
  */
 export type Snapshot = Tables & {
   readonly generation: number;
-  /** The workloads that the task, endpoint, attachment and host port tables describe together. */
+  /** The workloads, as this node reaches them. */
   readonly inventory: Inventory;
 };
 
@@ -86,18 +85,14 @@ export type FactChange =
   | { readonly type: "remove"; readonly owner: string; readonly name: string }
   /**
    * A failure detector update. Owners are alive by default. `forgotten` removes all of the owner's facts. A `returning`
-   * owner is alive, but its facts are from its previous run. An owner that has `left` is unreachable, and its tasks and
-   * endpoints are hidden.
+   * owner is alive, but its facts are from its previous run. An owner that has `left` is unreachable, and its
+   * workloads are hidden.
    */
   | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "left" | "forgotten" }
   /** The result of the probes of a node's host. Without a result, a host serves as long as its agent is current. */
   | { readonly type: "host"; readonly owner: string; readonly state: HostState | undefined }
   /** The result of the probes of one container. Without a result, the state of its host applies. */
-  | {
-      readonly type: "probe";
-      readonly fact: Pick<HostedFact, "kind" | "key">;
-      readonly isReachable: boolean | undefined;
-    };
+  | { readonly type: "probe"; readonly workload: string; readonly isReachable: boolean | undefined };
 
 type OwnerState = Liveness | "returning";
 
@@ -118,18 +113,19 @@ export class FactView {
   /** Keys of the tasks that Mesos masters reported, indexed by Mesos agent ID and by agent address. */
   readonly #fromMasters = new IndexedKeys();
   /** The tasks that nodes reported before their agents became absent, indexed by Mesos agent ID. */
-  readonly #fromAbsentNodes = new IndexedKeys<TaskFact>();
+  readonly #fromAbsentNodes = new IndexedKeys<WorkloadFact>();
   readonly #hosts = new Map<string, HostState>();
-  readonly #probeResults = { task: new Map<string, boolean>(), endpoint: new Map<string, boolean>() };
+  readonly #probeResults = new Map<string, boolean>();
   readonly #readers = new Subscribers<Parameters<ViewReader>>();
   readonly #nodes: Table<NodeFact, NodeView>;
-  readonly #tasks: Table<TaskFact, TaskFact>;
+  readonly #workloads: Table<WorkloadFact, WorkloadFact>;
   readonly #byKind = new Map<string, AnyTable>();
   readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
   readonly #context = this.#createChoiceContext();
   readonly #noChanges: object;
   #snapshot: Snapshot;
-  #inventory: FactInventory;
+  #inventory: MergedInventory;
+  #overlays: readonly OverlayPrefix[] = [];
   #registrations = Registrations.EMPTY;
   readonly #ownership: Ownership;
   /** True if owners or the need for encryption may have changed without a change of facts. */
@@ -151,14 +147,14 @@ export class FactView {
       same: (a, b) => a.fact === b.fact && a.liveness === b.liveness && a.host === b.host,
       factOf: ({ fact }) => fact,
     });
-    this.#tasks = createTable((facts) => chooseTask(facts, this.#context));
+    this.#workloads = createTable((facts) => chooseWorkload(facts, this.#context));
     for (const definition of KINDS) {
       const table = this.#tableFor(definition);
       this.#byKind.set(definition.kind, table);
       this.#tables.push({ name: definition.table, table });
     }
     const empty: Tables = Object.fromEntries(this.#tables.map(({ name, table }) => [name, table.shown])) as Tables;
-    this.#inventory = FactInventory.create(empty, this.#registrations, self);
+    this.#inventory = MergedInventory.create(self);
     this.#snapshot = { generation: 0, ...empty, inventory: this.#inventory };
     this.#noChanges = { generation: 0, ...Object.fromEntries(this.#tables.map(({ name }) => [name, NO_CHANGES])) };
   }
@@ -208,22 +204,22 @@ export class FactView {
 
   /** Returns true if a node's host or one of its containers answers, whether or not its agent does. */
   isServing(node: string): boolean {
-    return this.#hostStateOf(node) === "serving" || this.listHosted(node).some(this.#context.probeResultOf);
+    return (
+      this.#hostStateOf(node) === "serving" || this.listHosted(node).some(({ key }) => this.#probeResults.get(key))
+    );
   }
 
-  /** Lists the visible tasks and endpoints that run on a node. This method scans all facts of that node. */
-  listHosted(node: string): HostedFact[] {
-    const { nodes, tasks, endpoints } = this.#snapshot;
+  /** Lists the visible workloads that run on a node. This method scans all facts of that node. */
+  listHosted(node: string): WorkloadFact[] {
+    const { nodes, workloads } = this.#snapshot;
     const body = nodes.get(node)?.fact.body;
     const keys = new Set([
-      ...this.ownedBy(node, "task").flatMap(({ key, body }) => (body.observer === "node" ? key : [])),
+      ...this.ownedBy(node, "workload").flatMap((fact) => (findMasterTask(fact) ? [] : fact.key)),
       ...(body === undefined ? [] : listAgentKeys(body)).flatMap((agentKey) => this.#fromMasters.list(agentKey)),
     ]);
-    const isHere = ({ owner, body }: TaskFact): boolean => owner === node || body.observer === "master";
-    return [
-      ...[...keys].flatMap((key) => tasks.get(key) ?? []).filter(isHere),
-      ...this.ownedBy(node, "endpoint").flatMap(({ key }) => endpoints.get(key) ?? []),
-    ];
+    return [...keys]
+      .flatMap((key) => workloads.get(key) ?? [])
+      .filter((fact) => fact.owner === node || findMasterTask(fact));
   }
 
   /** Returns true if a live node, or the given one, has a working event stream from the leading Mesos master. */
@@ -251,8 +247,13 @@ export class FactView {
   }
 
   /** Returns every owner's report of a task, including end markers. */
-  taskReports(task: string): Iterable<TaskFact> {
-    return this.#tasks.candidates(task);
+  taskReports(key: string): Report[] {
+    const facts = this.#workloads.candidates(key);
+    const ofContainer = facts.length === 0 ? this.#registrations.byKey.get(key) : undefined;
+    if (ofContainer !== undefined && ofContainer.workload !== key) return [ofContainer];
+    return facts.flatMap(({ owner, observedAt, body }) =>
+      body.tasks.map((task) => ({ owner, observedAt, body: task })),
+    );
   }
 
   /** Keys of the tasks that masters report on an agent. */
@@ -299,7 +300,7 @@ export class FactView {
       return { delta: { ...this.#noChanges, generation }, snapshot: { ...this.#snapshot, generation } };
     };
     for (const { name, table } of this.#tables) {
-      if (name === "tasks" && this.#hasMoved) this.#updateViewpoint();
+      if (name === "workloads" && this.#hasMoved) this.#updateViewpoint();
       const changes = table.settle();
       if (hasNoChanges(changes)) continue;
       this.#hasMoved ||= name === "nodes" || name === "assignments";
@@ -315,17 +316,28 @@ export class FactView {
 
   /** Completes the delta and the snapshot with the inventory. */
   #publish(delta: ViewDelta, snapshot: Snapshot): void {
-    const { next, changes } = this.#registrations.advance(snapshot.tasks, delta, this.#ownership);
+    const { next, changes } = this.#registrations.advance(snapshot.workloads, delta, this.#ownership);
     this.#registrations = next;
-    this.#inventory = this.#inventory.advance(snapshot, next, delta, this.#listNodeFacts);
+    const { workloads: reports, nodes, assignments } = snapshot;
+    if (!hasNoChanges(delta.assignments)) this.#updateOverlays(assignments);
+    const [overlays, listOnNode] = [this.#overlays, this.#listOnNode];
+    this.#inventory = this.#inventory.advance({ reports, tasks: next, nodes, overlays, delta, listOnNode });
     this.#snapshot = Object.assign(snapshot, { inventory: this.#inventory });
     this.#notify(Object.assign(delta, { registrations: changes }));
   }
 
-  readonly #listNodeFacts: ListNodeFacts = (node, hostKeys) => {
-    const reported = hostKeys.flatMap((hostKey) => this.#fromMasters.list(hostKey));
-    return [...this.#owned.at(node), ...reported.flatMap((key) => this.#tasks.shown.get(key) ?? [])];
-  };
+  readonly #listOnNode = (node: string, hostKeys: readonly string[]): string[] => [
+    ...this.ownedBy(node, "workload").map(({ key }) => key),
+    ...hostKeys.flatMap((hostKey) => this.#fromMasters.list(hostKey)),
+  ];
+
+  /** A node has no assignment for a moment while the leader changes. A view without a node uses any assignment. */
+  #updateOverlays(assignments: Snapshot["assignments"]): void {
+    const own =
+      this.#self === undefined ? assignments.values().find(({ body }) => body.vtep) : assignments.get(this.#self);
+    const listed = own?.body.vtep === undefined ? this.#overlays : listOverlayPrefixes(own.body);
+    if (!Bun.deepEquals(listed, this.#overlays)) this.#overlays = listed;
+  }
 
   #updateViewpoint(): void {
     this.#hasMoved = false;
@@ -334,7 +346,7 @@ export class FactView {
     const viewpoint = node && buildViewpoint(node, this.#assignmentOf(this.#self), this.#reach);
     if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
     this.#viewpoint = viewpoint;
-    this.#tasks.touchAll();
+    this.#workloads.touchAll();
   }
 
   /** The tunnel carries a node's addresses only while the node has an assignment. */
@@ -348,9 +360,8 @@ export class FactView {
   }
 
   /** Unlike `#findHost`, also finds a node whose Mesos agent has another address. */
-  readonly #findNode = ({ agent: { id, addresses } }: Task): TaskNode | undefined => {
-    const hosts = addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]);
-    const [owner] = [...hosts, ...this.#authorities.authoritiesFor(id)].filter((each) => !this.hasLeft(each));
+  readonly #findNode = (task: Task): TaskNode | undefined => {
+    const owner = this.#listReportedHosts(task).find((each) => !this.hasLeft(each));
     const node = owner === undefined ? undefined : this.#nodes.shown.get(owner)?.fact.body;
     return owner === undefined || node === undefined ? undefined : { node, assignment: this.#assignmentOf(owner) };
   };
@@ -371,10 +382,10 @@ export class FactView {
     return owner === undefined ? undefined : this.#nodes.shown.get(owner)?.fact.body;
   }
 
-  /** Nodes and tasks have typed tables, because the view derives the state of nodes and tasks from them. */
+  /** Nodes and workloads have typed tables, because the view derives their state. */
   #tableFor({ kind, choose }: RegisteredKind): AnyTable {
     if (kind === "node") return this.#nodes;
-    if (kind === "task") return this.#tasks;
+    if (kind === "workload") return this.#workloads;
     return createTable<Fact>(choose && ((facts) => choose(facts, this.#context)));
   }
 
@@ -399,12 +410,15 @@ export class FactView {
     return state === "host-only" && !this.isCurrent(node) ? "silent" : state;
   };
 
-  #findReportedHostState(task: Task): HostState {
-    const { id, addresses } = task.agent;
-    const states = [
-      ...this.#authorities.authoritiesFor(id),
+  #listReportedHosts({ agent: { id, addresses } }: Task): string[] {
+    return [
       ...addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]),
-    ].map(this.#hostStateForTasks);
+      ...this.#authorities.authoritiesFor(id),
+    ];
+  }
+
+  #findReportedHostState(task: Task): HostState {
+    const states = this.#listReportedHosts(task).map(this.#hostStateForTasks);
     if (states.length === 0) return this.#isCutOff(task) ? "silent" : "serving";
     return states.includes("serving") ? "serving" : states.includes("host-only") ? "host-only" : "silent";
   }
@@ -418,7 +432,8 @@ export class FactView {
       hostOf: (owner, task) =>
         task?.observer === "master" ? this.#findReportedHostState(task) : this.#hostStateForTasks(owner),
       needsTunnel: (task) => this.#viewpoint !== undefined && needsTunnel(task, this.#viewpoint),
-      probeResultOf: ({ kind, key }) => this.#probeResults[kind].get(key),
+      runsTask: (node, task) => !this.hasLeft(node) && this.#listReportedHosts(task).includes(node),
+      probeResultOf: (workload) => this.#probeResults.get(workload),
       hasAuthority: (agent) => authorities.authoritiesFor(agent).some(this.isCurrent),
       get master() {
         return authorities.master;
@@ -444,8 +459,8 @@ export class FactView {
         this.#setHostState(change.owner, change.state);
         break;
       case "probe":
-        setOrDelete(this.#probeResults[change.fact.kind], change.fact.key, change.isReachable);
-        this.#byKind.get(change.fact.kind)?.touch(change.fact.key);
+        setOrDelete(this.#probeResults, change.workload, change.isReachable);
+        this.#workloads.touch(change.workload);
         break;
     }
   }
@@ -461,7 +476,7 @@ export class FactView {
     }
     if (this.#liveness.get(owner) === liveness) return;
     this.#liveness.set(owner, liveness === "left" ? "unreachable" : liveness);
-    for (const fact of this.ownedBy(owner, "task")) this.#indexIfAbsent(fact);
+    for (const fact of this.ownedBy(owner, "workload")) this.#indexIfAbsent(fact);
     this.#touchOwner(owner);
   }
 
@@ -485,8 +500,8 @@ export class FactView {
 
   /** Marks the tasks indexed under an agent ID or node address as dirty. */
   #touchAgent(agentKey: string): void {
-    for (const key of this.#fromMasters.at(agentKey)) this.#tasks.touch(key);
-    for (const { key } of this.#fromAbsentNodes.at(agentKey)) this.#tasks.touch(key);
+    for (const key of this.#fromMasters.at(agentKey)) this.#workloads.touch(key);
+    for (const { key } of this.#fromAbsentNodes.at(agentKey)) this.#workloads.touch(key);
   }
 
   #replace(before: Fact | undefined, after: Fact | undefined): void {
@@ -510,14 +525,14 @@ export class FactView {
     ];
     if (agentKeys.length === 0 && Bun.deepEquals(listNetworks(before), listNetworks(after))) return;
     // The paths to a node's tasks depend on its interfaces.
-    for (const { key } of this.ownedBy(owner, "task")) this.#tasks.touch(key);
+    for (const { key } of this.ownedBy(owner, "workload")) this.#workloads.touch(key);
     if (after !== undefined) this.#touchNode(after);
   }
 
   #addFact(fact: Fact): void {
     this.#byKind.get(fact.kind)?.put(tableKey(fact), fact);
     this.#owned.add(fact.owner, fact);
-    if (fact.kind !== "task") return;
+    if (fact.kind !== "workload") return;
     this.#indexFromMaster(fact);
     this.#indexIfAbsent(fact);
   }
@@ -525,9 +540,9 @@ export class FactView {
   #removeFact(fact: Fact): void {
     this.#byKind.get(fact.kind)?.drop(tableKey(fact), fact.owner);
     this.#owned.delete(fact.owner, fact);
-    if (fact.kind !== "task") return;
+    if (fact.kind !== "workload") return;
     this.#unindexFromMaster(fact);
-    this.#fromAbsentNodes.delete(fact.body.agent.id, fact);
+    this.#indexIfAbsent(fact, false);
   }
 
   #find(named: NamedFact): Fact | undefined {
@@ -535,27 +550,26 @@ export class FactView {
     return candidates?.find(({ owner }) => owner === named.owner);
   }
 
-  #indexIfAbsent(fact: TaskFact): void {
-    if (fact.body.observer === "node" && !this.isCurrent(fact.owner))
-      this.#fromAbsentNodes.add(fact.body.agent.id, fact);
-    else this.#fromAbsentNodes.delete(fact.body.agent.id, fact);
+  #indexIfAbsent(fact: WorkloadFact, isAbsent = !this.isCurrent(fact.owner)): void {
+    const [task] = fact.body.tasks;
+    if (task?.observer === "node") this.#fromAbsentNodes[isAbsent ? "add" : "delete"](task.agent.id, fact);
   }
 
-  #indexFromMaster({ key, body }: TaskFact): void {
-    if (body.observer === "master") for (const agentKey of agentKeys(body.agent)) this.#fromMasters.add(agentKey, key);
+  #indexFromMaster(fact: WorkloadFact): void {
+    for (const agentKey of listMasterKeys(fact)) this.#fromMasters.add(agentKey, fact.key);
   }
 
   /** Keeps index entries that another master's report of the same task still needs. */
-  #unindexFromMaster({ key, body }: TaskFact): void {
-    if (body.observer !== "master") return;
-    const others = this.#tasks.candidates(key).filter((fact) => fact.body.observer === "master");
-    const retained = new Set(others.flatMap((fact) => agentKeys(fact.body.agent)));
-    for (const agentKey of agentKeys(body.agent)) if (!retained.has(agentKey)) this.#fromMasters.delete(agentKey, key);
+  #unindexFromMaster(fact: WorkloadFact): void {
+    if (findMasterTask(fact) === undefined) return;
+    const retained = new Set(this.#workloads.candidates(fact.key).flatMap(listMasterKeys));
+    for (const agentKey of listMasterKeys(fact))
+      if (!retained.has(agentKey)) this.#fromMasters.delete(agentKey, fact.key);
   }
 }
 
 /** Creates a table that exposes facts unchanged. By default, it selects each key's only fact. */
-function createTable<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
+function createTable<F extends Fact>(choose = ([fact]: readonly F[]): F | undefined => fact): Table<F, F> {
   return new Table<F, F>({ choose, same: Object.is, factOf: (fact) => fact });
 }
 
@@ -576,6 +590,12 @@ function listAgentKeys({ speaks, addresses }: NodeBody): readonly string[] {
   return [...speaks.agents, ...addresses];
 }
 
-function agentKeys({ id, addresses }: TaskAgent): readonly string[] {
-  return [id, ...addresses];
+/** Returns the record's task if a Mesos master has reported it. */
+function findMasterTask({ body: { tasks } }: WorkloadFact): Task | undefined {
+  return tasks[0]?.observer === "master" ? tasks[0] : undefined;
+}
+
+function listMasterKeys(fact: WorkloadFact): readonly string[] {
+  const agent = findMasterTask(fact)?.agent;
+  return agent === undefined ? [] : [agent.id, ...agent.addresses];
 }

@@ -1,16 +1,25 @@
 import { clusterFeature } from "../agent/cluster/feature.ts";
 import type { Feature } from "../agent/feature.ts";
+import { post } from "../agent/http/route-builders.ts";
+import { StateSlot } from "../agent/http/state-slot.ts";
 import { settingKind } from "../cluster/definition/kinds/setting.ts";
 import { anonymousRecord } from "../cluster/definition/record.ts";
+import { announceRollback, ROLLBACK_PATH } from "./previous-release/rollback-facts.ts";
 import { ALL_SUBNETS, RETIRED_SETTINGS } from "./retired-settings.ts";
 
-/** Declares the retired keys, and keeps the meaning of those that an operator has set for the whole cluster. */
+const ROLLBACK = new StateSlot<() => Promise<string[]>>("rollback");
+
+/**
+ * Declares the retired keys, keeps the meaning of those that an operator has set for the whole cluster, and lets
+ * `rollback` announce itself.
+ */
 export const historyFeature: Feature = {
   name: "history",
   needs: [clusterFeature],
   retiredSettings: RETIRED_SETTINGS,
   async start(context) {
-    const { definition } = context.get(clusterFeature).source;
+    const { source } = context.get(clusterFeature);
+    const { definition } = source;
     // Every node derives the same record, and any later change of `lan_clients` replaces it.
     const keepLanOpen = (): void => {
       if (definition.get(settingKind, "lan_access")?.value === "open")
@@ -18,6 +27,9 @@ export const historyFeature: Feature = {
     };
     keepLanOpen();
     context.own(definition.onSyncState(keepLanOpen));
-    return {};
+    return { state: ROLLBACK.provide(() => () => announceRollback(source, context.clock)) };
   },
+  routes: (state) => [
+    { ...post(ROLLBACK_PATH, async () => ({ pending: await ROLLBACK.get(state)() })), isUnlisted: true },
+  ],
 };

@@ -2,13 +2,13 @@ import type { Identity } from "./identity.ts";
 import type { Health, Protocol } from "./task.ts";
 
 /** What an adapter reports about a running container that is attached to one of this product's networks. */
-export interface ContainerReport<Network extends ContainerNetwork = ContainerNetwork> {
+export interface ContainerReport {
   /** Identifies the container on its node. For Docker, this is the short container ID. */
   readonly id: string;
   /** The container name. It resolves on all of the container's networks. */
   readonly name: string;
   /** Empty if the report only adds the container name to a task on other networks. */
-  readonly networks: readonly Network[];
+  readonly networks: readonly ContainerNetwork[];
   /**
    * `podman` or `nerdctl` for a CNI container, and `mesos` for a Docker container whose identity is that of a Mesos
    * task. Absent for other Docker containers, and in some saved snapshots.
@@ -34,6 +34,9 @@ export interface OtherNetwork {
 
 /** The `runtime` of a container that is known only by its address leases. No task source reports it. */
 export const UNKNOWN_RUNTIME = "cni";
+
+/** Begins the ID of a container that a CNI plugin has attached. */
+export const CNI_PREFIX = "cni.";
 
 export interface ContainerNetwork {
   /** Absent if the network exists only on the container's node. */

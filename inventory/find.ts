@@ -56,10 +56,10 @@ export function findWorkload(inventory: Inventory, word: string): Workload {
 
 /** Lists the names of a workload, including those by which policies select it. May repeat a name. */
 export function listNames(workload: WorkloadNames): string[] {
-  const { service, instance, runtimeId, legacy, tasks, container } = workload;
+  const { service, instance, runtimeId, selector, tasks, container } = workload;
   const names = [formatService(workload), service, instance, runtimeId];
   if (container !== undefined) names.push(container.name, container.id);
-  if (legacy !== undefined) names.push(legacy.name, `${legacy.name}.${legacy.framework}`);
+  if (selector !== undefined) names.push(selector.name, `${selector.name}.${selector.framework}`);
   for (const { body } of tasks) names.push(body.id, body.name);
   return names;
 }

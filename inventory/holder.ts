@@ -2,14 +2,15 @@ import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import { compareText } from "../lib/text/compare.ts";
 import { PODMAN_FRAMEWORK } from "./adapters/file/podman-files.ts";
 import { prefer } from "./reachable.ts";
-import type { Inventory, LegacyIdentity, Workload } from "./workload.ts";
+import type { WorkloadKind } from "./record.ts";
+import type { Inventory, Workload } from "./workload.ts";
 
-const DETAIL: Readonly<Record<LegacyIdentity["kind"], number>> = { task: 2, container: 1, attachment: 0 };
+const DETAIL: Readonly<Record<WorkloadKind, number>> = { task: 2, container: 1, attachment: 0 };
 
 /** Returns true if packets from node `self` to the address can reach the workload. */
 export function canHold(workload: Workload, address: string, self: string | undefined): boolean {
   const scope = workload.addresses.find((each) => each.address === address)?.scope;
-  if (scope === undefined || workload.legacy === undefined || workload.state === "terminal") return false;
+  if (scope === undefined || workload.selector === undefined || workload.state === "terminal") return false;
   return scope !== "node" || workload.node === self;
 }
 
@@ -44,7 +45,6 @@ export function listPodMembers(inventory: Inventory, workload: Workload, address
 }
 
 /** A task file that describes a Nomad allocation or a Podman container takes precedence, as for any CNI container. */
-function detailOf({ legacy, runtime }: Workload): number {
-  if (runtime === NOMAD_RUNTIME || runtime === PODMAN_FRAMEWORK) return DETAIL.container;
-  return legacy === undefined ? -1 : DETAIL[legacy.kind];
+function detailOf({ kind, runtime }: Workload): number {
+  return DETAIL[runtime === NOMAD_RUNTIME || runtime === PODMAN_FRAMEWORK ? "container" : kind];
 }

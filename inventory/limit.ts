@@ -8,7 +8,13 @@ export const LIMIT = {
   addresses: 64,
   /** Aliases, or links, of a container on one network. */
   aliases: 512,
+  /** Networks of a container. */
+  networks: 256,
+  /** Tasks of a container: one for each alias or service. */
+  tasks: 1024,
   ports: 512,
+  /** Ranges of host ports that lead to one address. This many fit in a record. */
+  hostPortRanges: 400,
   /** Ports in the report of a container. Further ones are omitted, so that an exposed range fits in the fact. */
   declaredPorts: 64,
   /** Host ports allocated to one task. */

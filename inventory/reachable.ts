@@ -7,7 +7,7 @@ import { TrieMap } from "../lib/collections/trie.ts";
  */
 export type HostState = "serving" | "host-only" | "silent";
 
-/** A task or endpoint in the view. */
+/** A workload or task in the view. */
 export interface Flagged {
   /** Set by each node's view if that node cannot reach the container, and never published. */
   readonly reachable?: false;

@@ -158,7 +158,7 @@ export interface TaskAgent {
 
 /**
  * The task data needed for DNS and load balancing. Addresses are canonical strings, so equal tasks have equal JSON. See
- * facts/limit.ts for size limits.
+ * limit.ts for size limits.
  */
 export interface Task {
   /** Unique within its framework only. */
@@ -195,9 +195,8 @@ export interface Task {
   readonly at?: number;
 }
 
-/** One node's report of a task. */
-export interface TaskReport extends Flagged {
-  readonly kind: "task";
+/** A task in the inventory: the part of a workload from which its task names, virtual IPs and routes follow. */
+export interface RegisteredTask extends Flagged {
   /** The result of {@link keyOfTask}. */
   readonly key: string;
   /** The ID of the reporting node, which is the task's own node if the observer is `node`. */
@@ -207,10 +206,8 @@ export interface TaskReport extends Flagged {
   /** When the owner observed this state, as Unix time in milliseconds. */
   readonly observedAt: number;
   readonly body: Task;
-}
-
-/** A task in the inventory: the part of a workload from which its task names, virtual IPs and routes follow. */
-export interface RegisteredTask extends TaskReport {
+  /** The ID of the task's workload. */
+  readonly workload: string;
   /** The workload's runtime, group and service. */
   readonly runtime: string;
   readonly group: string;
@@ -238,7 +235,7 @@ export function taskRef(task: Task): TaskRef {
   return { frameworkId: task.framework.id, taskId: task.id };
 }
 
-/** Returns the key of a task's fact: the framework ID and task ID, percent-encoded (RFC 3986) and joined by `/`. */
+/** Returns the key of a task: the framework ID and task ID, percent-encoded (RFC 3986) and joined by `/`. */
 export function taskKey({ frameworkId, taskId }: TaskRef): string {
   if (frameworkId !== lastFramework.id)
     lastFramework = { id: frameworkId, prefix: `${encodeURIComponent(frameworkId)}/` };

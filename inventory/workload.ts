@@ -2,6 +2,7 @@ import type { TrieMap } from "../lib/collections/trie.ts";
 import type { ContainerReport } from "./container.ts";
 import type { IgnoredLabels } from "./identity.ts";
 import type { Flagged } from "./reachable.ts";
+import type { SelectorName, WorkloadKind } from "./record.ts";
 import type { Health, RegisteredTask, TaskPort, TaskState } from "./task.ts";
 
 /** A container or host process, whatever its runtime. */
@@ -44,13 +45,14 @@ export interface Workload extends Flagged {
   readonly tasks: readonly RegisteredTask[];
   /** The container's short names on each network. */
   readonly container: ContainerReport | undefined;
+  readonly kind: WorkloadKind;
   /** Undefined for a container whose Mesos task has not been reported yet. Such a workload holds no address. */
-  readonly legacy: LegacyIdentity | undefined;
+  readonly selector: SelectorName | undefined;
 }
 
 export type WorkloadNames = Pick<
   Workload,
-  "id" | "runtime" | "group" | "service" | "instance" | "runtimeId" | "legacy" | "tasks" | "container"
+  "id" | "runtime" | "group" | "service" | "instance" | "runtimeId" | "selector" | "tasks" | "container"
 >;
 
 export interface WorkloadAddress {
@@ -60,15 +62,6 @@ export interface WorkloadAddress {
   readonly network: string | undefined;
   /** Other nodes can use an address with the scope `node` for other containers. `routed` is outside the overlays. */
   readonly scope: "overlay" | "routed" | "node";
-}
-
-/** How the selector keys `framework` and `name`, and the API's `selectorName`, identify a workload. */
-export interface LegacyIdentity {
-  /** A `container` has no registration. An `attachment` is known only by its address leases. */
-  readonly kind: "task" | "container" | "attachment";
-  readonly id: string;
-  readonly framework: string;
-  readonly name: string;
 }
 
 /**
@@ -99,8 +92,8 @@ export interface Inventory {
   overlayOf(address: string): string | undefined;
   /** Visits the workloads to which their nodes forward one of these host ports, with each such port. */
   atHostPorts(numbers: ReadonlySet<number>): Generator<{ readonly workload: Workload; readonly port: TaskPort }>;
-  /** Adds the host ports that a node forwards to these addresses. `Workload.ports` covers all of its addresses. */
-  withHostPorts(declared: readonly TaskPort[], node: string, addresses: readonly string[]): readonly TaskPort[];
+  /** Adds the host ports that lead to these addresses of a workload. `Workload.ports` covers all of its addresses. */
+  withHostPorts(declared: readonly TaskPort[], id: string, addresses: readonly string[]): readonly TaskPort[];
 }
 
 const CONTAINER_ID = /^[0-9a-f]{64}$/;
@@ -121,10 +114,9 @@ export function findShortNames({
   runtimeId,
   instance,
   addresses,
-  legacy,
+  kind,
 }: Workload): ContainerReport | undefined {
-  if (container !== undefined || legacy?.kind !== "attachment" || runtime === "mesos" || runtime === "docker")
-    return container;
+  if (container !== undefined || kind !== "attachment" || runtime === "mesos" || runtime === "docker") return container;
   const byOverlay = Map.groupBy(addresses, ({ network, scope }) => (scope === "overlay" ? network : undefined));
   const networks = [...byOverlay].flatMap(([overlay, entries]) =>
     overlay === undefined
@@ -132,6 +124,11 @@ export function findShortNames({
       : { overlay, network: overlay, addresses: entries.map(({ address }) => address), aliases: [] },
   );
   return { id: runtimeId, name: instance, networks };
+}
+
+/** Returns the ID by which findings name a workload: that of its task, or else that of its container. */
+export function findSubjectId({ kind, tasks: [task], container, runtimeId }: Workload): string {
+  return task?.body.id ?? (kind === "container" ? container?.id : undefined) ?? runtimeId;
 }
 
 /** The reason why a container that has a service's name is not one of its replicas. */

@@ -21,8 +21,8 @@ const MAX_NAMES_SHOWN = 3;
  * its host's network. A layer 7 pool is part of its node.
  */
 export function listExposures(workload: Workload): Subject[] {
-  const { state, runtime, legacy, addresses, container, tasks } = workload;
-  if (state !== "running" || runtime === "balancer" || legacy === undefined || !isReachable(workload)) return [];
+  const { state, runtime, selector, addresses, container, tasks } = workload;
+  if (state !== "running" || runtime === "balancer" || selector === undefined || !isReachable(workload)) return [];
   const networks = new Set([
     ...addresses.filter(({ scope }) => scope !== "overlay").map(({ network }) => network),
     ...(container?.otherNetworks ?? []).map(({ network }) => network),

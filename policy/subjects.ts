@@ -1,13 +1,14 @@
 import { listPodMembers } from "../inventory/holder.ts";
+import type { WorkloadKind } from "../inventory/record.ts";
 import type { TaskPort } from "../inventory/task.ts";
-import type { Inventory, LegacyIdentity, Workload, WorkloadAddress } from "../inventory/workload.ts";
+import type { Inventory, Workload, WorkloadAddress } from "../inventory/workload.ts";
 import { NOMAD_RUNTIME } from "../lib/host/container-records.ts";
 import type { Origin, Subject, SubjectPort } from "./model.ts";
 
 /** A subject that stands for a running workload. */
 export interface IndexedSubject extends Subject {
   readonly workloadId: string;
-  readonly kind: LegacyIdentity["kind"];
+  readonly kind: WorkloadKind;
   readonly framework: string;
   readonly name: string;
   readonly service: string;
@@ -30,7 +31,7 @@ export function listSubjects(
   return [...Map.groupBy(held, ({ network }) => network)].map(([network, entries]) => {
     const addresses = entries.map(({ address }) => address);
     const members = listPodMembers(inventory, workload, addresses);
-    const ports = inventory.withHostPorts(listDeclaredPorts(members), workload.node, addresses);
+    const ports = inventory.withHostPorts(listDeclaredPorts(members), workload.id, addresses);
     return {
       ...describeWorkload(workload),
       ...(members.length > 1 && mergePod(members)),
@@ -50,14 +51,14 @@ export function findSubjects(inventory: Inventory, workload: Workload): IndexedS
 
 /** Returns a subject without a network or addresses, which stands for a task in host mode. */
 export function describeWorkload(workload: Workload): IndexedSubject {
-  const { id, node, service, group, legacy, labels, networkGroups, omittedLabels } = workload;
+  const { id, node, service, group, kind, selector, labels, networkGroups, omittedLabels } = workload;
   const origin = findOrigin(workload);
   return {
     id,
     workloadId: id,
-    kind: legacy?.kind ?? "container",
-    framework: legacy?.framework ?? group,
-    name: legacy?.name ?? service,
+    kind,
+    framework: selector?.framework ?? group,
+    name: selector?.name ?? service,
     service,
     serviceGroup: group,
     ...(workload.runtime === NOMAD_RUNTIME && { wasCni: true }),
@@ -72,11 +73,11 @@ export function describeWorkload(workload: Workload): IndexedSubject {
 }
 
 /** The same labels on a Mesos task or in a task file rename nothing. */
-function findOrigin({ runtime, legacy, labels, ignored, container }: Workload): Origin | undefined {
-  if ((runtime !== "docker" && runtime !== "podman") || legacy === undefined) return undefined;
-  const name = container?.name ?? legacy.name;
+function findOrigin({ runtime, selector, labels, ignored, container }: Workload): Origin | undefined {
+  if ((runtime !== "docker" && runtime !== "podman") || selector === undefined) return undefined;
+  const name = container?.name ?? selector.name;
   if (ignored?.labels !== undefined) return { runtime, name, imageLabels: ignored.labels };
-  const isRenamed = legacy.name !== name || legacy.framework !== runtime;
+  const isRenamed = selector.name !== name || selector.framework !== runtime;
   return isRenamed || labels["dcos.task"] || labels["dcos.framework"] ? { runtime, name } : undefined;
 }
 

@@ -69,8 +69,7 @@ export const GOSSIP_METRICS: readonly Metric[] = [
 export const FACT_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_facts", "kind", "Number of facts in the cluster view.", ({ state }) => {
     const snapshot = state.facts();
-    const countOmitted = (table: TableName): number =>
-      table === "tasks" || table === "endpoints" ? countUnreachable(snapshot[table]) : 0;
+    const countOmitted = (table: TableName): number => (table === "workloads" ? countUnreachable(snapshot[table]) : 0);
     return KINDS.map(({ kind, table }) => [kind, snapshot[table].size - countOmitted(table)]);
   }),
   counter(

@@ -1,19 +1,26 @@
 import { FACT_KINDS, type Fact, KIND_BY_NAME, KINDS } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { isPartKind, PART_KINDS, type PartFact, splitRecord } from "../../history/previous-release/facts.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
-export interface FactPage {
+export type ListedFact = Fact | PartFact;
+
+export interface FactPage<F = ListedFact> {
   readonly generation: number;
   readonly total: number;
-  readonly facts: readonly Fact[];
+  readonly facts: readonly F[];
   readonly next?: string;
 }
 
+/** The filter also accepts the kinds that describe one part of a workload. */
+export const LISTED_KINDS = [...FACT_KINDS, ...PART_KINDS];
+
 /**
  * Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one.
- * Unreachable tasks and endpoints are omitted.
+ * Unreachable workloads are omitted.
  */
 const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
@@ -21,17 +28,23 @@ const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact>
     for (const [key, entry] of snapshot[table])
       if (!("reachable" in entry)) facts.set(`${kind}/${key}`, "fact" in entry ? entry.fact : entry);
   }
-  return new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
+  return sortByName(facts);
 });
-const namesOf = memoByObject((facts: ReadonlyMap<string, Fact>): readonly string[] => [...facts.keys()]);
+const indexParts = memoByObject(({ workloads }: Snapshot): ReadonlyMap<string, ListedFact> => {
+  const parts = workloads.values().filter(isReachable).flatMap(splitRecord);
+  return sortByName(parts.map((part) => [`${part.kind}/${part.key}`, part]));
+});
+const sortByName = <F>(facts: Iterable<[string, F]>) => new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
+const namesOf = memoByObject((facts: ReadonlyMap<string, ListedFact>): readonly string[] => [...facts.keys()]);
 
 /** Returns a page of facts, sorted by kind and key. Supports the filters `kind` and `owner` (a node ID). */
 export function buildFactPage(state: ApiState, query: URLSearchParams, hasWriteAccess = false): FactPage {
   const { kind: requestedKind, owner, limit, after } = readQuery(query, ["kind", "owner", "limit", "after"]);
-  const kind = readChoice("kind", requestedKind, FACT_KINDS);
+  const kind = readChoice("kind", requestedKind, LISTED_KINDS);
   const snapshot = state.facts();
-  const facts = indexByName(snapshot);
-  const find = (name: string): Fact | undefined => {
+  const isPart = isPartKind(kind);
+  const facts: ReadonlyMap<string, ListedFact> = (isPart ? indexParts : indexByName)(snapshot);
+  const find = (name: string): ListedFact | undefined => {
     const fact = facts.get(name);
     const matches = (kind === undefined || fact?.kind === kind) && (owner === undefined || fact?.owner === owner);
     return matches ? fact : undefined;
@@ -40,7 +53,7 @@ export function buildFactPage(state: ApiState, query: URLSearchParams, hasWriteA
   return {
     generation: snapshot.generation,
     total,
-    facts: entries.map((fact) => redactFact(fact, hasWriteAccess)),
+    facts: isPart ? entries : entries.map((fact) => redactFact(fact as Fact, hasWriteAccess)),
     ...(next !== undefined && { next }),
   };
 }

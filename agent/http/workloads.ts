@@ -145,13 +145,13 @@ function toWorkloadEntry(workload: Workload): WorkloadEntry {
 }
 
 function toFoundWorkload(workload: Workload, entry: WorkloadEntry, self: string): FoundWorkload {
-  const { node, usesHostNetwork, tasks, legacy } = workload;
+  const { node, usesHostNetwork, tasks, selector } = workload;
   return {
     ...entry,
     isLocal: node === self,
     usesHostNetwork,
     tasks: tasks.map(({ key }) => key),
-    ...(legacy && { selectorName: `${legacy.name}.${legacy.framework}` }),
+    ...(selector && { selectorName: `${selector.name}.${selector.framework}` }),
     ...(tasks[0] && { namespaces: listNamespaces(tasks[0]) }),
   };
 }

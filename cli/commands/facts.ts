@@ -3,18 +3,17 @@ import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-o
 import { keepNodeId, loadNodeNames, type NodeNamer } from "../../agent/cli/node-names.ts";
 import { formatAge, formatCount, type Line, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
-import type { FactPage } from "../../agent/http/facts.ts";
-import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
+import { type FactPage, LISTED_KINDS, type ListedFact } from "../../agent/http/facts.ts";
 
 interface Options extends ApiOptions {
-  readonly kind?: FactKind;
+  readonly kind?: ListedFact["kind"];
   readonly owner?: string;
 }
 
 export function addFacts(program: Command, app: App): void {
   withApi(program.command("facts"))
     .description("list the cluster's replicated facts with their owner and age")
-    .addOption(new Option("--kind <kind>", "filter by kind").choices(FACT_KINDS))
+    .addOption(new Option("--kind <kind>", "filter by kind").choices(LISTED_KINDS))
     .option("--owner <id>", "filter by the owner's node ID")
     .action((options: Options) => list(app, options));
 }
@@ -27,7 +26,7 @@ async function list(app: App, options: Options): Promise<void> {
 }
 
 /** Formats one line per fact, then the total. `now` is Unix time in milliseconds. */
-export function formatFacts(facts: readonly Fact[], now: number, nameNode: NodeNamer = keepNodeId): Line[] {
+export function formatFacts(facts: readonly ListedFact[], now: number, nameNode: NodeNamer = keepNodeId): Line[] {
   const rows = facts.map(({ kind, key, owner, version, observedAt }) => [
     kind,
     key,

@@ -1,8 +1,8 @@
 import { Option } from "commander";
 import type { Config } from "../../agent/config/config.ts";
 import type { SocketRow } from "../../agent/host/socket-table.ts";
-import { checkMesosUrls } from "../../cluster/tasks/mesos-sources.ts";
 import { loadEmbeddedMesosDnsConfig } from "../../dns/agent/agent-mesos-dns.ts";
+import { checkMesosUrls } from "../../inventory/adapters/mesos/create.ts";
 import { fetchMasterFlags } from "../../inventory/adapters/mesos/flags.ts";
 import { type Caller, createMesosClient } from "../../inventory/adapters/mesos/http.ts";
 import { parseZooKeeperUrl } from "../../inventory/adapters/mesos/zookeeper-url.ts";

@@ -1,5 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
-import { register } from "../../facts/inventory/registrations.ts";
+import { nameTask } from "../../inventory/local/names.ts";
+import { register } from "../../inventory/merged/registrations.ts";
 import type { Task } from "../../inventory/task.ts";
 import type { LocalCertificate } from "../../l7lb/api/certificate-query.ts";
 import type { PoolEntry } from "../../l7lb/api/l7.ts";
@@ -44,9 +45,9 @@ export function listRequests(tasks: readonly Task[], config: Config): Request[] 
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
 }
 
-function nameApplication(body: Task): string {
-  const report = { kind: "task", key: "", owner: "", version: 0, observedAt: 0, body } as const;
-  return resolveBalancedApplication(register(report)).name;
+function nameApplication(task: Task): string {
+  const body = { names: nameTask(task, undefined), tasks: [task] };
+  return resolveBalancedApplication(register({ key: "", owner: "", version: 0, observedAt: 0, body }, task)).name;
 }
 
 function formatUrl(hostname: string, isTls: boolean, config: Config): string {

@@ -44,13 +44,13 @@ export function locateStaticAddresses(view: Snapshot, overlays: readonly Overlay
 }
 
 /** Returns false if the delta cannot affect the result of {@link locateStaticAddresses}. */
-export function affectsStaticAddresses({ endpoints, nodes }: ViewDelta, overlays: readonly Overlay[]): boolean {
-  if (nodes.changed.some(({ before, after }) => before.liveness !== after.liveness))
-    return overlays.some((overlay) => overlay.static !== undefined);
+export function affectsStaticAddresses({ workloads, nodes }: ViewDelta, overlays: readonly Overlay[]): boolean {
+  if (overlays.every((overlay) => overlay.static === undefined)) return false;
+  if (nodes.changed.some(({ before, after }) => before.liveness !== after.liveness)) return true;
   const facts = [
-    ...[...endpoints.added, ...endpoints.removed].map(({ value }) => value),
-    ...endpoints.changed.flatMap(({ before, after }) => [before, after]),
+    ...[...workloads.added, ...workloads.removed].map(({ value }) => value),
+    ...workloads.changed.flatMap(({ before, after }) => [before, after]),
   ];
-  const addresses = facts.flatMap(({ body }) => body.networks.flatMap((network) => network.addresses));
+  const addresses = facts.flatMap(({ body }) => body.container?.networks ?? []).flatMap((network) => network.addresses);
   return addresses.some((address) => overlays.some((overlay) => overlay.static?.includes(address)));
 }

@@ -1,5 +1,6 @@
 import type { NodeDcos } from "../../facts/kinds/node.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { createMesosCaller } from "../../inventory/adapters/mesos/create.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
@@ -10,7 +11,6 @@ import type { ClusterDefinition } from "../definition/definition.ts";
 import { earlyHostKind } from "../definition/kinds/dcos.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { MemberSettings } from "../settings.ts";
-import { createMesosCaller } from "../tasks/mesos-sources.ts";
 import { hasCompleteAssignments } from "../view/facts-cluster.ts";
 import { findCoordinator } from "./coordinator.ts";
 import { startDiscovery } from "./discovery.ts";

@@ -1,10 +1,10 @@
+import { listMesosMasterUrls } from "../../inventory/adapters/mesos/create.ts";
 import { type Caller, callMesos, readHttpError, sendRequest } from "../../inventory/adapters/mesos/http.ts";
 import { createRedirectLeaderFinder } from "../../inventory/adapters/mesos/leader.ts";
+import type { TaskSettings } from "../../inventory/adapters/settings.ts";
 import type { HttpResponse } from "../../lib/clients/http.ts";
 import { readWhole } from "../../lib/clients/stream.ts";
 import { messageOf, NetError, wrapError } from "../../lib/error.ts";
-import type { TaskSettings } from "../settings.ts";
-import { listMesosMasterUrls } from "../tasks/mesos-sources.ts";
 
 const HEADER_TIMEOUT_MS = 10_000;
 const TIMEOUT_MS = 30_000;

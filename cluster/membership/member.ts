@@ -1,4 +1,4 @@
-import { type Fact, factName, matchFactNames } from "../../facts/fact.ts";
+import { type Fact, factName, isNameOfKind } from "../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { type FactChange, FactView } from "../../facts/view.ts";
@@ -10,8 +10,10 @@ import type { MemberStatus } from "../../gossip/membership.ts";
 import { GossipNode, type NodeOptions } from "../../gossip/node.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { startTransport, type Transport, type TransportOptions } from "../../gossip/transport.ts";
+import { FactReader, switchForm, toPlainForm, toPreviousForm } from "../../history/previous-release/facts.ts";
+import { needsPreviousFormats } from "../../history/previous-release/peers.ts";
 import { limitSegmentSize } from "../../kernel/sockets/options.ts";
-import type { NetError } from "../../lib/error.ts";
+import { catchNetError, NetError } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import { withAbsentMembers } from "../saved/members.ts";
@@ -90,6 +92,9 @@ export class ClusterMember {
   /** Members that restarted while they were absent and whose new facts have not arrived, with their new generation. */
   readonly #returning = new Map<string, number>();
   readonly #paced: PacedView;
+  readonly #reader = new FactReader();
+  #usesPreviousForm = false;
+  #isRestored = false;
   #seeds: readonly string[];
   #transport: Transport | undefined;
   #isStopped = false;
@@ -128,7 +133,14 @@ export class ClusterMember {
         ? {}
         : { state: withAbsentMembers(state, id, parseEndpoint(address).port, options.hasLeft, options.contacts?.()) }),
     });
+    this.#isRestored = true;
     this.#paced.flush();
+    this.publisher.workloads.inherit(this.view.ownedBy(id, "workload").map(({ body }) => body));
+    this.#updateForm();
+    // A subscriber must not write facts.
+    this.view.subscribe((_, { nodes }) => {
+      if (needsPreviousFormats(nodes) !== this.#usesPreviousForm) clock.schedule(0, () => this.#updateForm());
+    });
     const lacksPeers = this.expectsOthers() && state?.logs.every(({ owner }) => owner === id);
     this.savedView = state === undefined ? "none" : lacksPeers ? "own" : "cluster";
   }
@@ -224,14 +236,12 @@ export class ClusterMember {
   }
 
   /** Withdraws facts of these kinds that the previous run published and this run has not. */
-  withdrawStale(kinds: readonly Fact["kind"][], keyPrefix = ""): void {
+  withdrawStale(kinds: readonly Fact["kind"][]): void {
     // Fast path: this is called repeatedly, and a node can have 100,000 facts.
     const isAllPublished = this.publisher.waiting === 0 && this.publisher.size === this.gossip.replica.count(this.id);
     if (isAllPublished) return;
-    const matches = matchFactNames(kinds, keyPrefix);
-    const stale = this.gossip.replica.facts(this.id).filter(({ key }) => {
-      return matches(key) && !this.publisher.hasStatement(key);
-    });
+    const own = this.gossip.replica.facts(this.id);
+    const stale = own.filter(({ key }) => isNameOfKind(key, kinds) && !this.publisher.hasStatement(key));
     if (stale.length === 0) return;
     this.#write(stale.map(({ key }) => ({ key, value: undefined })));
   }
@@ -253,7 +263,20 @@ export class ClusterMember {
   }
 
   #write(values: readonly GossipedValue[]): void {
-    this.transport.send(this.gossip.write(values));
+    const find = (name: string) => this.view.getFact(this.id, name);
+    this.transport.send(this.gossip.write(this.#usesPreviousForm ? toPreviousForm(values, find) : values));
+  }
+
+  #updateForm(): void {
+    const isNeeded = needsPreviousFormats(this.view.snapshot().nodes);
+    if (this.#isStopped || isNeeded === this.#usesPreviousForm) return;
+    const sent = catchNetError(() => this.gossip.write(switchForm(this.gossip.replica.facts(this.id), isNeeded)));
+    if (sent instanceof NetError) {
+      this.#options.log.error("facts not published", { problem: sent.message });
+      return;
+    }
+    this.#usesPreviousForm = isNeeded;
+    this.#transport?.send(sent);
   }
 
   #onEvent(event: GossipEvent): void {
@@ -288,8 +311,15 @@ export class ClusterMember {
   #onFacts(owner: string, values: readonly GossipedValue[]): void {
     const onRefused = (error: NetError): void => this.#recordRejectedFact(error.message);
     const findLocalFact = (bytes: Uint8Array) => this.publisher.factForBytes(bytes);
-    this.#paced.enqueue(changesFromGossip(owner, values, onRefused, findLocalFact));
-    // The constructor of the gossip node emits the restored facts.
+    // The constructor of the gossip node emits each restored log as a whole.
+    const log = {
+      has: (name: string) => !this.#isRestored || this.gossip.replica.get(owner, name) !== undefined,
+      list: () => (this.#isRestored ? this.gossip.replica.facts(owner) : values),
+    };
+    const decode = (plain: readonly GossipedValue[]) => changesFromGossip(owner, plain, onRefused, findLocalFact);
+    this.#paced.enqueue(
+      owner === this.id ? decode(toPlainForm(values, log)) : this.#reader.read(owner, values, log, decode),
+    );
     const isLoading = this.#transport !== undefined && this.gossip.isLoading;
     // Publishers expect to read their own writes, and readers expect a whole view as soon as the load has ended.
     if (owner === this.id || (this.#wasLoading && !isLoading)) this.#paced.flush();

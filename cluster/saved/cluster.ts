@@ -2,6 +2,7 @@ import type { Fact } from "../../facts/fact.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { FactView, type Snapshot } from "../../facts/view.ts";
 import { loadSnapshot } from "../../gossip/snapshot.ts";
+import { migrateLog } from "../../history/migrations/container-facts.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { hasLeft } from "../definition/contacts.ts";
@@ -65,7 +66,7 @@ export function loadSavedView(files: Files, stateDir: string): Snapshot {
   if (state === undefined) throw missingStateError(path, "the agent has not saved a snapshot");
   const view = new FactView();
   // Skip invalid facts, which the agent has already logged.
-  for (const { owner, entries } of state.logs) view.apply(changesFromGossip(owner, entries, () => {}));
+  for (const { owner, entries } of state.logs.map(migrateLog)) view.apply(changesFromGossip(owner, entries, () => {}));
   const present = new Set(state.members.map(({ name }) => name));
   const absent = state.logs.filter(({ owner }) => !present.has(owner));
   view.apply(absent.map(({ owner }) => ({ type: "owner", owner, liveness: "unreachable" })));
@@ -78,7 +79,7 @@ export function loadSavedStaticView(files: Files, stateDir: string, cluster: Clu
   const logs = loadSnapshot(files, staticSnapshotPath(stateDir))?.logs ?? [];
   const view = new FactView();
   view.apply(buildStaticFacts(cluster, logs[0]?.owner ?? "", 0).map((fact) => ({ type: "put", fact })));
-  for (const { owner, entries } of logs) view.apply(changesFromGossip(owner, entries, () => {}));
+  for (const { owner, entries } of logs.map(migrateLog)) view.apply(changesFromGossip(owner, entries, () => {}));
   return view.snapshot();
 }
 

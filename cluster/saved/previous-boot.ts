@@ -1,21 +1,9 @@
-import { CONTAINER_KINDS, type Fact, factName } from "../../facts/fact.ts";
+import { type FactKind, type FactOf, factName } from "../../facts/fact.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import type { NodeState, SavedLog } from "../../gossip/state.ts";
-import type { PreviousReports } from "../../inventory/adapters/docker/labels.ts";
-import type { TaskEnd } from "../../inventory/adapters/source.ts";
-import { taskRef } from "../../inventory/task.ts";
+import type { PreviousBoot } from "../../inventory/local/sources.ts";
+import { type Task, taskRef } from "../../inventory/task.ts";
 import type { Log } from "../../lib/log.ts";
-
-/** The tasks that a reboot ended. A Mesos master reports them as running until the Mesos agent registers again. */
-export interface PreviousBoot {
-  /** The last time at which the previous boot is known to have run, in the same unit as `Task.at`. */
-  readonly lastSeenAt: number;
-  /** The host's addresses during the previous boot. */
-  readonly addresses: readonly string[];
-  readonly mesosTasks: readonly TaskEnd[];
-  /** The discarded reports. A container that starts again has the same labels, but its image may be gone. */
-  readonly reports: PreviousReports;
-}
 
 export interface RestoredState {
   readonly state: NodeState | undefined;
@@ -24,7 +12,7 @@ export interface RestoredState {
 }
 
 /**
- * Removes this host's tasks and endpoints from the saved state if the host has rebooted, before any of them is served
+ * Removes this host's workloads from the saved state if the host has rebooted, before any of them is served
  * or gossiped. After an agent restart, they stay until their sources respond. They also stay if the saved node fact has
  * no boot ID. A Mesos master's reports of tasks on other hosts outlive the reboot.
  */
@@ -35,26 +23,22 @@ export function discardPreviousBootTasks(
 ): RestoredState {
   const ownLog = state?.logs.find(({ owner }) => owner === self.id);
   if (state === undefined || ownLog === undefined) return { state };
-  const node = decodeFacts(ownLog, "node").find((fact) => fact.kind === "node")?.body;
+  const node = decodeFacts(ownLog, "node")[0]?.body;
   if (node?.bootId === undefined || node.bootId === self.bootId) return { state };
 
   const { addresses } = node;
-  const ended = decodeFacts(ownLog, "task")
-    .filter((fact) => fact.kind === "task")
-    .filter(({ body }) => body.observer === "node" || body.agent.addresses.some((each) => addresses.includes(each)));
-  const containers = CONTAINER_KINDS.flatMap((kind) => decodeFacts(ownLog, kind)).filter(
-    (fact) => fact.kind === "endpoint" || fact.kind === "local-endpoint",
-  );
-  const reports = { tasks: ended.map(({ body }) => body), containers: containers.map(({ body }) => body) };
-  const names = new Set(
-    [...ended, ...containers, ...decodeFacts(ownLog, "attachment"), ...decodeFacts(ownLog, "host-ports")].map(factName),
-  );
+  const ranHere = ({ observer, agent }: Task): boolean =>
+    observer === "node" || agent.addresses.some((each) => addresses.includes(each));
+  const ended = decodeFacts(ownLog, "workload").filter(({ body }) => body.tasks.every(ranHere));
+  const tasks = ended.flatMap(({ body }) => body.tasks);
+  const reports = { tasks, containers: ended.flatMap(({ body }) => body.container ?? []) };
+  const names = new Set(ended.map(factName));
   const entries = ownLog.entries.filter(({ key }) => !names.has(key));
   const lastSeenAt = state.savedAt * 1000;
-  const mesosTasks = ended.flatMap(({ body }) =>
-    body.at === undefined ? [] : { ...taskRef(body), at: Math.max(body.at, lastSeenAt) },
+  const mesosTasks = tasks.flatMap((task) =>
+    task.at === undefined ? [] : { ...taskRef(task), at: Math.max(task.at, lastSeenAt) },
   );
-  if (ended.length > 0) log.info("tasks of the previous boot discarded", { tasks: ended.length });
+  if (tasks.length > 0) log.info("tasks of the previous boot discarded", { tasks: tasks.length });
   return {
     state: { ...state, logs: state.logs.map((each) => (each === ownLog ? { ...ownLog, entries } : each)) },
     previousBoot: { lastSeenAt, addresses, mesosTasks, reports },
@@ -62,8 +46,10 @@ export function discardPreviousBootTasks(
 }
 
 /** Skips invalid facts, which are logged when the state is restored. */
-function decodeFacts({ owner, entries }: SavedLog, kind: Fact["kind"]): Fact[] {
+function decodeFacts<K extends FactKind>({ owner, entries }: SavedLog, kind: K): FactOf<K>[] {
   const prefix = factName({ kind, key: "" });
   const ofKind = entries.filter(({ key }) => key.startsWith(prefix));
-  return changesFromGossip(owner, ofKind, () => {}).flatMap((change) => (change.type === "put" ? change.fact : []));
+  return changesFromGossip(owner, ofKind, () => {}).flatMap((change) =>
+    change.type === "put" ? (change.fact as FactOf<K>) : [],
+  );
 }

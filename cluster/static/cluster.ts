@@ -1,6 +1,10 @@
 import type { Fact } from "../../facts/fact.ts";
+import { migrateOwnLog } from "../../history/migrations/container-facts.ts";
 import { STATIC_CAPABILITIES } from "../../history/previous-release/peers.ts";
 import type { ContainerInspection } from "../../inventory/adapters/docker/container.ts";
+import { createTaskSources } from "../../inventory/local/create-sources.ts";
+import type { SourceReport, TaskSources } from "../../inventory/local/sources.ts";
+import { TaskLinks } from "../../inventory/local/task-links.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
@@ -13,17 +17,14 @@ import { PoolDocuments } from "../definition/pool-documents.ts";
 import type { KnownMember } from "../membership/member.ts";
 import { PROTOCOL } from "../membership/protocol.ts";
 import type { Cluster } from "../networks/cluster.ts";
+import { OwnSubnets } from "../networks/own-subnets.ts";
 import { RpcDispatcher } from "../rpc/dispatcher.ts";
 import type { Rpc } from "../rpc/rpc.ts";
 import { discardPreviousBootTasks } from "../saved/previous-boot.ts";
 import { loadPreviousState, SnapshotWriter } from "../saved/snapshot-writer.ts";
 import type { StaticSettings } from "../settings.ts";
 import type { ClusterSource, KnownCluster, NodeFields, OwnNode, PassOutcome } from "../source.ts";
-import { staticSnapshotPath } from "../state-paths.ts";
-import { createTaskSources } from "../tasks/create-sources.ts";
-import { OwnSubnets } from "../tasks/own-subnets.ts";
-import type { SourceReport, TaskSources } from "../tasks/sources.ts";
-import { TaskLinks } from "../tasks/task-links.ts";
+import { staticSnapshotPath, taskLinksPath } from "../state-paths.ts";
 import { Drains } from "../view/drains.ts";
 import { LocalFacts } from "../view/local-facts.ts";
 import { buildL7Field } from "../view/node-l7.ts";
@@ -78,7 +79,8 @@ export class StaticCluster implements ClusterSource {
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };
     writeIfPossible(() => files.makeDirectory(stateDir, 0o700));
     const saved = staticSnapshotPath(stateDir);
-    const restored = discardPreviousBootTasks(loadPreviousState(files, saved, log), { id: name, bootId }, log);
+    const state = migrateOwnLog(loadPreviousState(files, saved, log), name);
+    const restored = discardPreviousBootTasks(state, { id: name, bootId }, log);
     this.facts = new LocalFacts({
       id: name,
       previousState: restored.state,
@@ -104,7 +106,7 @@ export class StaticCluster implements ClusterSource {
     this.drains = new Drains({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
     this.pools = new PoolDocuments({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
-    this.taskLinks = new TaskLinks({ member: this.facts, stateDir, files, log, clock });
+    this.taskLinks = new TaskLinks({ member: this.facts, path: taskLinksPath(stateDir), files, log, clock });
     this.#sources = createTaskSources({
       config,
       agent: { id: name, addresses },

@@ -58,9 +58,9 @@ export class BulkLoad {
   }
 }
 
-function countChanges({ tasks, endpoints, vips, nodes }: ViewDelta): number {
+function countChanges({ workloads, vips, nodes }: ViewDelta): number {
   let count = 0;
-  for (const { added, changed, removed } of [tasks, endpoints, vips, nodes])
+  for (const { added, changed, removed } of [workloads, vips, nodes])
     count += added.length + changed.length + removed.length;
   return count;
 }

@@ -72,7 +72,7 @@ export class Drains {
     facts.publisher.flush();
     this.#cancels = [
       definition.subscribe(drainKind, () => this.#publish()),
-      facts.view.subscribe(({ nodes, tasks }) => {
+      facts.view.subscribe(({ nodes, registrations: tasks }) => {
         const isRelevant = !hasNoChanges(nodes) || (!hasNoChanges(tasks) && this.#listOrphaned().length > 0);
         // Deferred, because view subscribers must not publish facts.
         if (isRelevant && definition.list(drainKind).size > 0) queueMicrotask(() => this.#publish());

@@ -1,4 +1,4 @@
-import { type Fact, matchFactNames } from "../../facts/fact.ts";
+import { type Fact, isNameOfKind } from "../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { FactView } from "../../facts/view.ts";
@@ -38,13 +38,13 @@ export class LocalFacts implements NodeFacts {
     this.publisher = new Publisher({ owner: id, now: () => clock.now(), write: (values) => this.#write(values) });
     const ownLog = previousState?.logs.find(({ owner }) => owner === id);
     if (ownLog !== undefined) this.#write(ownLog.entries);
+    this.publisher.workloads.inherit(this.view.ownedBy(id, "workload").map(({ body }) => body));
   }
 
-  withdrawStale(kinds: readonly Fact["kind"][], keyPrefix = ""): void {
-    const matches = matchFactNames(kinds, keyPrefix);
-    const stale = [...this.#published.keys()].filter((key) => {
-      return matches(key) && !this.publisher.hasStatement(key);
-    });
+  withdrawStale(kinds: readonly Fact["kind"][]): void {
+    const stale = [...this.#published.keys()].filter(
+      (key) => isNameOfKind(key, kinds) && !this.publisher.hasStatement(key),
+    );
     if (stale.length > 0) this.#write(stale.map((key) => ({ key, value: undefined })));
   }
 

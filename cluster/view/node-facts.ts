@@ -9,5 +9,5 @@ export interface NodeFacts {
   readonly view: FactView;
   readonly publisher: Publisher;
   /** Withdraws facts of these kinds that the previous run published and this run has not. */
-  withdrawStale(kinds: readonly Fact["kind"][], keyPrefix?: string): void;
+  withdrawStale(kinds: readonly Fact["kind"][]): void;
 }

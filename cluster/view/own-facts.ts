@@ -1,8 +1,8 @@
 import type { NodeBody, NodeProblem, StatusBody } from "../../facts/fact.ts";
 import type { NodeDcos, NodeKeys } from "../../facts/kinds/node.ts";
+import type { TaskAuthority } from "../../inventory/local/sources.ts";
 import type { ContainerCounter } from "../allocation/containers.ts";
 import type { NodeFields, PassOutcome } from "../source.ts";
-import type { TaskAuthority } from "../tasks/sources.ts";
 import type { NodeFacts } from "./node-facts.ts";
 
 /** The descriptive fields of a node fact. */

@@ -13,14 +13,14 @@ export const attachmentsFeature: Feature = {
   async start(context) {
     const { startAttachments } = await import("./start.ts");
     const { source } = context.get(clusterFeature);
-    const publisher = startAttachments(context, source);
+    const reporter = startAttachments(context, source);
     return {
       state: {
-        ...AWAIT_ATTACHMENTS.provide(() => (onPublished) => publisher.require(onPublished)),
+        ...AWAIT_ATTACHMENTS.provide(() => (onPublished) => reporter.require(onPublished)),
         ...OUTDATED_FILE_TASKS.provide(() => source.taskLinks.listOutdatedFileTasks()),
       },
-      stateChanged: () => publisher.requestIfWaiting(),
-      stop: () => publisher.stop(),
+      stateChanged: () => reporter.requestIfWaiting(),
+      stop: () => reporter.stop(),
     };
   },
   findings: {

@@ -1,15 +1,13 @@
-import type { NodeFacts } from "../../cluster/view/node-facts.ts";
-import { type HostPortRange, type HostPortsBody, hostPorts } from "../../facts/kinds/host-ports.ts";
-import { LIMIT } from "../../facts/limit.ts";
 import type { FirewallTable } from "../../firewall/commands.ts";
 import { type ForwardedPort, HOST_PORTS, readForwardedPort } from "../../firewall/portmap-rules.ts";
 import type { FirewallRecords } from "../../firewall/records.ts";
+import { LIMIT } from "../../inventory/limit.ts";
+import type { HostPortRange } from "../../inventory/record.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { compareText } from "../../lib/text/compare.ts";
 
 export interface HostPortOptions {
-  readonly facts: NodeFacts;
   readonly records: FirewallRecords;
   /** Returns the node's underlay addresses. */
   readonly listNodeAddresses: () => readonly string[];
@@ -22,25 +20,27 @@ interface CachedRecord {
 }
 
 /**
- * Publishes the host ports of this node's containers, so that a client's node can find the workload behind a
+ * Reads the host ports of this node's containers, so that a client's node can find the workload behind a
  * port. The firewall records cover every runtime, whereas Docker does not report the ports that a plugin publishes.
  */
-export class HostPortPublisher {
+export class HostPortReader {
   readonly #options: HostPortOptions;
   #cache = new Map<string, CachedRecord>();
+  #ranges: ReadonlyMap<string, readonly HostPortRange[]> = new Map();
   #truncated = new Set<string>();
 
   constructor(options: HostPortOptions) {
     this.#options = options;
   }
 
-  /** `leased` has the containers' addresses. Does not throw: after a failure, the facts stay until the next call. */
-  update(leased: ReadonlySet<string>): void {
+  /** Returns the ranges by container address. After a failure, returns the previous result. */
+  list(): ReadonlyMap<string, readonly HostPortRange[]> {
     try {
-      this.#publish(this.#describe(this.#readRecords(), leased));
+      this.#ranges = this.#describe(this.#readRecords());
     } catch (error) {
       this.#options.log.warn("host ports not published", { problem: messageOf(error) });
     }
+    return this.#ranges;
   }
 
   #readRecords(): ForwardedPort[] {
@@ -65,38 +65,21 @@ export class HostPortPublisher {
     return { stamp, ports: record.elements.flatMap((element) => readForwardedPort(element) ?? []) };
   }
 
-  #describe(ports: readonly ForwardedPort[], leased: ReadonlySet<string>): HostPortsBody[] {
-    const { facts, listNodeAddresses, log } = this.#options;
-    const { inventory } = facts.view.snapshot();
-    // The canary has a host port too, but is no workload.
-    const isContainer = (address: string): boolean =>
-      leased.has(address) || inventory.claimants(address).some(({ node }) => node === facts.id);
+  #describe(ports: readonly ForwardedPort[]): Map<string, HostPortRange[]> {
+    const { listNodeAddresses, log } = this.#options;
     const own = listNodeAddresses();
     // If a port is bound to another address, such as loopback, other nodes reach the host itself at that port.
     const reachable = ports.filter(({ hostIp }) => hostIp === undefined || own.includes(hostIp));
-    const bodies = [...Map.groupBy(reachable, ({ address }) => address)]
-      .filter(([address]) => isContainer(address))
-      .map(([address, forwarded]) => ({ address, ranges: toRanges(forwarded) }));
+    const bodies = [...Map.groupBy(reachable, ({ address }) => address)].map(([address, forwarded]) => ({
+      address,
+      ranges: toRanges(forwarded),
+    }));
     const limit = LIMIT.hostPortRanges;
     const truncated = new Set(bodies.flatMap(({ address, ranges }) => (ranges.length > limit ? address : [])));
     for (const address of truncated.difference(this.#truncated))
       log.warn("too many host port ranges; other nodes treat the rest as ports of this node", { address, limit });
     this.#truncated = truncated;
-    return bodies.map(({ address, ranges }) => ({ address, ranges: ranges.slice(0, limit) }));
-  }
-
-  #publish(bodies: readonly HostPortsBody[]): void {
-    const { facts } = this.#options;
-    const stale = new Set([...facts.view.ownedBy(facts.id, "host-ports")].map(({ key }) => key));
-    for (const body of bodies) {
-      const key = hostPorts.keyOf(body, facts.id);
-      facts.publisher.put({ kind: "host-ports", key, body });
-      stale.delete(key);
-    }
-    for (const key of stale) facts.publisher.remove({ kind: "host-ports", key });
-    facts.publisher.flush();
-    // The publisher does not know the facts of the previous run.
-    if (stale.size > 0) facts.withdrawStale(["host-ports"]);
+    return new Map(bodies.map(({ address, ranges }) => [address, ranges.slice(0, limit)]));
   }
 }
 

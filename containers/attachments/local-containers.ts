@@ -2,6 +2,7 @@ import type { EngineContainers } from "../../agent/contracts/containers.ts";
 import { attachmentAlias, networkAlias } from "../../cni/container-link.ts";
 import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
 import { RECORD_DIRECTORY } from "../../firewall/records.ts";
+import type { LocalContainer } from "../../inventory/local/leases.ts";
 import { type HeldLease, NetworkDirectory } from "../../ipam/directory.ts";
 import { leaseNetwork } from "../../ipam/docker-network.ts";
 import type { Link } from "../../kernel/kernel.ts";
@@ -9,19 +10,6 @@ import { contains, formatIp, type Prefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
 import { compareText } from "../../lib/text/compare.ts";
-
-/** A network namespace on this node, named after its first interface. */
-export interface LocalContainer {
-  /** The CNI container ID or the Docker endpoint ID. */
-  readonly id: string;
-  readonly runtime: "cni" | "docker";
-  /** The addresses on overlays. */
-  readonly addresses: readonly string[];
-  /** The name of the host's link for each overlay address that has one. */
-  readonly links?: ReadonlyMap<string, string>;
-  /** The addresses on single-host CNI networks. */
-  readonly local?: readonly { readonly network: string; readonly address: string }[];
-}
 
 /** The host end of a veth pair. Links with the same `netnsId` lead to the same container. */
 export interface HostLink {

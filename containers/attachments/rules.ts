@@ -1,6 +1,6 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { TaskLinks } from "../../cluster/tasks/task-links.ts";
+import type { TaskLinks } from "../../inventory/local/task-links.ts";
 
 export interface AttachmentObservations {
   /** The reason why the labels of attached Podman containers are not read. */

@@ -3,26 +3,27 @@ import type { FeatureContext } from "../../agent/feature.ts";
 import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { listRanges } from "../../cluster/networks/ranges.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
-import type { AttachedAddress } from "../../cluster/tasks/task-links.ts";
 import type { NodeFacts } from "../../cluster/view/node-facts.ts";
+import { MAX_WAIT_MS } from "../../cluster/view/readiness.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
 import { identifyCtrContainer } from "../../inventory/adapters/cni/containerd.ts";
 import { type MesosContainer, readMesosContainers } from "../../inventory/adapters/mesos/containers.ts";
+import { createMesosCaller } from "../../inventory/adapters/mesos/create.ts";
 import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
+import { LeaseReporter, type LocalContainer } from "../../inventory/local/leases.ts";
+import type { AttachedAddress } from "../../inventory/local/task-links.ts";
 import { listPeerNetnsIds } from "../../kernel/links/netns.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
 import { tryOr } from "../../lib/error.ts";
 import { sleep } from "../../lib/scheduling/poll.ts";
 import { CONTAINER_ENGINE } from "../../overlay/agent/inputs.ts";
-import { HostPortPublisher } from "./host-ports.ts";
-import { type LocalContainer, LocalContainers } from "./local-containers.ts";
-import { AttachmentPublisher } from "./publisher.ts";
+import { HostPortReader } from "./host-ports.ts";
+import { LocalContainers } from "./local-containers.ts";
 
 const MESOS_TIMEOUT_MS = 5000;
 
-export function startAttachments(context: FeatureContext, source: ClusterSource): AttachmentPublisher {
+export function startAttachments(context: FeatureContext, source: ClusterSource): LeaseReporter {
   const { config, kernel, files, clock, random, log, state } = context;
   const { facts, taskLinks } = source;
   const readiness = createViewReadiness(source);
@@ -36,12 +37,11 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
     watch: (path, onChange) =>
       watchDirectory(path, () => {
         onChange();
-        publisher.request();
+        reporter.request();
       }),
   });
   context.own(() => containers.stop());
-  const hostPorts = new HostPortPublisher({
-    facts,
+  const hostPorts = new HostPortReader({
     records: new FirewallRecords(kernel, files),
     listNodeAddresses: () => facts.view.snapshot().nodes.get(facts.id)?.fact.body.addresses ?? [],
     log,
@@ -61,20 +61,21 @@ export function startAttachments(context: FeatureContext, source: ClusterSource)
     if (taskLinks.spreadingMs > 0) await sleep(clock, taskLinks.spreadingMs);
   });
   if (cancelDelay !== undefined) context.own(cancelDelay);
-  const publisher: AttachmentPublisher = new AttachmentPublisher({
+  const reporter: LeaseReporter = new LeaseReporter({
     facts,
     isViewComplete: () => source.hasReadTasks && readiness.isComplete(),
+    maxWaitMs: MAX_WAIT_MS,
     listContainers,
     followContainers,
     listMesosContainers: createMesosContainerQuery(context),
     identifyRuntime: (id) => tryOr(() => identifyCtrContainer(files, id), undefined),
     hasDockerSource: config.docker_tasks === "on",
-    publishHostPorts: (leased) => hostPorts.update(leased),
+    listHostPorts: () => hostPorts.list(),
     clock,
     random,
     log,
   });
-  return publisher;
+  return reporter;
 }
 
 /** The driver knows only a Docker container's endpoint, which changes with each start. */

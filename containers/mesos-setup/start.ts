@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
-import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
+import { createMesosCaller } from "../../inventory/adapters/mesos/create.ts";
 import type { MesosFlags } from "../../inventory/adapters/mesos/flags.ts";
 import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";

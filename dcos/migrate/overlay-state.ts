@@ -1,7 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import { STATE_PATH } from "../../cluster/dcos/follower.ts";
 import { MesosLeaderClient } from "../../cluster/dcos/mesos-client.ts";
-import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
+import { createMesosCaller } from "../../inventory/adapters/mesos/create.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/formats/large-json.ts";

@@ -5,7 +5,7 @@ import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet
 import { canHold } from "../../inventory/holder.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { Task } from "../../inventory/task.ts";
-import { formatService, type Workload } from "../../inventory/workload.ts";
+import { findSubjectId, formatService, type Workload } from "../../inventory/workload.ts";
 import { LEASE_LIMIT } from "../../ipam/lease.ts";
 import { probe } from "../../kernel/sockets/probe.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
@@ -119,8 +119,8 @@ function listRunningAt(address: string, { facts, self }: ApiState): Workload[] {
 
 function describeHolder(address: string | undefined, { facts }: ApiState): AddressHolder[] {
   const holder = address === undefined ? undefined : facts().inventory.at(address);
-  if (address === undefined || holder?.legacy === undefined) return [];
-  return [{ address, id: holder.legacy.id, isTask: holder.legacy.kind === "task", name: formatService(holder) }];
+  if (address === undefined || holder === undefined) return [];
+  return [{ address, id: findSubjectId(holder), isTask: holder.kind === "task", name: formatService(holder) }];
 }
 
 /** Lists the sockets of running workloads that have overflowed at some time. */
@@ -131,7 +131,7 @@ function listOverflowedSockets(inspections: readonly ContainerInspection[], stat
     // A dual-stack workload is listed once, with its first address.
     const firstAddresses = new Map<string, string>();
     for (const { ip } of addresses)
-      for (const { legacy } of listRunningAt(ip, state)) if (legacy) firstAddresses.getOrInsert(legacy.id, ip);
+      for (const workload of listRunningAt(ip, state)) firstAddresses.getOrInsert(findSubjectId(workload), ip);
     return [...firstAddresses].flatMap(([task, address]) => overflowed.map((socket) => ({ task, address, socket })));
   });
 }

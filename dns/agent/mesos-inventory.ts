@@ -1,6 +1,6 @@
-import { isEndMarker } from "../../facts/choose.ts";
 import type { FactView } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
+import { isEndMarker } from "../../inventory/report-order.ts";
 import { findSource, type Task, taskKey } from "../../inventory/task.ts";
 import { DEFAULT_MESOS_AGENT_PORT } from "../../lib/dcos/mesos-agent-port.ts";
 import type { MesosState, StateAgent, StateFramework, StateTask } from "../mesos/state.ts";
@@ -13,7 +13,7 @@ export type MesosView = Pick<FactView, "snapshot" | "taskReports" | "hasMasterSt
  */
 export function removeEndedTasks(state: MesosState, view: MesosView): MesosState {
   const { registrations } = view.snapshot().inventory;
-  return keepTasks(state, (key) => registrations.has(key) || !Iterator.from(view.taskReports(key)).some(isEndMarker));
+  return keepTasks(state, (key) => registrations.has(key) || !view.taskReports(key).some(isEndMarker));
 }
 
 /**

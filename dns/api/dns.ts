@@ -158,7 +158,8 @@ function toTracedEntry(api: FactsState, { record, origins, originCount }: Traced
 function toOriginEntry(api: FactsState, { rule, form, source: { subject, fact } }: Origin): OriginEntry {
   const of = describeSubject(subject);
   if (fact === undefined) return { rule, form, of };
-  const { kind, key, owner, observedAt } = fact;
+  const { key, owner, observedAt } = fact;
+  const kind = "kind" in fact ? fact.kind : "task";
   const ownerName = api.facts().nodes.get(owner)?.fact.body.name ?? owner;
   const age = Math.max(0, Math.round((api.now() - observedAt) / 1000));
   const at = new Date(observedAt).toISOString();

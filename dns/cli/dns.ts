@@ -5,7 +5,7 @@ import { integerInRange, repeatable, withUsageErrors } from "../../agent/cli/che
 import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.ts";
 import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
-import { createTaskView } from "../../cluster/tasks/view.ts";
+import { createTaskView } from "../../cluster/static/task-view.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";

@@ -24,8 +24,7 @@ const name = text(LIMIT.sentence);
 
 export const claims: KindDefinition<ClaimFact> = {
   kind: "claim",
-  order: 13,
-  isWrapped: true,
+  order: 9,
   body: object<Holding>({
     claim: object<Claim>({ kind: oneOf(...CLAIM_KINDS), name, scope: maybe(name), target: name }),
     claimant: object<Claimant>({ group: name, service: name, framework: name, team: maybe(oneOf(...TEAMS)) }),

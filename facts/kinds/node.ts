@@ -1,4 +1,5 @@
 import type { LeadingMaster } from "../../inventory/adapters/source.ts";
+import type { TaskAuthority } from "../../inventory/local/sources.ts";
 import { label } from "../../inventory/task-shape.ts";
 import {
   flag,
@@ -203,20 +204,7 @@ export interface OverlayRequest {
  * A node's claims about which sets of facts it has published completely. If an entry is missing from a complete set,
  * readers treat the entry as removed. Each claim is published after the facts that it covers.
  */
-export interface NodeAuthority {
-  /** IDs of the agents whose complete task lists this node publishes. */
-  readonly agents: readonly string[];
-  /**
-   * Set while this node publishes a complete snapshot from the leading Mesos master. The value is the snapshot's
-   * arrival time, as Unix time in milliseconds. The latest snapshot in the cluster is authoritative.
-   */
-  readonly masterSince?: number;
-  /** Set while the master's event stream keeps that snapshot current. */
-  readonly streaming?: boolean;
-  /** Set if the node compares its Mesos agent with the masters itself. Otherwise, the masters audit its tasks. */
-  readonly arbitrates?: boolean;
-  /** The leading Mesos master, as discovered by this node. */
-  readonly leading?: LeadingMaster;
+export interface NodeAuthority extends TaskAuthority {
   /** Set while this node publishes all assignments up to this epoch. Invalidates assignments from earlier epochs. */
   readonly overlayEpoch?: number;
 }

@@ -1,4 +1,5 @@
 import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../../agent/cleanup/resource.ts";
+import { queryAgent } from "../../agent/cli/api-option.ts";
 import { EXIT, findConfigFile } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
@@ -7,9 +8,13 @@ import { identifyProcess, type ProcessId } from "../../agent/host/process.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { runSystemProgram } from "../../agent/host/system-program.ts";
 import { findAgent, holdRunDir, isRunDirLocked } from "../../agent/run-dir.ts";
+import { ignoreNetError } from "../../lib/error.ts";
+import { asList, readMember } from "../../lib/formats/lenient-json.ts";
+import { formatList } from "../../lib/log.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { applyEdit, readJournal, writeJournal } from "../journal.ts";
 import { namesPreviousRelease, PREVIOUS_VERSION } from "./release.ts";
+import { convertSnapshot, MAX_ANNOUNCEMENT_MS, ROLLBACK_PATH } from "./rollback-facts.ts";
 import { listNewResources, planRollback, type RollbackPlan } from "./rollback-plan.ts";
 
 const OPERATION = "roll back this host";
@@ -66,16 +71,29 @@ export async function rollBack(
   if (plan.edits.length > 0) await writeJournal(files, journal, { release: PREVIOUS_VERSION, edits });
   for (const edit of plan.edits) await applyEdit(files, edit);
   const { agent, isDowngraded } = await findRunningAgent(files, config.run_dir);
+  if (agent !== undefined && !isDowngraded) await announce(app);
   if (!isDowngraded) await stopAgent(host.configFile, agent);
   const remedy = "stop the service that restarts the agent, then run the command again";
   const lock = isDowngraded ? undefined : holdRunDir(files, config.run_dir, process.pid, { tried: OPERATION, remedy });
   try {
+    if (!isDowngraded) await convertSnapshot(files, config);
     const steps = await cleanUp(listNewResources(host), { dryRun: false, force: true });
     const success = isDowngraded ? "cleaned" : "prepared";
     finish(isClean(steps) ? success : "incomplete", steps);
   } finally {
     lock?.release();
   }
+}
+
+/** An agent that does not answer may be the reason for the rollback. Its snapshot is then converted instead. */
+async function announce(app: App): Promise<void> {
+  const request = queryAgent(app, {}, ROLLBACK_PATH, {}, 2 * MAX_ANNOUNCEMENT_MS);
+  const pending = asList(readMember(await request.catch(ignoreNetError), "pending")).map(String);
+  if (pending.length === 0) return;
+  const remedy = "start the agents there";
+  app.out.note(
+    `warning: release ${PREVIOUS_VERSION} cannot see the containers of ${formatList(pending)} yet; ${remedy}`,
+  );
 }
 
 /** Identifies the running agent by its own executable, because the installed one may have been replaced. */

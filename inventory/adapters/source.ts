@@ -34,9 +34,10 @@ export interface SourceSink {
   change(delta: TaskDelta): void;
   /**
    * Applies changes to the source's containers. Report the initial set before the first call of `replace`, which
-   * withdraws the remaining containers of the previous run.
+   * withdraws the remaining containers of the previous run. With `tasksFollow`, the source must call `change` next, and
+   * both changes become one update.
    */
-  changeContainers?(delta: ContainerDelta): void;
+  changeContainers?(delta: ContainerDelta, tasksFollow?: boolean): void;
   /**
    * Reports a problem. The same problem is not reported again unless it changes or recurs. The source keeps its tasks
    * and retries automatically.

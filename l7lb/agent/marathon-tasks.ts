@@ -1,8 +1,8 @@
 import { lookup } from "node:dns/promises";
 import type { FeatureContext } from "../../agent/feature.ts";
 import type { LocalFacts } from "../../cluster/view/local-facts.ts";
-import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../inventory/adapters/mesos/marathon-apps.ts";
+import { createPublishingSink, type PublishingSink } from "../../inventory/local/sink.ts";
 import type { Task } from "../../inventory/task.ts";
 import { messageOf } from "../../lib/error.ts";
 import { readArray, readString } from "../../lib/formats/lenient-json.ts";

@@ -1,5 +1,5 @@
 import type { Config } from "../../agent/config/config.ts";
-import { buildMesosTlsOptions, readAuthorization } from "../../cluster/tasks/mesos-sources.ts";
+import { buildMesosTlsOptions, readAuthorization } from "../../inventory/adapters/mesos/create.ts";
 import { createHttpClient, isCertificateError } from "../../lib/clients/http.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";

@@ -1,7 +1,7 @@
 import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../../inventory/adapters/agent.ts";
+import { createPublishingSink, type PublishingSink } from "../../inventory/local/sink.ts";
 import { keyOfTask, POOL_SOURCE, type Task, type TaskPort } from "../../inventory/task.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos/names.ts";

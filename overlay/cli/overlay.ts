@@ -15,7 +15,7 @@ import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
 import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved/cluster.ts";
 import { readCluster } from "../../cluster/static/nodes.ts";
-import type { Fact } from "../../facts/fact.ts";
+import type { Fact, FactKind, FactOf } from "../../facts/fact.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
 import { formatIp, formatPrefix, type Ip } from "../../lib/address.ts";
 import { readAllocated } from "../allocated-file.ts";
@@ -73,13 +73,16 @@ async function loadView(app: App, options: Options): Promise<TraceInput> {
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */
 async function fetchFacts(app: App): Promise<readonly Fact[] | undefined> {
-  const kinds = ["node", "assignment", "endpoint"].map((kind) =>
-    queryAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage) => page.facts),
-  );
-  return Promise.all(kinds).then(
-    (lists) => lists.flat(),
-    () => undefined,
-  );
+  const fetchKind = <K extends FactKind>(kind: K): Promise<FactOf<K>[]> =>
+    queryAgentPages(app, {}, "/v1/facts", { kind }, (page: FactPage<FactOf<K>>) => page.facts);
+  try {
+    const [nodes, assignments] = await Promise.all([fetchKind("node"), fetchKind("assignment")]);
+    // The workloads matter only because they show which node has a static address.
+    const hasStatic = assignments.some(({ body }) => body.closed?.overlays.some((overlay) => overlay.static));
+    return [...nodes, ...assignments, ...(hasStatic ? await fetchKind("workload") : [])];
+  } catch {
+    return undefined;
+  }
 }
 
 async function showOverlay(app: App, options: Options): Promise<void> {

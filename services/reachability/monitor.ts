@@ -90,7 +90,7 @@ export class ReachabilityMonitor {
     const subnets = cluster?.nodes.find(({ name }) => name === node)?.subnets;
     return view.listHosted(node).flatMap((fact) => {
       const target = selectTarget(fact, { node, addresses, subnets, cluster, isRestricted });
-      return target === undefined ? [] : [[fact, target] as const];
+      return target === undefined ? [] : [[fact.key, target] as const];
     });
   }
 }

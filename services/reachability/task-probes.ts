@@ -1,4 +1,4 @@
-import type { FactChange, HostedFact } from "../../facts/view.ts";
+import type { FactChange } from "../../facts/view.ts";
 import type { HostState } from "../../inventory/reachable.ts";
 import { equalIp, type Ip } from "../../lib/address.ts";
 import { PROBE_PORTS } from "../../lib/net/probe-ports.ts";
@@ -16,9 +16,9 @@ export const MAX_CHECKS = 2048;
 /** The number of newly watched nodes whose containers are looked up in one tick. */
 const MAX_LOOKUPS = 8;
 
-type Subject = Pick<HostedFact, "kind" | "key">;
-
-export interface SavedCheck extends Subject, CheckResult {
+export interface SavedCheck extends CheckResult {
+  /** The ID of the workload. */
+  readonly key: string;
   readonly node: string;
 }
 
@@ -27,7 +27,8 @@ export interface WatchedNode {
   readonly isCurrent: boolean;
 }
 
-export type Targets = readonly (readonly [Subject, TaskTarget | "replaced"])[];
+/** By workload ID. */
+export type Targets = readonly (readonly [string, TaskTarget | "replaced"])[];
 
 export interface TasksInput {
   /** The nodes that cannot report their containers, or whose host does not answer. */
@@ -41,7 +42,7 @@ export interface TasksInput {
 }
 
 interface Entry {
-  readonly fact: Subject;
+  readonly key: string;
   readonly check: TaskCheck;
   /** The result that the view has. */
   shown?: boolean | undefined;
@@ -54,7 +55,7 @@ interface Entry {
 export class TaskProbes {
   readonly #host: ProbeHost;
   readonly #onError: (error: unknown) => void;
-  /** By node, and then by kind and key. */
+  /** By node, and then by workload ID. */
   readonly #entries = new Map<string, Map<string, Entry>>();
   readonly #lookedUp = new Set<string>();
   /** By local address. */
@@ -71,9 +72,9 @@ export class TaskProbes {
   constructor(host: ProbeHost, saved: readonly SavedCheck[], onError: (error: unknown) => void) {
     this.#host = host;
     this.#onError = onError;
-    for (const { node, kind, key, ...result } of saved) {
-      const entry = { fact: { kind, key }, check: new TaskCheck(result) };
-      this.#entries.getOrInsertComputed(node, () => new Map()).set(`${kind} ${key}`, entry);
+    for (const { node, key, ...result } of saved) {
+      const entry = { key, check: new TaskCheck(result) };
+      this.#entries.getOrInsertComputed(node, () => new Map()).set(key, entry);
     }
   }
 
@@ -100,8 +101,8 @@ export class TaskProbes {
   /** Lists the checks that have a result. */
   save(): SavedCheck[] {
     return [...this.#entries].flatMap(([node, entries]) =>
-      [...entries.values()].flatMap(({ fact, check: { expected, isReachable } }) =>
-        isReachable === undefined ? [] : { node, ...fact, expected, isReachable },
+      [...entries.values()].flatMap(({ key, check: { expected, isReachable } }) =>
+        isReachable === undefined ? [] : { node, key, expected, isReachable },
       ),
     );
   }
@@ -131,11 +132,11 @@ export class TaskProbes {
     const before = this.#entries.get(node) ?? new Map<string, Entry>();
     const room = MAX_CHECKS + before.size - this.#entries.values().reduce((sum, { size }) => sum + size, 0);
     const entries = new Map<string, Entry>();
-    for (const [{ kind, key }, target] of targets.slice(0, Math.max(0, room))) {
-      const entry = before.get(`${kind} ${key}`) ?? { fact: { kind, key }, check: new TaskCheck() };
+    for (const [key, target] of targets.slice(0, Math.max(0, room))) {
+      const entry = before.get(key) ?? { key, check: new TaskCheck() };
       entry.check.target = target === "replaced" ? undefined : target;
       if (target === "replaced") entry.check.isReachable = false;
-      entries.set(`${kind} ${key}`, entry);
+      entries.set(key, entry);
     }
     for (const [name, entry] of before) if (!entries.has(name)) this.#removed.push(entry);
     this.#entries.set(node, entries);
@@ -189,12 +190,14 @@ export class TaskProbes {
   }
 
   #takeChanges(): FactChange[] {
-    const changes = this.#removed.map(({ fact }): FactChange => ({ type: "probe", fact, isReachable: undefined }));
+    const changes = this.#removed.map(
+      ({ key }): FactChange => ({ type: "probe", workload: key, isReachable: undefined }),
+    );
     this.#removed = [];
     for (const entry of this.#entries.values().flatMap((entries) => entries.values())) {
       if (entry.shown === entry.check.isReachable) continue;
       entry.shown = entry.check.isReachable;
-      changes.push({ type: "probe", fact: entry.fact, isReachable: entry.shown });
+      changes.push({ type: "probe", workload: entry.key, isReachable: entry.shown });
     }
     return changes;
   }

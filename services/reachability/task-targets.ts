@@ -1,16 +1,16 @@
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import type { WorkloadFact } from "../../facts/fact.ts";
-import type { HostedFact } from "../../facts/view.ts";
 import { selectReach } from "../../inventory/reach.ts";
-import { isPoolTask, type TaskPort } from "../../inventory/task.ts";
+import { listRecordAddresses } from "../../inventory/record.ts";
+import { isPoolTask, type Task } from "../../inventory/task.ts";
 import { contains, type Ip, parseIp } from "../../lib/address.ts";
 import { isOpenOverlay } from "../../overlay/canary.ts";
 
 /** The port for containers that declare none. It is closed nearly everywhere, so the container's kernel refuses it. */
 const DISCARD_PORT = 9;
 
-/** The address and port at which a task or endpoint is probed. */
+/** The address and port at which a workload is probed. */
 export interface TaskTarget {
   readonly ip: Ip;
   readonly port: number;
@@ -34,13 +34,13 @@ export interface TargetScope {
  * Returns undefined if the container cannot be probed, and `replaced` if its static address has moved to another node.
  * A task can declare any address, so only its node's addresses are probed.
  */
-export function selectTarget(fact: HostedFact, scope: TargetScope): TaskTarget | "replaced" | undefined {
+export function selectTarget({ body }: WorkloadFact, scope: TargetScope): TaskTarget | "replaced" | undefined {
   const { node, cluster } = scope;
-  if (fact.kind === "task" && fact.body.state !== "running") return undefined;
-  const addresses = listAddresses(fact).filter((address) => !scope.addresses.includes(address));
+  if (body.tasks[0] !== undefined && body.tasks[0].state !== "running") return undefined;
+  const addresses = listRecordAddresses(body).filter((address) => !scope.addresses.includes(address));
   if (addresses.some((address) => (cluster?.staticNodes?.get(address) ?? node) !== node)) return "replaced";
   if (addresses.some(scope.isRestricted)) return undefined;
-  const listeners = listListeners(fact);
+  const listeners = listListeners(body.tasks);
   for (const { address, port, isEssential } of [...listeners, ...addresses.map(toClosedPort)]) {
     const ip = parseIp(address);
     if (ip.family !== 4) continue;
@@ -65,21 +65,18 @@ function toClosedPort(address: string): Listener {
   return { address, port: DISCARD_PORT, isEssential: false };
 }
 
-/** Returns the addresses of a task, a container or an address lease. */
-export function listAddresses({ kind, body }: WorkloadFact): readonly string[] {
-  if (kind === "task") return body.addresses.map(({ address }) => address);
-  return kind === "attachment" ? body.addresses : body.networks.flatMap(({ addresses }) => addresses);
-}
-
 /** Lists the TCP ports as the load balancer reaches them, with the ports of virtual IPs first. */
-function listListeners({ kind, body }: HostedFact): Listener[] {
-  if (kind !== "task") return [];
-  const labeled = body.ports.filter(({ vips }) => vips.length > 0);
-  // One process serves all ports of a pool.
-  const isEssential = (port: TaskPort) => labeled.includes(port) && (labeled.length === 1 || isPoolTask(body));
-  return [...new Set([...labeled, ...body.ports])].flatMap((declared) => {
-    const { addresses, port } = selectReach(body, declared, { isOwn: false });
+function listListeners(tasks: readonly Task[]): Listener[] {
+  const all = tasks.flatMap((task) => task.ports.map((declared) => ({ task, declared })));
+  const labeled = all.filter(({ declared }) => declared.vips.length > 0);
+  const hasOnePort =
+    new Set(labeled.map(({ declared: { protocol, host, container } }) => `${protocol} ${host} ${container}`)).size ===
+    1;
+  return [...new Set([...labeled, ...all])].flatMap(({ task, declared }) => {
+    const { addresses, port } = selectReach(task, declared, { isOwn: false });
     if (declared.protocol !== "tcp" || port === undefined) return [];
-    return addresses.map((address) => ({ address, port, isEssential: isEssential(declared) }));
+    // One process serves all ports of a pool.
+    const isEssential = declared.vips.length > 0 && (hasOnePort || isPoolTask(task));
+    return addresses.map((address) => ({ address, port, isEssential }));
   });
 }

@@ -1,11 +1,11 @@
 import { PassThrough } from "node:stream";
 import { expect } from "chai";
-import { TaskSources } from "../../cluster/tasks/sources.ts";
 import { LocalFacts } from "../../cluster/view/local-facts.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { MesosAgentSource } from "../../inventory/adapters/mesos/agent.ts";
 import { MesosMasterSource } from "../../inventory/adapters/mesos/master.ts";
+import { TaskSources } from "../../inventory/local/sources.ts";
 import type { HttpSend } from "../../lib/clients/http.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 import { nodeFact } from "../support/cluster/facts.ts";

@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import { diagnose } from "../../agent/health/diagnose.ts";
-import { TaskSources } from "../../cluster/tasks/sources.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { FactView } from "../../facts/view.ts";
@@ -8,6 +7,7 @@ import { MesosAgentSource } from "../../inventory/adapters/mesos/agent.ts";
 import { createMesosClient } from "../../inventory/adapters/mesos/http.ts";
 import { createRedirectLeaderFinder } from "../../inventory/adapters/mesos/leader.ts";
 import { MesosMasterSource } from "../../inventory/adapters/mesos/master.ts";
+import { TaskSources } from "../../inventory/local/sources.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { RULES } from "../support/agent/features.ts";
 import { HEALTHY_NODE, SEEN_AT } from "../support/diagnosis/examples/all.ts";

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import type { VipPools } from "../../cluster/networks/vip-pools.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
-import { createPublishingSink } from "../../facts/publish-source.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { FactView } from "../../facts/view.ts";
 import { MesosMasterSource } from "../../inventory/adapters/mesos/master.ts";
+import { createPublishingSink } from "../../inventory/local/sink.ts";
 import { computePreferredAddress } from "../../l4lb/address.ts";
 import { backendName, type Service, serviceName } from "../../l4lb/service.ts";
 import { VipTable } from "../../l4lb/table.ts";

@@ -29,7 +29,7 @@ export interface Rule {
 const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "cluster/encryption/tunnel-key.ts": ["node:crypto"],
   "cluster/join/agreement.ts": ["node:crypto"],
-  "cluster/tasks/mesos-sources.ts": ["node:dns/promises"],
+  "inventory/adapters/mesos/create.ts": ["node:dns/promises"],
   "cluster/definition/policy-documents.ts": ["node:zlib"],
   "cluster/masters/change-log.ts": ["node:zlib"],
   "cluster/rpc/protocol.ts": ["node:crypto"],

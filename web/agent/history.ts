@@ -296,9 +296,9 @@ function workloadChange(workload: Workload, text: string) {
  * Returns true for a partial report of a container that has a better report before or afterwards. `other` is the
  * inventory in which the workload does not exist.
  */
-function isFragment({ legacy, runtime, node, addresses }: Workload, other: Inventory): boolean {
-  if (legacy?.kind !== "attachment") return legacy === undefined;
-  const isReportedBetter = (each: Workload): boolean => each.node === node && each.legacy?.kind !== "attachment";
+function isFragment({ kind, selector, runtime, node, addresses }: Workload, other: Inventory): boolean {
+  if (kind !== "attachment") return selector === undefined;
+  const isReportedBetter = (each: Workload): boolean => each.node === node && each.kind !== "attachment";
   return runtime !== "cni" || addresses.some(({ address }) => other.claimants(address).some(isReportedBetter));
 }
 

@@ -69,9 +69,10 @@ export function paginateRows<T, R>(all: readonly T[], { from, limit }: Window, t
 
 /** Builds the reference to a fact that the UI shows as a value's source. */
 export function toFactSource(
-  fact: FactHead & Pick<FactSource, "kind">,
+  fact: FactHead & Partial<Pick<FactSource, "kind">>,
   { nodes }: Pick<Snapshot, "nodes">,
 ): FactSource {
-  const { kind, key, owner, observedAt } = fact;
+  // A registration is the task of a workload's fact.
+  const { kind = "task", key, owner, observedAt } = fact;
   return { kind, key, owner, ownerName: nodes.get(owner)?.fact.body.name ?? owner, at: observedAt };
 }

@@ -2,7 +2,13 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { listNames } from "../../inventory/find.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
-import { type Exclusion, findExclusion, type Inventory, type Workload } from "../../inventory/workload.ts";
+import {
+  type Exclusion,
+  findExclusion,
+  findSubjectId,
+  type Inventory,
+  type Workload,
+} from "../../inventory/workload.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { workloadKey } from "./link.ts";
 import type { Condition } from "./shape.ts";
@@ -140,11 +146,11 @@ export function summarizeWorkload(
   workload: Workload,
   networks: readonly string[] = listNetworkNames(workload),
 ): IndexedWorkload {
-  const { id, runtime, service, group, node, state, health, legacy, runtimeId, addresses, tasks } = workload;
+  const { id, runtime, service, group, node, state, health, addresses, tasks } = workload;
   return {
     id,
     key: workloadKey(workload),
-    subject: legacy?.id ?? runtimeId,
+    subject: findSubjectId(workload),
     runtime,
     service,
     group,

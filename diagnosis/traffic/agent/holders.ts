@@ -121,7 +121,7 @@ function* findPublishedPorts({ keys, ports }: PortSearch, { inventory, nodes }: 
   for (const { workload, port } of inventory.atHostPorts(ports)) {
     const { protocol, host = 0, container = 0 } = port;
     // A Mesos container whose task has not been reported yet has only a generated name.
-    if (workload.legacy === undefined) continue;
+    if (workload.selector === undefined) continue;
     for (const address of nodes.get(workload.node)?.fact.body.addresses ?? []) {
       const key = portKey(address, protocol, host);
       if (keys.has(key)) holders.set(key, { name: formatService(workload), port: container });

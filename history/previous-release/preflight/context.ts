@@ -11,6 +11,7 @@ import { readSavedId } from "../../../cluster/membership/identity.ts";
 import { loadSavedStaticView, loadSavedView } from "../../../cluster/saved/cluster.ts";
 import { readCluster } from "../../../cluster/static/nodes.ts";
 import { FactView, type Snapshot } from "../../../facts/view.ts";
+import { joinParts } from "../facts.ts";
 import type { UpgradeContext } from "./check.ts";
 
 /** Gives the checks access to the old agent's API and stored state. */
@@ -35,7 +36,7 @@ export function openUpgradeContext(host: Host, release: string, retired: readonl
   async function fetchView(): Promise<Snapshot> {
     const facts = await requestAllPages(api, "/v1/facts", {}, (page: FactPage) => page.facts);
     const fetched = new FactView();
-    fetched.apply(facts.map((fact) => ({ type: "put", fact })));
+    fetched.apply(joinParts(facts));
     return fetched.snapshot();
   }
 

@@ -45,7 +45,7 @@ export const SERVICE_CHECKS: readonly UpgradeCheck[] = [
 /** Decides the claims as the new agent will. */
 const loadView = memoWeak(async (context: UpgradeContext): Promise<FactView> => {
   const view = new FactView();
-  view.apply((await context.view()).inventory.registrations.values().map((fact) => ({ type: "put", fact })));
+  view.apply((await context.view()).workloads.values().map((fact) => ({ type: "put", fact })));
   view.setBindings(new Bindings(((await context.query("/v1/bindings")) ?? []) as Binding[]));
   view.followClaims({ readBids: createBidReader(isDcosMode(context.config)) });
   return view;

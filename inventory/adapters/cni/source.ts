@@ -14,6 +14,7 @@ import type { Services } from "../../../lib/services.ts";
 import type { FileStat } from "../../../lib/storage/files.ts";
 import { compareText } from "../../../lib/text/compare.ts";
 import type { ContainerReport } from "../../container.ts";
+import { CNI_PREFIX } from "../../container.ts";
 import { LIMIT } from "../../limit.ts";
 import type { WatchDirectory } from "../file/source.ts";
 import { Problems } from "../problems.ts";
@@ -21,13 +22,12 @@ import type { Source, SourceSink } from "../source.ts";
 
 /** A container that ends without a DEL call keeps its names for at most this long. */
 export const POLL_INTERVAL_MS = 5000;
-const ENDPOINT_PREFIX = "cni.";
 const MAX_RECORDS = 16_384;
 export const MAX_RELEASED_RECORDS = 1024;
 /** Has an entry for each link in the reader's network namespace. */
 const LINK_DIRECTORY = "/proc/sys/net/ipv4/conf";
 
-/** The publisher applies the stricter limits of an endpoint, and its error names the container. */
+/** The publisher applies the stricter limits of a workload, and its error names the container. */
 const anyText = text(MAX_RECORD_BYTES);
 const parseRecord = object<ContainerRecord>({
   id: anyText,
@@ -59,10 +59,10 @@ interface Entry {
   staleSince?: number;
 }
 
-/** Publishes the Podman and nerdctl containers that the CNI plugin has recorded. Reports endpoints, but no tasks. */
+/** Publishes the Podman and nerdctl containers that the CNI plugin has recorded. Reports containers, but no tasks. */
 export class CniSource implements Source {
   readonly name = "cni";
-  readonly containerPrefix = ENDPOINT_PREFIX;
+  readonly containerPrefix = CNI_PREFIX;
   readonly #options: CniSourceOptions;
   /** Entries by file name. */
   readonly #entries = new Map<string, Entry>();
@@ -71,8 +71,8 @@ export class CniSource implements Source {
     (rest) => this.#noteResolved(rest),
   );
   #hasProblem = false;
-  /** The reported endpoints by ID. Undefined until the first report. */
-  #endpoints: ReadonlyMap<string, ContainerReport> | undefined;
+  /** The reported containers by ID. Undefined until the first report. */
+  #containers: ReadonlyMap<string, ContainerReport> | undefined;
   #sink: SourceSink | undefined;
   #controller: Controller | undefined;
   #watched: { readonly inode: bigint; readonly stop: () => void } | undefined;
@@ -200,11 +200,11 @@ export class CniSource implements Source {
       files.remove(path);
   }
 
-  #report(endpoints: ReadonlyMap<string, ContainerReport>): void {
-    const before = this.#endpoints;
-    this.#endpoints = endpoints;
-    const put = [...endpoints.values()].filter((endpoint) => !Bun.deepEquals(endpoint, before?.get(endpoint.id)));
-    const removed = [...(before?.keys() ?? [])].filter((id) => !endpoints.has(id));
+  #report(containers: ReadonlyMap<string, ContainerReport>): void {
+    const before = this.#containers;
+    this.#containers = containers;
+    const put = [...containers.values()].filter((container) => !Bun.deepEquals(container, before?.get(container.id)));
+    const removed = [...(before?.keys() ?? [])].filter((id) => !containers.has(id));
     if (put.length + removed.length > 0) this.#sink?.changeContainers?.({ put, removed });
     if (before === undefined) this.#sink?.replace([]);
   }
@@ -222,12 +222,12 @@ export class CniSource implements Source {
 
 /** Combines the records of each container. Sorts the networks, because the directory's order is arbitrary. */
 function mergeRecords(records: readonly ContainerRecord[]): Map<string, ContainerReport> {
-  const endpoints = new Map<string, ContainerReport>();
+  const containers = new Map<string, ContainerReport>();
   const sorted = records.toSorted((a, b) => compareText(a.overlay ?? a.network, b.overlay ?? b.network));
   for (const { id: containerId, name, runtime, group, link: _link, ...network } of sorted) {
-    const id = `${ENDPOINT_PREFIX}${containerId}`;
-    const networks = [...(endpoints.get(id)?.networks ?? []), network];
-    endpoints.set(id, { id, name, networks, ...(runtime && { runtime }), ...(group && { group }) });
+    const id = `${CNI_PREFIX}${containerId}`;
+    const networks = [...(containers.get(id)?.networks ?? []), network];
+    containers.set(id, { id, name, networks, ...(runtime && { runtime }), ...(group && { group }) });
   }
-  return endpoints;
+  return containers;
 }

@@ -27,7 +27,7 @@ export function reportContainer(
 ): ContainerReport | undefined {
   if (!isRunning(container) || isMesosContainer(container) || container.sharesNetwork) return undefined;
   const isMesosTask = followsMesos && runsMesosTask(container);
-  // The inventory joins the container of a Mesos task to that task only by an overlay address.
+  // Only an overlay address shows to which Mesos task a container belongs.
   const reportsLocalNetworks = !isMesosTask && overlays.isLoading !== true;
   const networks = listNetworks(container, overlays, reportsLocalNetworks);
   if (networks.length === 0) return undefined;

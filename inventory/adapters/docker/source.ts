@@ -27,7 +27,7 @@ const MAX_CONCURRENT_REQUESTS = 32;
 const LISTING_CONCURRENCY = 8;
 /** Interval between checks for a new Docker installation. */
 const INSTALLATION_POLL_MS = 5000;
-/** Events that cannot change a task or an endpoint. */
+/** Events that cannot change a task or an report. */
 export const IRRELEVANT_EVENT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
 
 export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> {
@@ -52,7 +52,7 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
 interface KnownContainer {
   readonly container: ContainerInspection;
   readonly task: Task | undefined;
-  readonly endpoint: ContainerReport | undefined;
+  readonly report: ContainerReport | undefined;
 }
 
 /**
@@ -233,21 +233,21 @@ export class DockerSource implements Source {
     if (this.#signaledStarts.has(id) && this.#signaledStarts.get(id) !== container?.State.StartedAt)
       this.#forgetSignals(id);
     const task = this.#toTask(id, container);
-    const endpoint = container && this.#toEndpoint(container, task);
-    if (container !== undefined && isRetained(container)) this.#containers.set(id, { container, task, endpoint });
+    const report = container && this.#toReport(container, task);
+    if (container !== undefined && isRetained(container)) this.#containers.set(id, { container, task, report });
     else this.#containers.delete(id);
     this.#listed = undefined;
 
-    if (!Bun.deepEquals(before?.endpoint, endpoint)) {
-      const removed = endpoint === undefined && before?.endpoint !== undefined ? [before.endpoint.id] : [];
-      this.#sink?.changeContainers?.({ put: endpoint === undefined ? [] : [endpoint], removed });
-    }
-    if (!this.#hasReported) return;
     const delta = diffTasks(toTaskMap(before?.task), toTaskMap(task));
-    if (!isEmptyDelta(delta)) this.#sink?.change(delta);
+    const tasksFollow = this.#hasReported && !isEmptyDelta(delta);
+    if (!Bun.deepEquals(before?.report, report)) {
+      const removed = report === undefined && before?.report !== undefined ? [before.report.id] : [];
+      this.#sink?.changeContainers?.({ put: report === undefined ? [] : [report], removed }, tasksFollow);
+    }
+    if (tasksFollow) this.#sink?.change(delta);
   }
 
-  #toEndpoint(container: ContainerInspection, task: Task | undefined): ContainerReport | undefined {
+  #toReport(container: ContainerInspection, task: Task | undefined): ContainerReport | undefined {
     const { overlays, hasEndpoints = true, followsMesos } = this.#options;
     if (!hasEndpoints) return undefined;
     // The networks and the task of such a container belong to its allocation.

@@ -1,5 +1,5 @@
-import { createPublishingSink } from "../../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../../inventory/adapters/mesos/marathon-apps.ts";
+import { createPublishingSink } from "../../../inventory/local/sink.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { type JsonObject, readArray } from "../../../lib/formats/lenient-json.ts";

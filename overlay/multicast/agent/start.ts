@@ -69,8 +69,8 @@ export class RunningMulticast implements RunningFeature {
       pace: [PACE_MS, REST_MS],
       minGapMs: MIN_GAP_MS,
       triggers: (request) => [
-        source.facts.view.subscribe(({ endpoints, nodes }) => {
-          if (this.#hasProjects() && !(hasNoChanges(endpoints) && hasNoChanges(nodes))) request();
+        source.facts.view.subscribe(({ workloads, nodes }) => {
+          if (this.#hasProjects() && !(hasNoChanges(workloads) && hasNoChanges(nodes))) request();
         }),
       ],
       finding: { retries, operation: OPERATION },

@@ -36,7 +36,6 @@ export const SAVED_RESULTS: v.GenericSchema<unknown, SavedResults> = v.object({
   checks: v.array(
     v.object({
       node: v.string(),
-      kind: v.picklist(["task", "endpoint"]),
       key: v.string(),
       expected: v.picklist(Object.values(ANSWER)),
       isReachable: v.boolean(),

@@ -10,8 +10,8 @@ import type {
   TaskFact,
   VipFact,
 } from "../../../facts/fact.ts";
-import { register } from "../../../facts/inventory/registrations.ts";
 import { vipKey } from "../../../facts/vip-key.ts";
+import { register } from "../../../inventory/merged/registrations.ts";
 import { keyOfTask, type Task } from "../../../inventory/task.ts";
 
 /** Returns a running `marathon` task on Mesos agent `S0`, with the given overrides. */

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { needsStandby } from "../../../../cluster/dcos/coordinator.ts";
-import { TaskSources } from "../../../../cluster/tasks/sources.ts";
 import type { NodeBody } from "../../../../facts/fact.ts";
 import { Publisher } from "../../../../facts/publisher.ts";
 import { FactView } from "../../../../facts/view.ts";
 import type { Source } from "../../../../inventory/adapters/source.ts";
 import { StandbySource } from "../../../../inventory/adapters/standby.ts";
+import { TaskSources } from "../../../../inventory/local/sources.ts";
 import { SILENT_LOG } from "../../../support/cluster/definition.ts";
 import { nodeFact, sampleTask } from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { parseZooKeeperUrl, withDcosMasters } from "../../../../cluster/allocation/zookeeper-url.ts";
 import { DcosMasterList } from "../../../../cluster/dcos/master-list.ts";
-import { listMesosMasterUrls } from "../../../../cluster/tasks/mesos-sources.ts";
 import { deriveClusterAddresses } from "../../../../dns/cluster-addresses.ts";
 import { generateRecords } from "../../../../dns/naming.ts";
 import { formatRecordData } from "../../../../dns/record.ts";
 import { FactView } from "../../../../facts/view.ts";
+import { listMesosMasterUrls } from "../../../../inventory/adapters/mesos/create.ts";
 import { Retries } from "../../../../lib/scheduling/retries.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { SILENT_LOG } from "../../../support/cluster/definition.ts";

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { discardPreviousBootTasks } from "../../../../cluster/saved/previous-boot.ts";
-import { TaskSources } from "../../../../cluster/tasks/sources.ts";
 import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
 import type { Source, SourceSink } from "../../../../inventory/adapters/source.ts";
 import type { ContainerReport } from "../../../../inventory/container.ts";
+import { TaskSources } from "../../../../inventory/local/sources.ts";
 import type { Task } from "../../../../inventory/task.ts";
 import { SILENT_LOG as log } from "../../../support/cluster/definition.ts";
 import { endpointFact } from "../../../support/cluster/endpoints.ts";
