@@ -1,10 +1,11 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
+import { profileOf } from "../lib/dcos/profile.ts";
 import { messageOf, NetError, stackOf } from "../lib/error.ts";
 import { backoffMs } from "../lib/scheduling/backoff.ts";
 import { callSubscriber } from "../lib/scheduling/subscribers.ts";
 import { withTimeLimit } from "../lib/scheduling/time-limit.ts";
+import { listResources } from "./cleanup/feature-resources.ts";
 import { removeUnused } from "./cleanup/resource.ts";
-import { isDcosMode } from "./config/dcos-mode.ts";
 import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { createFeatureClock } from "./feature-clock.ts";
 
@@ -59,7 +60,7 @@ export class FeatureRunner {
 
   get isWanted(): boolean {
     const [feature, context] = [this.#feature, this.#context];
-    if (feature.needs?.includes("nftables") && isDcosMode(context.config)) return false;
+    if (feature.needs?.some((need) => typeof need === "string" && !profileOf(context.config)[need])) return false;
     if (!this.#links.needs.every(({ isWanted }) => isWanted)) return false;
     if (this.#isDemanded || this.running?.isBusy?.()) return true;
     if (feature.isEnabled?.(context.config) ?? feature.isInUse === undefined) return true;
@@ -206,7 +207,7 @@ export class FeatureRunner {
       context.notifyStateChanged();
     }
     if (feature.disable !== undefined) await feature.disable(context);
-    else await removeUnused((await feature.resources?.(context, context.log)) ?? [], context.log);
+    else await removeUnused(await listResources([feature], context, context.log), context.log);
     this.#isRemoved = true;
   }
 

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { Kernel } from "../kernel/kernel.ts";
 import type { Cancel } from "../lib/clock.ts";
+import type { Capability } from "../lib/dcos/profile.ts";
 import type { Log } from "../lib/log.ts";
 import type { Services } from "../lib/services.ts";
 import type { Files } from "../lib/storage/files.ts";
@@ -28,8 +29,8 @@ import type { AgentStatus } from "./status/status-file.ts";
 export interface Feature<Running extends RunningFeature = RunningFeature> extends ApiExtension {
   /** The name in logs and findings. */
   readonly name: string;
-  /** The feature starts after these features, and runs only while they do. The DC/OS mode has no `nftables`. */
-  readonly needs?: readonly (Feature | "nftables")[];
+  /** The feature starts after these features, and runs only while they do and the host has these capabilities. */
+  readonly needs?: readonly (Feature | Capability)[];
   /** The feature's settings. Add their type to `Schema` by declaration merging. */
   readonly settings?: SettingGroup;
   /** The keys that are no settings, but that a file may still have. */
@@ -66,6 +67,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   readonly tables?: readonly string[];
   /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
+  /** Without this capability, the host has none of the `resources`, and the search for them must not run. */
+  readonly resourcesNeed?: Capability;
   readonly status?: StatusSection;
   readonly findings?: FeatureFindings;
   /** Loads the feature's commands. The agent never calls this hook. */

@@ -1,8 +1,8 @@
 import type { Cancel } from "../lib/clock.ts";
+import { profileOf } from "../lib/dcos/profile.ts";
 import { createApiState } from "./api-state.ts";
 import { checkFeatures } from "./check.ts";
 import { clusterFeature } from "./cluster/feature.ts";
-import { isDcosMode } from "./config/dcos-mode.ts";
 import type {
   AgentEnvironment,
   AnnouncementHooks,
@@ -56,7 +56,9 @@ export class Lifecycle {
       const names = chain.map(({ name }) => name).join(" needs ");
       if (dependents.includes(feature)) throw new Error(`the features form a cycle: ${names}`);
       if (!this.#context.features.includes(feature)) throw new Error(`feature ${names}, which is not in the list`);
-      const needs = (feature.needs ?? []).flatMap((need) => (need === "nftables" ? [] : this.#addRunner(need, chain)));
+      const needs = (feature.needs ?? []).flatMap((need) =>
+        typeof need === "string" ? [] : this.#addRunner(need, chain),
+      );
       return new FeatureRunner(feature, this.#context, { needs, onStarted: (running) => this.#catchUp(running) });
     });
   }
@@ -79,7 +81,7 @@ export class Lifecycle {
     // Disable features last, so that nothing is removed if an invalid setting makes startup fail.
     // A removal runs in the background, because it can wait for another program, such as Docker.
     for (const runner of this.#runners.values()) void runner.follow();
-    if (!isDcosMode(config)) this.#watchTables();
+    if (profileOf(config).nftables) this.#watchTables();
   }
 
   #watchTables(): void {

@@ -8,6 +8,7 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { memoLast } from "../lib/collections/memo.ts";
+import { profileOf } from "../lib/dcos/profile.ts";
 import { startTimer } from "../lib/scheduling/controller.ts";
 import { REST_MS, WATCHFUL_REST_MS } from "../lib/scheduling/rest.ts";
 import type { Services } from "../lib/services.ts";
@@ -152,7 +153,7 @@ export class ClusterMode implements ClusterSource {
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
     const versions = { "dcos-net": VERSION, linux: options.linux };
-    const dcos = { mode: config.migration_mode };
+    const dcos = { mode: profileOf(config).name };
     const mesosDns = config.dns === "on" && config.mesos_dns === "on";
     const info = {
       name,
@@ -171,7 +172,7 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts = new OwnFacts(
       member,
       { ...info, keys: this.trust.advertisement() },
-      new ContainerCounter(files, config.data_dir, config.migration_mode !== "none"),
+      new ContainerCounter(files, config.data_dir, profileOf(config).hasDcosBridges),
     );
     this.tunnelKeys = { identity: prepared.identityKey, identities: this.trust.identities };
     const times = { clock: this.#clock, random: Math.random };

@@ -3,6 +3,7 @@ import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { profileOf } from "../lib/dcos/profile.ts";
 import { NetError } from "../lib/error.ts";
 import { findDuplicateKeys } from "../lib/formats/document.ts";
 import type { Log } from "../lib/log.ts";
@@ -151,7 +152,7 @@ function isWildcard(address: string): boolean {
 export function loadOverlayNetwork(config: MemberSettings, log: Log): OverlayNetwork {
   const { overlay_network_file: path } = config;
   if (config.dcos_overlay === "off") return parseOverlayNetwork(DISABLED_NETWORK);
-  if (path === "") return parseOverlayNetwork(config.migration_mode === "none" ? DEFAULT_NETWORK : DCOS_NETWORK);
+  if (path === "") return parseOverlayNetwork(profileOf(config).hasDcosCluster ? DCOS_NETWORK : DEFAULT_NETWORK);
   const content = readTextFile(path);
   if (content !== undefined) {
     const warn = (problem: string): void => log.warn("odd overlay configuration", { problem });

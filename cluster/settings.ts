@@ -1,8 +1,9 @@
 import type { NomadSettings } from "../inventory/adapters/nomad/api.ts";
+import type { ProfileSetting } from "../lib/dcos/profile.ts";
 import type { NatSettings } from "./nat/support.ts";
 
 /** Task source settings. All settings in this file are described in docs/reference/settings.md. */
-export interface TaskSettings extends NomadSettings {
+export interface TaskSettings extends NomadSettings, ProfileSetting {
   readonly task_dir: string;
   readonly task_reach: "detected" | "declared";
   readonly run_dir: string;
@@ -17,7 +18,6 @@ export interface TaskSettings extends NomadSettings {
   readonly mesos_token_file: string;
   readonly mesos_cert_file: string;
   readonly mesos_key_file: string;
-  readonly migration_mode: string;
 }
 
 /** The settings that determine which layer 7 pools the node serves. */
@@ -37,8 +37,7 @@ export interface StaticSettings extends TaskSettings, L7Settings {
 }
 
 /** Settings of a host that was migrated from DC/OS. */
-export interface DcosSettings {
-  readonly migration_mode: string;
+export interface DcosSettings extends ProfileSetting {
   readonly dcos_publisher: "on" | "off";
   readonly dcos_masters: string;
   readonly dcos_exhibitor: string;

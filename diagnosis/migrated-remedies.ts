@@ -1,15 +1,13 @@
-import type { Config } from "../agent/config/config.ts";
 import type { Finding } from "../agent/health/finding.ts";
+import { type ProfileSetting, profileOf } from "../lib/dcos/profile.ts";
 
 const NO_MASTER_REMEDY =
   "start or reconnect a migrated master; if none is left, run `dcos-net migrate apply` on a DC/OS master";
 
 /** Adapts the suggested fixes to a migrated host, and to the unit that runs its agent. */
-export function withAgentUnit(
-  findings: readonly Finding[],
-  config: Pick<Config, "migration_mode">,
-): readonly Finding[] {
-  if (config.migration_mode === "none") return findings;
+export function withAgentUnit(findings: readonly Finding[], config: ProfileSetting): readonly Finding[] {
+  const { hasDcosCluster, service, unit } = profileOf(config);
+  if (!hasDcosCluster) return findings;
   // The migration writes its settings before it starts the agent for the first time.
   const adapted = findings.map((finding) => ({
     ...finding,
@@ -18,11 +16,11 @@ export function withAgentUnit(
       "if the migration is incomplete, run `dcos-net migrate apply` or `dcos-net migrate undo`",
     ),
   }));
-  if (config.migration_mode === "full") return adapted;
+  if (service) return adapted;
   return adapted.map((finding) => ({
     ...finding,
     remedy: finding.remedy
-      .replaceAll("systemctl enable --now dcos-net-agent", "systemctl start dcos-net")
-      .replaceAll(/(?<=(?:systemctl|journalctl) [\w -]*)dcos-net-agent/g, "dcos-net"),
+      .replaceAll("systemctl enable --now dcos-net-agent", `systemctl start ${unit}`)
+      .replaceAll(/(?<=(?:systemctl|journalctl) [\w -]*)dcos-net-agent/g, unit),
   }));
 }

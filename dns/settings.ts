@@ -1,4 +1,5 @@
 import { equalIp, formatIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { type ProfileSetting, profileOf } from "../lib/dcos/profile.ts";
 import { NetError } from "../lib/error.ts";
 import { splitWords } from "../lib/text/words.ts";
 import { type Endpoint, tryParseUpstream } from "./endpoint.ts";
@@ -16,7 +17,7 @@ const ALIAS_ZONE = "thisdcos.directory";
 const RESERVED_ZONES = ["l4lb", "mesos", "dcos", "thisnode"].map((label) => `${label}.${ALIAS_ZONE}`);
 
 /** The raw settings, named as in the configuration file. */
-interface RawSettings {
+interface RawSettings extends Partial<ProfileSetting> {
   readonly dns_addresses: string;
   readonly dns_listen: string;
   readonly dns_listen_interface: string;
@@ -32,10 +33,9 @@ interface RawSettings {
   readonly dns_cluster_id: string;
   readonly dns_search: string;
   readonly dns_notrack: "on" | "off";
-  readonly migration_mode?: string;
   readonly state_dir: string;
 }
-type Key = keyof RawSettings;
+type Key = Exclude<keyof RawSettings, keyof ProfileSetting>;
 
 /** Parsed and validated DNS settings. */
 export interface DnsSettings {
@@ -98,13 +98,13 @@ export function parseDnsSettings(config: RawSettings): DnsSettings {
     listenInterface: config.dns_listen_interface,
     excluded,
     untracked: config.dns_notrack === "on" ? addresses : [],
-    ...(config.migration_mode === "dcos" && { avoidsNftables: true }),
+    ...(!profileOf(config).nftables && { avoidsNftables: true }),
     workers: config.dns_workers === 0 ? defaultWorkers() : config.dns_workers,
     cacheBytes: CACHE_BYTES,
     upstreams: upstreams.length === 0 ? undefined : upstreams,
     forwardZones,
     // DC/OS forwarded these queries, and services such as HDFS and Kerberos depend on the site's names for the hosts.
-    forwardedNodeZones: (config.migration_mode ?? "none") === "none" ? forwardZones.map(({ zone }) => zone) : ["arpa"],
+    forwardedNodeZones: profileOf(config).hasDcosServices ? ["arpa"] : forwardZones.map(({ zone }) => zone),
     custom: splitWords(config.dns_aliases).map(parseCustomAlias),
     publicAddresses: parseAddressList(config, "dns_public_addresses").map(formatIp),
     clusterId: config.dns_cluster_id === "" ? undefined : parseDomainName("dns_cluster_id", config.dns_cluster_id),

@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type Destination, SocketDiag } from "../../kernel/sockets/diag.ts";
 import { equalIp, type Ip, isLoopback, parseIp } from "../../lib/address.ts";
+import { type ProfileSetting, profileOf } from "../../lib/dcos/profile.ts";
 import type { Peer } from "../../lib/listeners/http-server.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Files } from "../../lib/storage/files.ts";
@@ -14,7 +15,7 @@ import { hostName } from "../http/host.ts";
 const USERS_FILE = "/etc/passwd";
 
 export interface ApiAccessOptions {
-  readonly config: Pick<Config, "api_names" | "api_users" | "api_remote_changes" | "api_port" | "migration_mode">;
+  readonly config: Pick<Config, "api_names" | "api_users" | "api_remote_changes" | "api_port"> & ProfileSetting;
   readonly kernel: Pick<Kernel, "addresses">;
   readonly files: Pick<Files, "read">;
   readonly log: Log;
@@ -42,7 +43,7 @@ export function buildAccessPolicy({ config, kernel, files, log }: ApiAccessOptio
     names: new Set(names),
     users: new Set(users),
     remoteChanges: config.api_remote_changes === "yes",
-    ...(config.migration_mode !== "none" && { adminRouter: { apiPort: config.api_port } }),
+    ...(profileOf(config).hasDcosServices && { adminRouter: { apiPort: config.api_port } }),
     ownerOf: (peer) => identifyClient(peer, config.api_port, kernel),
     nameClient: nameLocalUser,
   };

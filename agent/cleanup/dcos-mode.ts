@@ -1,10 +1,10 @@
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Config } from "../config/config.ts";
-import { isDcosMode } from "../config/dcos-mode.ts";
 
 /** Throws in the DC/OS mode, in which the tunnel, the DNS addresses and the virtual IPs belong to DC/OS. */
 export function rejectInDcosMode(config: Config, tried: string): void {
-  if (!isDcosMode(config)) return;
+  if (profileOf(config).service) return;
   throw new NetError("conflict", {
     tried,
     said: "this host runs in the DC/OS mode, and DC/OS needs the network resources that the agent maintains",

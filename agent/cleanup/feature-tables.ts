@@ -2,16 +2,15 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { ManagedTable } from "../../kernel/packet-path/drift/managed-table.ts";
 import type { Table } from "../../kernel/packet-path/rules/syntax.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { tryOr } from "../../lib/error.ts";
-import { isDcosMode } from "../config/dcos-mode.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
 
 type TableHost = Pick<Host, "config" | "kernel">;
 
-/** Checks for a table. In the DC/OS mode, even a query must not make the kernel load nf_tables. */
 export function hasTable({ config, kernel }: TableHost, name: string, family: Table["family"] = "inet"): boolean {
-  return !isDcosMode(config) && new ManagedTable(kernel.nftables, name, { family }).exists();
+  return profileOf(config).nftables && new ManagedTable(kernel.nftables, name, { family }).exists();
 }
 
 /** Lists a table as a managed resource if it exists. */

@@ -1,17 +1,8 @@
+import { type ProfileSetting, profileOf } from "../../lib/dcos/profile.ts";
 import type { Setting } from "./kinds.ts";
 
-interface ModeSetting {
-  readonly migration_mode: string;
-}
-
-/** Returns true if the agent replaces only the DC/OS daemon. It then must not use nftables or touch any bridge. */
-export function isDcosMode({ migration_mode }: ModeSetting): boolean {
-  return migration_mode === "dcos";
-}
-
-/** Returns the name of the systemd unit in which the agent runs. */
-export function agentUnitName(config: ModeSetting): string {
-  return isDcosMode(config) ? "dcos-net" : "dcos-net-agent";
+export function isDcosMode(config: ProfileSetting): boolean {
+  return profileOf(config).name === "dcos";
 }
 
 /** If the DC/OS mode does not support the value, returns the requirement and the value to use instead. */

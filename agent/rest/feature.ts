@@ -1,7 +1,7 @@
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { tryOr } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 import { clusterFeature } from "../cluster/feature.ts";
-import { isDcosMode } from "../config/dcos-mode.ts";
 import type { Feature } from "../feature.ts";
 import { WAKE_SIGNAL } from "../status/wake.ts";
 
@@ -14,7 +14,7 @@ export const restFeature: Feature = {
   async start({ clock, kernel, config, retries, get, own }) {
     const { rest } = clock;
     // Other programs manage most of a DC/OS host's network, and iptables sends no notifications.
-    if (rest === undefined || isDcosMode(config)) return {};
+    if (rest === undefined || !profileOf(config).nftables) return {};
     const readGeneration = (): number | undefined => tryOr(() => kernel.nftables.generation(), undefined);
     process.on(WAKE_SIGNAL, rest.stir);
     own(

@@ -15,6 +15,7 @@ import { findLastRelease } from "../../history/migrations/last-release.ts";
 import { openUpgradeContext } from "../../history/previous-release/preflight/context.ts";
 import { assessUpgrade, formatUpgrade } from "../../history/previous-release/preflight/report.ts";
 import { DCOS_ROLES } from "../../lib/dcos/names.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
 
@@ -63,8 +64,9 @@ async function checkUpgrade(
 }
 
 function selectDefaultMode({ files }: App, config: Config): MigrationMode {
-  if (config.migration_mode !== "none") return config.migration_mode;
-  // Some migrated hosts have a cluster secret but no migration_mode, and run the full mode.
+  const { name } = profileOf(config);
+  if (name !== "none") return name;
+  // Some migrated hosts have a cluster secret but no recorded mode, and run the full mode.
   return files.stat(DCOS_ROLES) !== undefined && config.cluster_secret_file === "" ? "dcos" : "full";
 }
 

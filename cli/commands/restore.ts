@@ -3,11 +3,11 @@ import { queryAgent } from "../../agent/cli/api-option.ts";
 import { createApp, EXIT } from "../../agent/cli/app.ts";
 import { HOUR_MS } from "../../agent/cli/arguments.ts";
 import { show } from "../../agent/cli/output.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { App } from "../../agent/feature.ts";
 import type { ClusterBackup } from "../../cluster/backup/format.ts";
 import { REBUILD_REMEDY, type RestoreSummary } from "../../cluster/backup/restore.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { asNetError, messageOf, NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
 import type { NetworkDetails, NetworkEntry } from "../../overlay/api/networks.ts";
@@ -57,7 +57,7 @@ async function restore(app: App, backup: ClusterBackup, json: boolean): Promise<
   try {
     const summary = (await restoreUnlessAgentRuns(app, backup)) ?? (await restoreThroughAgent(app, backup));
     const { config } = app.settings();
-    if (config.cluster_secret_file === "" && !isDcosMode(config)) app.out.note(`warning: ${NO_CLUSTER}`);
+    if (config.cluster_secret_file === "" && profileOf(config).service) app.out.note(`warning: ${NO_CLUSTER}`);
     if ("addedNodes" in summary) await finishLiveRestore(app, summary);
     show(app.out, json, summary, () => [...describeSkipped(summary), describeRestore(summary)]);
     if (summary.skipped.length > 0) app.exitCode = EXIT.bad;

@@ -7,6 +7,7 @@ import { readSavedId } from "../../cluster/membership/identity.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import { readSecret } from "../../cluster/trust/secret.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { findAdvertisedAddress, findPublicAddress } from "./address.ts";
@@ -46,8 +47,8 @@ export function findExistingSetup({ files }: App, host: NewHost): ExistingSetup 
 }
 
 /** In the DC/OS mode, the agent runs in DC/OS's unit, which `init` and `join` do not manage. */
-function rejectIfMigrated({ migration_mode: mode }: Config): void {
-  if (mode !== "dcos") return;
+function rejectIfMigrated(config: Config): void {
+  if (profileOf(config).service) return;
   throw new NetError("conflict", {
     tried: "set up this host",
     said: "the host was migrated from DC/OS and already belongs to a cluster",

@@ -1,11 +1,11 @@
 import { readlinkSync } from "node:fs";
 import type { Config } from "../../agent/config/config.ts";
-import { agentUnitName, isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { type ApiAddress, exchange } from "../../agent/http/client.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf } from "../../lib/error.ts";
 import { readLastLines, readText } from "../../lib/storage/text-file.ts";
 
@@ -40,10 +40,10 @@ export interface Sources {
 export async function collect({ kernel, config, api, pid }: Sources): Promise<Record<string, string>> {
   const files: Record<string, string> = {
     "agent/status.json": collectFile(statusPath(config.run_dir)),
-    "agent/log.txt": await collectAgentLog(pid, agentUnitName(config)),
+    "agent/log.txt": await collectAgentLog(pid, profileOf(config).unit),
     "agent/cni-log.txt": collectLogTail(config.cni_log_file),
     "system/resolv.conf": collectFile("/etc/resolv.conf"),
-    "kernel/firewall.txt": isDcosMode(config) ? NO_RULESET : readOrExplain(() => kernel.enter(dumpRuleset)),
+    "kernel/firewall.txt": profileOf(config).nftables ? readOrExplain(() => kernel.enter(dumpRuleset)) : NO_RULESET,
     ...collectKernelState(kernel),
   };
   for (const path of SYSTEM_FILES) files[`system/${path.split("/").at(-1)}`] = collectFile(path);

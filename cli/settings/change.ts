@@ -1,6 +1,5 @@
 import { dirname } from "node:path";
 import type { Settings } from "../../agent/config/config.ts";
-import { agentUnitName } from "../../agent/config/dcos-mode.ts";
 import type { SettingValue } from "../../agent/config/kinds.ts";
 import { isKey, type Key, listKeys, needsRestart } from "../../agent/config/schema.ts";
 import { readRunningConfig, withoutPassword } from "../../agent/config/settings-status.ts";
@@ -14,6 +13,7 @@ import { isSystemdHost } from "../../agent/host/systemd.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { redactPasswords } from "../../lib/clients/ensemble-url.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { catchNetError, messageOf, NetError } from "../../lib/error.ts";
 import type { FileLock } from "../../lib/storage/files.ts";
 import { readTextFile } from "../../lib/storage/text-file.ts";
@@ -116,7 +116,7 @@ async function chooseDelivery(
   agent: LocalAgent | undefined,
 ): Promise<{ readonly delivery?: Delivery } & Pick<NodeChange, "pending">> {
   if (agent === undefined) {
-    const start = isSystemdHost() ? `systemctl start ${agentUnitName(after.config)}` : "dcos-net agent";
+    const start = isSystemdHost() ? `systemctl start ${profileOf(after.config).unit}` : "dcos-net agent";
     const remedy = problems.length > 0 ? "resolve the warnings first" : `to start it, run \`${start}\``;
     return { pending: { reason: "agent-stopped", remedy } };
   }

@@ -3,6 +3,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/scheduling/retries.ts";
 import type { Files } from "../../lib/storage/files.ts";
@@ -57,7 +58,7 @@ export class DcosCluster {
   constructor(options: DcosClusterOptions) {
     const { config, masters, files, clock } = options;
     this.#options = options;
-    this.#state = { mode: config.migration_mode };
+    this.#state = { mode: profileOf(config).name };
     this.masters = masters;
     this.mesos = new MesosLeaderClient(config, createMesosCaller(config, files, clock), () => masters.addresses);
     this.follower =

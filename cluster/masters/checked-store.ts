@@ -1,3 +1,4 @@
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 import { planImport } from "../allocation/adopt.ts";
@@ -64,9 +65,8 @@ async function prepareTerm(context: MastersContext, appointments: Appointments, 
   const appointment = appointments.current();
   recordAssignments(context);
   const allocations = allocationsFromDefinition(context.definition);
-  // The other hosts of a migrated cluster may not be able to encrypt.
   // A DC/OS cluster existed before its first migrated master, and its hosts may be unable to encrypt.
-  await recordFirstMode(context, isEmpty && allocations === undefined && context.config.migration_mode === "none");
+  await recordFirstMode(context, isEmpty && allocations === undefined && !profileOf(context.config).hasDcosCluster);
   if (allocations === undefined) {
     if (isEmpty && isFile) watchForExistingCluster(context, term);
     return term;

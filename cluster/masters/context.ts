@@ -1,6 +1,7 @@
 import type { NodeFact } from "../../facts/fact.ts";
 import { listMasters, listOverlayLeaders } from "../../facts/node-queries.ts";
 import type { NodeView } from "../../facts/view.ts";
+import type { ProfileSetting } from "../../lib/dcos/profile.ts";
 import type { Services } from "../../lib/services.ts";
 import type { OverlayNetwork } from "../allocation/network.ts";
 import type { AllocationFollower } from "../dcos/follower.ts";
@@ -29,8 +30,9 @@ interface DcosContext {
 export interface MastersContext extends Pick<Services, "files" | "log" | "clock" | "random"> {
   readonly config: Pick<
     MemberSettings,
-    "role" | "migration_mode" | "overlay_store" | "overlay_subnets" | "state_dir" | "vxlan_vni" | "vxlan_port"
-  >;
+    "role" | "overlay_store" | "overlay_subnets" | "state_dir" | "vxlan_vni" | "vxlan_port"
+  > &
+    ProfileSetting;
   /** The configuration for a new cluster. Undefined unless the `role` setting is `master`. */
   readonly initialNetwork: OverlayNetwork | undefined;
   readonly member: MastersMember;

@@ -1,3 +1,5 @@
+import { type ProfileSetting, profileOf } from "../../lib/dcos/profile.ts";
+
 /** Describes which parts of the overlay belong to other programs. They exist only on hosts migrated from DC/OS. */
 export interface OverlayScope {
   /**
@@ -14,12 +16,7 @@ export interface OverlayScope {
 
 export const EXCLUSIVE_SCOPE: OverlayScope = { isTunnelOnly: false, isShared: false };
 
-export function overlayScopeOf(settings: {
-  readonly migration_mode: string;
-  readonly dcos_publisher: string;
-}): OverlayScope {
-  return {
-    isTunnelOnly: settings.migration_mode === "dcos",
-    isShared: settings.migration_mode !== "none" && settings.dcos_publisher === "on",
-  };
+export function overlayScopeOf(settings: ProfileSetting & { readonly dcos_publisher: string }): OverlayScope {
+  const { containers, hasDcosCluster } = profileOf(settings);
+  return { isTunnelOnly: !containers, isShared: hasDcosCluster && settings.dcos_publisher === "on" };
 }

@@ -1,4 +1,5 @@
 import type { Cancel } from "../../lib/clock.ts";
+import { type ProfileSetting, profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { findDuplicateKeys } from "../../lib/formats/document.ts";
 import type { Log } from "../../lib/log.ts";
@@ -16,7 +17,7 @@ import { dcosRangesPath } from "../state-paths.ts";
 const POLL_MS = 1000;
 
 /** The settings that decide which ranges a nodes file implies. */
-type RangeSettings = Pick<MemberSettings, "state_dir" | "migration_mode">;
+type RangeSettings = Pick<MemberSettings, "state_dir"> & ProfileSetting;
 
 /**
  * Reads a nodes file and logs any duplicate keys. Throws a NetError if the file is missing, is invalid or does not list
@@ -31,7 +32,7 @@ export function readCluster(path: string, node: string, host: RangeSettings, log
       remedy: "create the file, select another with --nodes FILE, or set cluster_secret_file to use gossip instead",
     });
   }
-  const hasDcosRanges = host.migration_mode !== "none" || readTextFile(dcosRangesPath(host.state_dir)) !== undefined;
+  const hasDcosRanges = profileOf(host).hasDcosCluster || readTextFile(dcosRangesPath(host.state_dir)) !== undefined;
   const cluster = parseNodesFile(content, path, hasDcosRanges ? DCOS_NETWORK : DEFAULT_NETWORK);
   if (log !== undefined)
     for (const problem of findDuplicateKeys(content, path)) log.warn("odd nodes file", { problem });

@@ -1,10 +1,10 @@
+import { listResources } from "../../agent/cleanup/feature-resources.ts";
 import type { Host } from "../../agent/cleanup/host.ts";
 import {
   type CleanupOptions,
   type CleanupStep,
   cleanUp,
   isClean,
-  type ManagedResource,
   PROTECTS_CONTAINERS,
 } from "../../agent/cleanup/resource.ts";
 import type { Feature } from "../../agent/feature.ts";
@@ -32,8 +32,7 @@ export async function cleanHost(
   host: Host,
   { state, plugins, log, features, ...options }: HostCleanup,
 ): Promise<CleanupStep[]> {
-  const resources: ManagedResource[] = [];
-  for (const feature of features.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));
+  const resources = await listResources(features, host, log);
   const listLostRoutes = trackUnmanagedRoutes(host.kernel);
   const steps = await cleanUp(
     resources.filter(({ isProtection }) => !isProtection),

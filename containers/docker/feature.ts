@@ -1,9 +1,9 @@
 import { removeUnused } from "../../agent/cleanup/resource.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { getJson } from "../../agent/http/route-builders.ts";
 import { formatIp } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { CONTAINER_ENGINE } from "../../overlay/agent/inputs.ts";
 import { NETWORKS_STATE } from "../../overlay/agent/state.ts";
 import { PODMAN_NETWORKS } from "../netavark/rules.ts";
@@ -36,7 +36,7 @@ export const dockerFeature: Feature<DockerService> = {
   },
   async disable(context) {
     const { log } = context;
-    if (isDcosMode(context.config) || !isOwner(context)) return;
+    if (!profileOf(context.config).containers || !isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
     // Keep user-created networks, because the agent could not recreate them if the driver is enabled again.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);

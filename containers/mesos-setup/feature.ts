@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 import type { FlagsReply } from "./flags.ts";
 import { MESOS_SETUP_RULES, WRONG_FLAGS } from "./rules.ts";
@@ -14,7 +13,8 @@ declare module "../../agent/feature.ts" {
 export const mesosSetupFeature: Feature = {
   name: "mesos-setup",
   isOptional: true,
-  isEnabled: (config) => config.mesos_agent !== "" && !isDcosMode(config),
+  needs: ["containers"],
+  isEnabled: (config) => config.mesos_agent !== "",
   start: async (context) => (await import("./start.ts")).startMesosSetup(context),
   // A Mesos agent that dcos-net no longer polls may still use the links.
   disable: async () => {},

@@ -4,6 +4,7 @@ import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
 import type { MesosFlags } from "../../inventory/adapters/mesos/flags.ts";
 import { queryMesosJson } from "../../inventory/adapters/mesos/query.ts";
 import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { startController } from "../../lib/scheduling/controller.ts";
 import { findWrongFlags } from "./check.ts";
 import { type FlagsReply, requestFlags } from "./flags.ts";
@@ -19,7 +20,7 @@ export function startMesosSetup(context: FeatureContext): RunningFeature {
   const caller = createMesosCaller(config, files, clock);
   const stop = new AbortController();
   // A migration sets up the Mesos agent of a DC/OS host itself.
-  const isSetUpByGuide = config.migration_mode === "none";
+  const isSetUpByGuide = !profileOf(config).hasDcosServices;
   let wrong: readonly WrongFlag[] = [];
   let announced: FlagsReply | undefined;
 

@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { choice } from "../../agent/config/kinds.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { listUsableNameServers } from "../../cluster/networks/name-servers.ts";
@@ -18,9 +17,9 @@ declare module "../../agent/config/schema.ts" {
 /** Passes the name servers for Mesos tasks to the CNI plugin. */
 export const mesosTaskDnsFeature: Feature = {
   name: "mesos-task-dns",
+  needs: ["containers"],
   settings: SETTINGS,
-  isEnabled: (config) =>
-    config.mesos_task_dns !== "off" && !isDcosMode(config) && listUsableNameServers(config).length > 0,
+  isEnabled: (config) => config.mesos_task_dns !== "off" && listUsableNameServers(config).length > 0,
   start: async (context) => new (await import("./start.ts")).RunningMesosTaskDns(context),
   disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
   findings: {

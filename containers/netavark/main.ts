@@ -1,7 +1,7 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { parseObject } from "../../cni/config.ts";
 import { adoptContainers, hasUncheckedFields } from "../../history/migrations/podman.ts";
 import { readAll, writeAll } from "../../kernel/system/file.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
 import { attach, detach, type NetavarkCall } from "./attach.ts";
@@ -51,7 +51,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
       }
     }
     // Without short names, only the shared domain resolves the names of other containers.
-    const hasShortNames = !isDcosMode(config);
+    const hasShortNames = profileOf(config).containers;
     const search = (hasShortNames ? attached.dns?.search : undefined) ?? (hasSharedNames ? [SEARCH_DOMAIN] : []);
     const { mac, ips } = attached;
     const subnets = ips.map(({ address, gateway }) => ({ ipnet: address, ...(gateway ? { gateway } : {}) }));

@@ -17,4 +17,5 @@ export const shortNamesFeature: Feature = {
     });
   },
   resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),
+  resourcesNeed: "containers",
 };

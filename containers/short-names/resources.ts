@@ -1,7 +1,6 @@
 import { release } from "node:os";
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { containerTable, SLOTS } from "../../dns/agent/process/registration.ts";
 import { LEFTOVER_NAME_TABLES } from "../../history/migrations/leftover-tables.ts";
@@ -16,7 +15,7 @@ import { locateEndpoints } from "./namespaces.ts";
 /** Lists the redirects that a dead process left in containers. Since Linux 5.12, the kernel removes them itself. */
 export function shortNameResources(host: Host, log: Log, kernelRelease = release()): ManagedResource[] {
   const { config, kernel, files } = host;
-  if (isReleaseAtLeast(kernelRelease, [5, 12]) || isDcosMode(config)) return [];
+  if (isReleaseAtLeast(kernelRelease, [5, 12])) return [];
   if (files.stat(config.docker_dir) === undefined) return [];
   const endpoints = new DockerStore(files, config.docker_dir, log)
     .endpoints()

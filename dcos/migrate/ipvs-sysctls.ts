@@ -5,8 +5,8 @@ import { getRequiredSysctls } from "../../l4lb/dataplanes/ipvs-settings.ts";
 type Sysctls = Pick<Kernel, "sysctl" | "setSysctl">;
 
 /** Returns the current values of the sysctls that the IPVS data plane would change, by path. */
-export function readIpvsSysctls(kernel: Sysctls, isDcosMode: boolean): Record<string, string> {
-  const entries = getRequiredSysctls(release(), isDcosMode).flatMap(({ path, value }) => {
+export function readIpvsSysctls(kernel: Sysctls, matchesDaemon: boolean): Record<string, string> {
+  const entries = getRequiredSysctls(release(), matchesDaemon).flatMap(({ path, value }) => {
     const current = kernel.sysctl(path);
     return current === undefined || current === value ? [] : [[path, current]];
   });

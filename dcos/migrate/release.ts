@@ -1,6 +1,7 @@
 import * as v from "valibot";
+import { listResources } from "../../agent/cleanup/feature-resources.ts";
 import { listTable } from "../../agent/cleanup/feature-tables.ts";
-import { cleanUp, formatCleanupSteps, type ManagedResource } from "../../agent/cleanup/resource.ts";
+import { cleanUp, formatCleanupSteps } from "../../agent/cleanup/resource.ts";
 import { discardSavedView } from "../../agent/cluster/saved-view.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
 import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
@@ -102,12 +103,11 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   const { kernel, files } = host;
   const agentHost = { config, kernel, files };
   const log = createJsonLog("migrate", "warn", () => new Date(), report, LOG_MESSAGES);
-  const resources: ManagedResource[] = [];
   // In the DC/OS mode, all Docker networks belong to Mesos.
   const isRemoved = (name: string): boolean =>
     !SHARED_FEATURES.has(name) && (journal.mode === "full" || name !== "docker");
-  for (const feature of host.features.toReversed().filter(({ name }) => isRemoved(name)))
-    resources.push(...((await feature.resources?.(agentHost, log)) ?? []));
+  const features = host.features.filter(({ name }) => isRemoved(name));
+  const resources = await listResources(features, agentHost, log);
   if (journal.mode === "full") {
     resources.push(
       ...vipResources(agentHost).filter(({ dataplane }) => dataplane !== "ipvs"),

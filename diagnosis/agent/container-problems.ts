@@ -11,6 +11,7 @@ import { probe } from "../../kernel/sockets/probe.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { tryOr } from "../../lib/error.ts";
 import { readText } from "../../lib/storage/text-file.ts";
 import { diagnoseListener } from "../listening.ts";
@@ -57,7 +58,7 @@ export class ContainerProblems {
   async find(cluster: Cluster, state: ApiState): Promise<Observations> {
     const { kernel, config } = this.#host;
     const networks = cluster.overlays.map(({ name }) => name);
-    const bridges = listBridges(cluster.overlays, config.migration_mode !== "none");
+    const bridges = listBridges(cluster.overlays, profileOf(config).hasDcosBridges);
     // A repair need not cause any traffic.
     const inspections = await this.#inspector.inspect(bridges, this.exist);
     // A runtime dismantles a container's link in several steps.

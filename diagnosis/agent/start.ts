@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { FeatureContext, HostObservations } from "../../agent/feature.ts";
 import type { Finding } from "../../agent/health/finding.ts";
 import { FindingTracker } from "../../agent/health/journal.ts";
@@ -16,6 +15,7 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { memoLast, memoUntilChange } from "../../lib/collections/memo.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf } from "../../lib/error.ts";
 import { startController } from "../../lib/scheduling/controller.ts";
 import { WATCHFUL_REST_MS } from "../../lib/scheduling/rest.ts";
@@ -205,7 +205,7 @@ export class RunningDiagnosis {
       });
       this.#runCheck("routes", () => this.#inspectRoutes(cluster, state));
       this.#runCheck("firewall", () => {
-        if (isDcosMode(config)) return;
+        if (!profileOf(config).nftables) return;
         const gossip = state.gossip() === undefined ? undefined : config.gossip_port;
         const encryption = this.#dependencies.encryption?.();
         const isOpening = this.#dependencies.isOpeningFirewall(cluster, encryption?.port);

@@ -1,4 +1,5 @@
 import type { Config } from "../../agent/config/config.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/storage/text-file.ts";
 import { splitWords } from "../../lib/text/words.ts";
@@ -51,7 +52,7 @@ export function loadEmbeddedMesosDnsConfig(config: Config, nowSeconds: number): 
 /** A migrated host, and a file with `IPSources`, keep the results of Mesos-DNS, although they can lead nowhere. */
 export function selectSourceRule(config: Config, mesos: MesosDnsConfig): SourceRule {
   const isExplicit = config.mesos_dns_file !== "" && hasOwnIpSources(mesos);
-  return isExplicit || config.migration_mode !== "none" ? "together" : "reachable";
+  return isExplicit || profileOf(config).hasDcosServices ? "together" : "reachable";
 }
 
 /** Converts URLs such as `http://10.0.0.5:5050` to `10.0.0.5:5050`. */

@@ -2,6 +2,7 @@ import { statSync } from "node:fs";
 import type { Host } from "../../agent/cleanup/host.ts";
 import { lookUpSourceAddress } from "../../cluster/membership/own-address.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { formatEndpoint } from "../../lib/net/endpoint.ts";
 import { type Controller, startController } from "../../lib/scheduling/controller.ts";
@@ -196,7 +197,7 @@ export class HostResolver {
   /** The DC/OS generator lists this server and rewrites the file every minute, so the two would take turns. */
   #isGeneratedByDcos(): boolean {
     const { config, files, settings } = this.#options;
-    if (config.migration_mode === "none") return false;
+    if (!profileOf(config).hasDcosServices) return false;
     return new TextDecoder().decode(files.read(settings.resolvConf.path)).startsWith(DCOS_GENERATOR_MARKER);
   }
 

@@ -1,5 +1,4 @@
 import type { Config } from "../../agent/config/config.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { GUEST_RULES } from "../../agent/contracts/packet-path.ts";
 import { VIP_NAME_SERVER, type VipNameServer } from "../../agent/contracts/vip-names.ts";
 import type { FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
@@ -13,6 +12,7 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import { createMesosCaller } from "../../cluster/tasks/mesos-sources.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Prefix } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { waitAtMost } from "../../lib/scheduling/time-limit.ts";
 import { findMesosLeader } from "../cluster-addresses.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
@@ -72,7 +72,7 @@ export class RunningDns implements RunningFeature {
     const settings = parseDnsSettings(config);
     void retries.attempt("restore the previous dns_resolv_conf", () => releasePreviousResolvConf(config, files));
     // The watchdog of DC/OS checks only DNS, and the DC/OS unit cannot use that of systemd.
-    const watchedAgent = isDcosMode(config) ? identifyProcess(process.pid) : undefined;
+    const watchedAgent = profileOf(config).service ? undefined : identifyProcess(process.pid);
     this.dns = new AgentDns({
       clock,
       settings,
@@ -116,7 +116,7 @@ export class RunningDns implements RunningFeature {
     };
     this.#unsubscribeMasters = masters?.subscribe(() => this.dns.updateMasters());
     mesosDns?.start();
-    const mirrorsMesosDns = mesosDns === undefined && config.migration_mode !== "none";
+    const mirrorsMesosDns = mesosDns === undefined && profileOf(config).hasDcosServices;
     this.#mesosMirror = mirrorsMesosDns ? this.#startMesosMirror() : undefined;
     if (mesosDns === undefined) this.#mesosNamesLoaded.resolve();
     // Refresh ahead of the polling interval when gossip reports a leader or task change.

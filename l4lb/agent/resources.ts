@@ -1,6 +1,7 @@
 import { readTableOutline } from "../../agent/cleanup/feature-tables.ts";
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { NetError } from "../../lib/error.ts";
 import type { DataplaneKind } from "../dataplane.ts";
 import { createIpvsFirewall } from "../dataplanes/ipvs-firewall.ts";
@@ -19,7 +20,7 @@ export function vipResources({
   const used = new UsedDataplanes(files, config.state_dir);
   const hasKernelObjects: Readonly<Record<DataplaneKind, () => boolean>> = {
     nftables: () => readTableOutline(kernel, "inet", L4LB_TABLE) !== undefined,
-    ipvs: () => config.migration_mode !== "dcos" && readTableOutline(kernel, "inet", IPVS_TABLE) !== undefined,
+    ipvs: () => profileOf(config).nftables && readTableOutline(kernel, "inet", IPVS_TABLE) !== undefined,
     socket: () => files.stat(config.l4lb_bpf_dir) !== undefined,
   };
   return [...createDataplaneFactories(config).keys()]
@@ -44,6 +45,6 @@ export function releaseVipsToDcos({ config, kernel, files }: Host): void {
     // Without the module, for example after a reboot, there are no services.
     if (!(error instanceof NetError && error.code === "unsupported")) throw error;
   }
-  if (config.migration_mode !== "dcos") createIpvsFirewall(kernel).remove();
+  if (profileOf(config).nftables) createIpvsFirewall(kernel).remove();
   used.delete("ipvs");
 }

@@ -15,6 +15,7 @@ import { watchDirectory } from "../../inventory/adapters/watch-directory.ts";
 import { formatIp, hostPrefix, type Ip, type Prefix, parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import type { BindingSource } from "../../lib/net/bindings.ts";
@@ -88,7 +89,6 @@ export class RunningVips implements VipState {
     this.#dependencies = dependencies;
     this.#settings = parseVipSettings(dependencies.config);
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
-    const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
     this.#readiness = createViewReadiness(dependencies.source);
     const { clock, source, bindings } = dependencies;
     this.#rules = new LabelRules({
@@ -117,7 +117,8 @@ export class RunningVips implements VipState {
     this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
     this.#tryStart();
     this.fence.followMode();
-    if (mode === "dcos") {
+    if (profileOf(dependencies.config).matchesDaemon) {
+      const directory = dependencies.config.l4lb_cni_dir;
       this.#cancelWatch = watchRegistrations(directory, watchDirectory, clock, () => this.#vips?.request());
     }
   }

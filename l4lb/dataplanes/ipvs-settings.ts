@@ -17,7 +17,7 @@ const REUSE_FIXED_IN = [5, 9] as const;
  * Documentation/networking/ipvs-sysctl.rst in the kernel. The DC/OS mode keeps the host's handling of reused ports, as
  * DC/OS does.
  */
-export function getRequiredSysctls(release: string, isDcosMode = false): readonly IpvsSetting[] {
+export function getRequiredSysctls(release: string, matchesDaemon = false): readonly IpvsSetting[] {
   return [
     {
       path: "net/ipv4/vs/conntrack",
@@ -34,7 +34,7 @@ export function getRequiredSysctls(release: string, isDcosMode = false): readonl
       value: "1",
       reason: "prevents session affinity from sending new connections to a backend with weight 0",
     },
-    ...(isDcosMode ? [] : [selectReuseMode(release)]),
+    ...(matchesDaemon ? [] : [selectReuseMode(release)]),
   ];
 }
 

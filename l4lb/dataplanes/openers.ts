@@ -4,6 +4,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { LedgerStore } from "../../kernel/packet-path/drift/chain-ledger.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { type ProfileSetting, profileOf } from "../../lib/dcos/profile.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";
 import type { IsExclusive } from "../dataplane.ts";
 import { openNftablesDataplane } from "./nftables.ts";
@@ -12,11 +13,10 @@ import { ensureRootCgroup } from "./socket-resources.ts";
 const loadIpvs = () => require("./ipvs.ts") as typeof import("./ipvs.ts");
 
 /** The agent settings that data planes use. */
-interface DataplaneSettings {
+interface DataplaneSettings extends ProfileSetting {
   readonly l4lb_cgroup: string;
   readonly l4lb_bpf_dir: string;
   readonly l4lb_cni_dir: string;
-  readonly migration_mode: string;
   readonly dcos_ipset: string;
 }
 
@@ -43,7 +43,7 @@ export function createDataplaneFactories(
     ledgers,
     namespaces: { files: linuxFiles, directory },
   };
-  if (settings.migration_mode === "dcos") {
+  if (profileOf(settings).matchesDaemon) {
     const dcos = { hasSets: settings.dcos_ipset === "on", onSetProblem };
     return new Map([["ipvs", (kernel: Kernel) => loadIpvs().openIpvsDataplane(kernel, { ...options, dcos })]]);
   }

@@ -1,9 +1,9 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { SETTING_CHECKS } from "../../agent/settings/checks.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import { MIN_MTU } from "../../cluster/networks/mtu.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { wireguardFeature } from "../encryption/agent/wireguard/feature.ts";
 import { ISOLATION_TABLE } from "../filter-commands.ts";
 import { guardFeature } from "../guard/agent/feature.ts";
@@ -34,7 +34,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
   ],
   async start(context) {
     const { config, files, retries } = context;
-    if (!isDcosMode(config)) {
+    if (profileOf(config).containers) {
       await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
     }
     const serviceSets = SERVICE_SETS_STATE.get(context.state);

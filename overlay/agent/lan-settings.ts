@@ -1,13 +1,13 @@
 import type { Config } from "../../agent/config/config.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { listDnsAddresses } from "../../cluster/networks/name-servers.ts";
 import { formatPrefix, hostPrefix } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { splitWords } from "../../lib/text/words.ts";
 import type { LanSettings } from "../lan-filter.ts";
 
-/** Returns undefined in the DC/OS mode, which has no nftables. */
+/** Returns undefined on a host without nftables. */
 export function readLanSettings(config: Config): LanSettings | undefined {
-  if (isDcosMode(config)) return undefined;
+  if (!profileOf(config).nftables) return undefined;
   return {
     clients: splitWords(config.lan_clients),
     dnsAddresses: config.dns === "on" ? listDnsAddresses(config).map(hostPrefix).map(formatPrefix) : [],

@@ -2,9 +2,9 @@ import { rmSync } from "node:fs";
 import { listTable } from "../../agent/cleanup/feature-tables.ts";
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Operation } from "../../kernel/kernel.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { isRecordFileName, recordDirectory } from "../../lib/host/container-records.ts";
 import { ISOLATION_TABLE } from "../isolation.ts";
 import { findOverlayLeftovers } from "../leftovers.ts";
@@ -16,7 +16,8 @@ import { listPreviousCniFiles } from "./cni-dir.ts";
  * the other resources are being removed.
  */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
-  if (isDcosMode(config)) return [{ what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
+  if (!profileOf(config).containers)
+    return [{ what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
   const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [

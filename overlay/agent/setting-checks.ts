@@ -1,5 +1,5 @@
 import type { Config } from "../../agent/config/config.ts";
-import { findDcosModeConflict, isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { findDcosModeConflict } from "../../agent/config/dcos-mode.ts";
 import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
 import type { HostContext, SettingChecks } from "../../agent/settings/checks.ts";
@@ -8,6 +8,7 @@ import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/e
 import { MIN_MTU, MIN_MTU_IPV6, overlayMtu } from "../../cluster/networks/mtu.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import { formatIp } from "../../lib/address.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { NetError } from "../../lib/error.ts";
 
 export const CHECKS: SettingChecks = {
@@ -37,7 +38,9 @@ export const CHECKS: SettingChecks = {
       return overlays.map(({ name }) => `an MTU below ${MIN_MTU_IPV6} disables IPv6 on network ${name}`);
     },
     findHostProblem: (host, next) =>
-      isDcosMode(next) ? "Mesos sets the containers' MTU in the DC/OS mode" : findMtuProblem(host, next.overlay_mtu),
+      profileOf(next).containers
+        ? findMtuProblem(host, next.overlay_mtu)
+        : "Mesos sets the containers' MTU in the DC/OS mode",
   },
 };
 

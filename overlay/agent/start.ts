@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { HAS_CLOSED_NETWORK } from "../../agent/contracts/packet-path.ts";
 import { DirectoryChanges } from "../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
@@ -11,6 +10,7 @@ import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
 import type { Family, Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
 import {
@@ -123,7 +123,7 @@ export class RunningOverlay implements RunningFeature {
     const changes = new DirectoryChanges(dependencies, config.cni_dir);
     this.#cniChanges = changes;
     this.#savedAllocated = readAllocated(files, config.state_dir);
-    const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir, changes };
+    const cni = profileOf(config).containers ? { dir: config.cni_dir, dataDir: config.data_dir, changes } : undefined;
     const services = followContainerServices(config);
     this.#reconciler = new OverlayReconciler({
       kernel,
@@ -147,7 +147,7 @@ export class RunningOverlay implements RunningFeature {
       defersForwarding: () => this.#dockerWait !== undefined,
       enableForwarding: dependencies.enableForwarding,
       vipsSurviveFlush: () => config.l4lb === "ipvs" || config.l4lb === "socket",
-      protectsTable: () => config.protect_tables === "on" && !isDcosMode(config),
+      protectsTable: () => config.protect_tables === "on" && profileOf(config).nftables,
     });
     this.#reconciler.reclaimTable(dependencies.log);
     if (dependencies.awaitsDocker) {

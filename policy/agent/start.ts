@@ -1,5 +1,4 @@
 import { hasTable } from "../../agent/cleanup/feature-tables.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { SelectedService } from "../../agent/contracts/selected-services.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
@@ -7,6 +6,7 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import { memoLast } from "../../lib/collections/memo.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { NetError } from "../../lib/error.ts";
 import { Subscribers } from "../../lib/scheduling/subscribers.ts";
 import { forEachSliced } from "../../lib/scheduling/time-slice.ts";
@@ -79,7 +79,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
 
   #update(): void {
     const hasLeftovers = !this.#hasCheckedTable && hasTable(this.#context, POLICY_TABLE);
-    if (hasLeftovers || (this.current().policies.length > 0 && !isDcosMode(this.#context.config)))
+    if (hasLeftovers || (this.current().policies.length > 0 && profileOf(this.#context.config).nftables))
       this.#reconciler ??= this.#startReconciler();
     this.#hasCheckedTable = true;
     this.#reconciler?.request();

@@ -184,3 +184,21 @@ export function checkFeatureClocks(files: readonly SourceFile[]): string[] {
     .filter(({ text }) => /\bstart(?:Controller|Timer)\(systemClock/.test(text))
     .map(({ path }) => path);
 }
+
+/** These files define the setting, interpret it, or migrate a host. */
+const MODE_OWNERS = /^(?:lib\/dcos\/profile\.ts$|agent\/config\/|dcos\/|history\/)/;
+/** These files pass the name of the mode on, to the node's peers or to a migration. */
+const MODE_REPORTERS = /^(?:cluster\/(?:cluster-mode|dcos\/dcos-cluster)|cli\/commands\/preflight)\.ts$/;
+const UNCONVERTED = ["cluster/tasks/create-sources.ts", "containers/attachments/feature.ts"];
+
+/** Finds code that tests the migration mode instead of a capability of the host's profile. */
+export function checkModeReaders(files: readonly SourceFile[]): string[] {
+  return files
+    .filter((file) => isShipped(file) && !MODE_OWNERS.test(file.path) && !UNCONVERTED.includes(file.path))
+    .filter(({ path, text }) => {
+      const code = withoutComments(text);
+      const readsName = /profileOf\([^)]*\)\.name\b|\bname\b[^=;{]*\} = profileOf\(/.test(code);
+      return /\b(?:migration_mode|isDcosMode)\b/.test(code) || (readsName && !MODE_REPORTERS.test(path));
+    })
+    .map(({ path }) => path);
+}

@@ -55,6 +55,16 @@ const CASES: readonly Case[] = [
     good: { "packaging/b.ts": use("../scripts/a.ts") },
   },
   {
+    rule: "features read the host's profile, not the migration mode",
+    bad: { "dns/a.ts": 'if (config.migration_mode === "dcos") return;\n' },
+    good: { "dns/a.ts": "if (!profileOf(config).nftables) return;\n", "dcos/a.ts": "config.migration_mode;\n" },
+  },
+  {
+    rule: "features read the host's profile, not the migration mode",
+    bad: { "dns/a.ts": "const { name, unit } = profileOf(config);\n" },
+    good: { "dns/a.ts": "const { unit } = profileOf(config);\n" },
+  },
+  {
     rule: "the agent reads no setting of a feature",
     bad: { "agent/a.ts": "config.dns_port;\n" },
     good: { "agent/a.ts": "config.role;\n", "agent/config/node.ts": "  role: choice(),\n" },

@@ -9,6 +9,7 @@ import {
   checkInventoryReaders,
   checkLayerList,
   checkLayers,
+  checkModeReaders,
   isApplication,
   isShipped,
 } from "./layers.ts";
@@ -150,6 +151,7 @@ export const RULES: readonly Rule[] = [
   { name: "the agent reads no setting of a feature", check: checkAgentSettings },
   { name: "the agent names no feature", check: checkAgentNames },
   { name: "features run periodic work on their own clock", check: checkFeatureClocks },
+  { name: "features read the host's profile, not the migration mode", check: checkModeReaders },
   { name: "features read containers from the inventory", check: checkInventoryReaders },
   { name: "only the packet path defines priorities, marks, routing tables and nft syntax", check: checkPacketPath },
   { name: "only the scheduler reads the rest state", check: restReaders },

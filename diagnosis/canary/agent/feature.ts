@@ -1,8 +1,8 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { choice } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../rules/canary.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
@@ -53,7 +53,7 @@ export const canaryFeature: Feature = {
     read({ config, state }) {
       const canary = CANARY.read(state);
       if (canary !== undefined) return { canary: markContradictions(canary.report(), state.findings()) };
-      if (isDcosMode(config)) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
+      if (!profileOf(config).nftables) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
       return { canary: reportNothingChecked(config.canary === "off" ? "canary is off" : "the canary has not started") };
     },
     withoutAgent: ({ canary }) => (canary === undefined ? {} : { canary: reportNothingChecked(AGENT_INACTIVE) }),

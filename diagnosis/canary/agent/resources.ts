@@ -1,6 +1,5 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { removeLink } from "../../../agent/host/remove-link.ts";
 import { CANARY_NAME } from "../../../firewall/agent-ports.ts";
 import { readTable } from "../../../firewall/commands.ts";
@@ -9,6 +8,7 @@ import { wasFirewallUsed } from "../../../firewall/lock.ts";
 import { isCanaryOwner } from "../../../firewall/owner.ts";
 import { FirewallRecords } from "../../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../../firewall/tables.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 
 /** The link normally disappears with the agent, but the firewall entries outlive a killed agent. */
 export function listCanaryResources(host: Host): ManagedResource[] {
@@ -28,13 +28,13 @@ export function removeCanaryFirewall({ kernel, files }: Pick<Host, "kernel" | "f
   removeFirewallWhere(kernel, files, CONTAINER_TABLES, ({ comment }) => isCanaryOwner(comment));
 }
 
-/** In the DC/OS mode, even a query must not make the kernel load nf_tables, so only the records count. */
+/** Without nftables, only the records count. */
 function hasFirewallEntries({ config, kernel, files }: Host): boolean {
   if (!wasFirewallUsed(files)) return false;
   const records = new FirewallRecords(kernel, files);
   return CONTAINER_TABLES.some((table) => {
     if (records.owners(table).some(isCanaryOwner)) return true;
-    const chains = isDcosMode(config) ? undefined : kernel.nftables.chains(table.family, table.name);
+    const chains = profileOf(config).nftables ? kernel.nftables.chains(table.family, table.name) : undefined;
     return (
       chains !== undefined && readTable(kernel.nftables, table, chains).some((each) => isCanaryOwner(each.comment))
     );

@@ -19,8 +19,7 @@ export interface SessionRequest extends Pick<CaptureOptions, "flow" | "servers">
 }
 
 export interface SessionHost extends Pick<FeatureContext, "kernel" | "files" | "clock"> {
-  /** The DC/OS mode supports kernels without nftables, and never loads it next to the host's iptables. */
-  readonly isDcosMode?: boolean;
+  readonly avoidsNftables?: boolean;
   readonly listWorkloadAddresses?: Scene["listWorkloadAddresses"] | undefined;
   /** Returns the addresses of the workloads that publish the flow's destination as a host port. */
   readonly listPortTargets?: ((flow: CapturedFlow) => readonly string[]) | undefined;
@@ -46,7 +45,7 @@ export class CaptureSessions {
   /** Returns the session's ID. Rejects with `busy` if too many captures are running. */
   async start(request: SessionRequest, caller: string, named: readonly NamedNamespace[] = []): Promise<string> {
     const { kernel, clock, listWorkloadAddresses = () => [] } = this.host;
-    if (this.host.isDcosMode)
+    if (this.host.avoidsNftables)
       throw new NetError("conflict", { tried: "start a capture", said: "the DC/OS mode does not use nftables" });
     const table = TRACE_TABLES.find((each) => !this.#usedTables.has(each));
     if (table === undefined || this.#sessions.size >= MAX_SESSIONS) throw tooManyCapturesError();

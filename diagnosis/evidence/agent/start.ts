@@ -1,10 +1,10 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { isReachable } from "../../../inventory/reachable.ts";
 import type { Workload } from "../../../inventory/workload.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
 import type { NamedNamespace } from "./containers.ts";
@@ -74,7 +74,7 @@ export class RunningEvidence implements RunningFeature {
           clock,
           listWorkloadAddresses,
           listPortTargets: (flow) => this.#listPortTargets(flow),
-          isDcosMode: isDcosMode(config),
+          avoidsNftables: !profileOf(config).nftables,
         });
         const findNode = (node: string) => this.#findNode(node);
         const dnsServers = listDnsAddresses(config).map((ip) => ({ address: formatIp(ip), port: config.dns_port }));

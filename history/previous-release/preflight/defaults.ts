@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { judgeRetired } from "../../../agent/config/retired.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import { clusterFromFacts } from "../../../cluster/view/facts-cluster.ts";
@@ -7,6 +6,7 @@ import { formatService } from "../../../inventory/workload.ts";
 import { isMarathonTask } from "../../../l7lb/marathon-lb/application.ts";
 import { listL7Bids } from "../../../l7lb/marathon-lb/bids.ts";
 import { contains, FAMILIES, formatIp, type Ip, parsePrefix } from "../../../lib/address.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { formatHostPort } from "../../../lib/net/endpoint.ts";
 import { splitWords } from "../../../lib/text/words.ts";
 import { readContent, tryParseObject } from "../../journal.ts";
@@ -113,7 +113,7 @@ function listInherited({ oldValues, config }: UpgradeContext): string[] {
 /** Connection tracking shows only the recent clients. */
 async function listLanClients(context: UpgradeContext): Promise<string[]> {
   const { config, kernel, node, oldValues } = context;
-  if (isDcosMode(config) || oldValues.has("lan_access")) return [];
+  if (!profileOf(config).nftables || oldValues.has("lan_access")) return [];
   const view = await context.view();
   const cluster = clusterFromFacts(view, node, undefined);
   const overlays = cluster?.overlays.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? [])) ?? [];

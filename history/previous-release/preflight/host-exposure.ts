@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import { followDaemonOptions } from "../../../agent/host/docker-daemon.ts";
 import { readDefaultBinding } from "../../../cnm-driver/bridge-defaults.ts";
@@ -13,6 +12,7 @@ import { isDockerOwner } from "../../../firewall/owner.ts";
 import { HOST_PORTS } from "../../../firewall/portmap-rules.ts";
 import { IP_KEYWORD } from "../../../kernel/packet-path/rules/fields.ts";
 import { contains, FAMILIES, type Family, formatIp } from "../../../lib/address.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { formatList } from "../../../lib/log.ts";
 import { isPhysical } from "../../../lib/net/physical-link.ts";
 import { mayHaveEnabledForwarding } from "../../../overlay/agent/transit/previous-agent.ts";
@@ -57,7 +57,7 @@ export const HOST_EXPOSURE_CHECKS: readonly UpgradeCheck[] = [
     stopsService: true,
     remedy: "add the clients' subnets to the setting lan_clients",
     async find({ config, kernel }) {
-      if (isDcosMode(config)) return [];
+      if (!profileOf(config).nftables) return [];
       const host = { links: kernel.links(), addresses: kernel.addresses(), routes: kernel.routes() };
       const uplinks = listVirtualUplinks(host).flatMap((link) => (isPhysical(link) ? [] : link.name));
       const admitted = parseNetworkPool(config.lan_clients) ?? [];

@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { FactView } from "../../../facts/view.ts";
 import { isSameOwner } from "../../../inventory/claims/claim.ts";
 import { formatClaim } from "../../../inventory/claims/explain.ts";
@@ -8,6 +7,7 @@ import { applicationOf } from "../../../l7lb/marathon-lb/application.ts";
 import { listL7Bids } from "../../../l7lb/marathon-lb/bids.ts";
 import { findVersion, resolveBalancedApplication } from "../../../l7lb/marathon-lb/unit.ts";
 import { memoWeak } from "../../../lib/collections/memo.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { formatList } from "../../../lib/log.ts";
 import { type Binding, Bindings } from "../../../lib/net/bindings.ts";
 import { createBidReader } from "../../../services/claims/bids.ts";
@@ -47,7 +47,7 @@ const loadView = memoWeak(async (context: UpgradeContext): Promise<FactView> => 
   const view = new FactView();
   view.apply((await context.view()).inventory.registrations.values().map((fact) => ({ type: "put", fact })));
   view.setBindings(new Bindings(((await context.query("/v1/bindings")) ?? []) as Binding[]));
-  view.followClaims({ readBids: createBidReader(isDcosMode(context.config)) });
+  view.followClaims({ readBids: createBidReader(profileOf(context.config).matchesDaemon) });
   return view;
 });
 

@@ -1,5 +1,4 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { PEER_PORTS } from "../../../agent/contracts/packet-path.ts";
 import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { Feature, RunningFeature } from "../../../agent/feature.ts";
@@ -43,5 +42,6 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
       stop: () => firewall.stop().finally(() => changes.close()),
     };
   },
-  resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
+  resources: async (host) => (await import("./resources.ts")).firewallResources(host),
+  resourcesNeed: "nftables",
 };

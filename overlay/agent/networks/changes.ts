@@ -1,4 +1,3 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import {
@@ -17,6 +16,7 @@ import type { UsedRange } from "../../../cluster/networks/free-range.ts";
 import { listDnsAddresses } from "../../../cluster/networks/name-servers.ts";
 import { parseVipSettings, vipRanges } from "../../../cluster/networks/vip-pools.ts";
 import { type Family, formatIp, formatPrefix, hostPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { NetError } from "../../../lib/error.ts";
 import { formatList } from "../../../lib/log.ts";
 import { pollUntil } from "../../../lib/scheduling/poll.ts";
@@ -150,7 +150,7 @@ export class NetworkChanges {
     const { tried } = change;
     const { source, config } = this.#options;
     const { action, name } = request;
-    if (action === "create" && isDcosMode(config)) {
+    if (action === "create" && !profileOf(config).containers) {
       const said = "in the DC/OS mode, Mesos creates the networks";
       throw new NetError("unsupported", { tried, said, remedy: DCOS_REMEDY });
     }
@@ -178,7 +178,7 @@ export class NetworkChanges {
       nodes,
       tried,
     });
-    if (spec.closed && isDcosMode(config)) {
+    if (spec.closed && !profileOf(config).nftables) {
       throw new NetError("unsupported", { tried, said: "the DC/OS mode does not support closed networks" });
     }
     const inEffect = toSpecs(network).overlays.get(name);

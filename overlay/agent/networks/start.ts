@@ -5,6 +5,7 @@ import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { listUsedRanges } from "../../../cluster/networks/free-range.ts";
 import { NoResponseError } from "../../../cluster/rpc/rpc.ts";
 import { formatPrefix } from "../../../lib/address.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { NetworkRequest, NetworkResult, NetworksState } from "../../api/networks.ts";
 import type { ContainerEngine } from "../inputs.ts";
@@ -39,7 +40,7 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   options.own(
     source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
     source.rpc.handle(COUNT_CONTAINERS, ({ name }) => {
-      const counter = new ContainerCounter(files, config.data_dir, config.migration_mode !== "none");
+      const counter = new ContainerCounter(files, config.data_dir, profileOf(config).hasDcosBridges);
       return {
         containers: counter.count(name),
         docker: counter.countDocker(name),

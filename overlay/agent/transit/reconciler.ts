@@ -5,6 +5,7 @@ import { TransitFilter, UNRECORDED } from "../../../firewall/forwarding/transit-
 import type { HostService } from "../../../firewall/host/opening.ts";
 import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { sameItems } from "../../../lib/collections/memo.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
 import { WATCHFUL_REST_MS } from "../../../lib/scheduling/rest.ts";
 import { mayHaveEnabledForwarding } from "./previous-agent.ts";
@@ -33,8 +34,7 @@ export class TransitReconciler implements RunningFeature {
     const { config, kernel, files, log, clock } = dependencies;
     this.#dependencies = dependencies;
     const note = (change: string): void => log.info("forwarding changed", { change });
-    // DC/OS made its hosts routers, and Calico depends on that.
-    const isRouter = config.migration_mode !== "none";
+    const { isRouter } = profileOf(config);
     const open = (family: Family) =>
       new TransitFilter({
         kernel,

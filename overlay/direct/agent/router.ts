@@ -2,7 +2,6 @@ import { randomInt } from "node:crypto";
 import { release } from "node:os";
 import { removeUnused } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { listDeparted } from "../../../cluster/definition/contacts.ts";
@@ -14,6 +13,7 @@ import type { Route } from "../../../kernel/kernel.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { sameItems } from "../../../lib/collections/memo.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { hasErrno, messageOf, NetError } from "../../../lib/error.ts";
 import { isReleaseAtLeast } from "../../../lib/host/kernel-release.ts";
 import { truncateList } from "../../../lib/log.ts";
@@ -150,7 +150,7 @@ export class DirectRouter implements RunningFeature {
   #computePlan(): DirectPlan {
     const { config, kernel, isStatic } = this.#context;
     if (isStatic) return planNothing("the nodes of a static cluster cannot announce the setting to each other");
-    if (isDcosMode(config)) return planNothing("the DC/OS mode has no direct routing");
+    if (!profileOf(config).tunnel) return planNothing("the DC/OS mode has no direct routing");
     if (!isReleaseAtLeast(release(), MIN_CANARY_KERNEL))
       return planNothing(`the probes need Linux ${MIN_CANARY_KERNEL.join(".")} or later`);
     if (this.#isEncrypted) return planNothing("encryption is enabled");

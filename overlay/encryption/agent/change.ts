@@ -1,6 +1,6 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { requireSynced } from "../../../cluster/change-support.ts";
 import { ENCRYPTION_KEY, encryptionKind } from "../../../cluster/definition/kinds/encryption.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { ModeRequest } from "../api/encryption.ts";
 import type { EncryptionProblem } from "../model.ts";
@@ -14,7 +14,7 @@ export function findUnsupportedCluster({ source, config }: EncryptionContext): E
     const remedy = "create the cluster with `dcos-net init --encrypt` and `dcos-net join` instead of a nodes file";
     return { cause: "the nodes of a static cluster have no identities with which to sign tunnel keys", remedy };
   }
-  if (!isDcosMode(config)) return undefined;
+  if (profileOf(config).tunnel) return undefined;
   const remedy = "use encryption only in a cluster whose nodes do not run in the DC/OS mode";
   return { cause: "the DC/OS mode shares the VXLAN tunnel with DC/OS, which cannot encrypt", remedy };
 }

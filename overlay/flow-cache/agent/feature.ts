@@ -51,6 +51,7 @@ export const flowCacheFeature: Feature = {
   disable: async () => undefined,
   metrics: FLOW_CACHE_METRICS,
   resources: listFlowCacheResources,
+  resourcesNeed: "nftables",
   status: {
     read({ state, config }) {
       const cache = FLOW_CACHE.read(state);

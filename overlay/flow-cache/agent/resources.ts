@@ -1,11 +1,9 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { Log } from "../../../lib/log.ts";
 import { listMarkers } from "./marker.ts";
 
 export async function listFlowCacheResources(host: Host, log: Log): Promise<ManagedResource[]> {
-  if (isDcosMode(host.config)) return [];
   const { hasFilters, removeFilters } = await import("./start.ts");
   return [
     ...(hasFilters(host)

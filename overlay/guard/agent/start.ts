@@ -1,8 +1,8 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
 import type { ContainerRouter } from "./container-router.ts";
 import { PortGuard } from "./ports.ts";
@@ -30,7 +30,7 @@ export class RunningGuard implements RunningFeature {
 
   constructor(dependencies: GuardDependencies) {
     this.#dependencies = dependencies;
-    if (isDcosMode(dependencies.config)) return;
+    if (!profileOf(dependencies.config).nftables) return;
     this.#ports = new PortGuard(dependencies);
     this.#tunnel = new TunnelGuard(dependencies, () => this.#requests);
   }

@@ -1,7 +1,7 @@
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { Refusals } from "../../../agent/contracts/refusals.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { NetError } from "../../../lib/error.ts";
 import { truncateList } from "../../../lib/log.ts";
 import { runSliced } from "../../../lib/scheduling/time-slice.ts";
@@ -125,7 +125,7 @@ export class PolicyAudit implements AuditOperations {
   #update(): void {
     const { config, files, retries } = this.#context;
     const { policies } = this.#policies.current();
-    if (policies.length > 0 && !isDcosMode(config)) {
+    if (policies.length > 0 && profileOf(config).nftables) {
       this.#recorder ??= new DenialRecorder(this.#context, this.#source, this.#policies.workloads.acquire());
       this.#recorder.setPolicies(policies);
     } else if (this.#policies.isComplete()) {

@@ -1,5 +1,4 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { readChoice, readQuery } from "../../../agent/http/query.ts";
 import { get, getJson, ok } from "../../../agent/http/route-builders.ts";
@@ -7,6 +6,7 @@ import { followBindings } from "../../../cluster/definition/bindings.ts";
 import type { ClusterDefinition } from "../../../cluster/definition/definition.ts";
 import { composeKind } from "../../../cluster/definition/kinds/compose.ts";
 import type { Cancel } from "../../../lib/clock.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { startController } from "../../../lib/scheduling/controller.ts";
 import { REST_MS } from "../../../lib/scheduling/rest.ts";
 import { CLAIMS, listRefusedClaims, listReservations, readClaims } from "../api/claims.ts";
@@ -42,7 +42,7 @@ export const claimsFeature: Feature = {
     view.setBindings(bindings.current());
     context.own(bindings.subscribe(() => view.setBindings(bindings.current())));
     view.followClaims({
-      readBids: createBidReader(isDcosMode(context.config)),
+      readBids: createBidReader(profileOf(context.config).matchesDaemon),
       isSynced,
       onChange: (key) => recorder.notice(key) && controller.request(),
     });

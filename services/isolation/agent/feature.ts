@@ -1,5 +1,4 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { MesosContainerObservations } from "../../../agent/contracts/containers.ts";
 import { REQUIRES_ENCRYPTION } from "../../../agent/contracts/packet-path.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
@@ -12,6 +11,7 @@ import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { VipReport } from "../../../l4lb/report.ts";
 import { memoLast } from "../../../lib/collections/memo.ts";
 import { findMesosAgentPort } from "../../../lib/dcos/mesos-agent-port.ts";
+import { profileOf } from "../../../lib/dcos/profile.ts";
 import { Deferred } from "../../../lib/scheduling/deferred.ts";
 import { SERVICE_SETS_STATE } from "../../../overlay/agent/inputs.ts";
 import { MESOS_EXECUTOR_RULES } from "./executor-rules.ts";
@@ -46,7 +46,7 @@ export const isolationFeature: Feature = {
       requiresEncryption: () => REQUIRES_ENCRYPTION.read(state) === true,
     });
     // The DNS server must not lose its restrictions until the overlay's first pass.
-    if (!isDcosMode(config)) services.internal.follow(source.current()?.cluster.overlays ?? []);
+    if (profileOf(config).nftables) services.internal.follow(source.current()?.cluster.overlays ?? []);
     let isolated: readonly Overlay[] = [];
     let hasInternal = false;
     let monitor: ExecutorMonitor | undefined;
@@ -54,7 +54,7 @@ export const isolationFeature: Feature = {
       monitor?.stop();
       monitor = undefined;
       const isRestricted = isolated.length > 0 || hasInternal;
-      if (!isRestricted || findMesosAgentPort(config)?.isOpen !== false || isDcosMode(config)) return;
+      if (!isRestricted || findMesosAgentPort(config)?.isOpen !== false || !profileOf(config).nftables) return;
       monitor = new (require("./executors.ts") as typeof import("./executors.ts")).ExecutorMonitor(context);
     };
     // The revision is an argument only to invalidate the cache.

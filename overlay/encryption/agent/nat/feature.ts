@@ -1,9 +1,9 @@
 import { clusterFeature } from "../../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../../agent/config/dcos-mode.ts";
 import type { CheckContext, Feature } from "../../../../agent/feature.ts";
 import { ENCRYPTION_KEY, encryptionKind } from "../../../../cluster/definition/kinds/encryption.ts";
 import { describeOwnNat, isValidPublicAddress } from "../../../../cluster/nat/support.ts";
 import { tryParseIp } from "../../../../lib/address.ts";
+import { profileOf } from "../../../../lib/dcos/profile.ts";
 import { NetError } from "../../../../lib/error.ts";
 
 const OPERATION = "connect through NAT";
@@ -34,7 +34,7 @@ function checkSettings({ config, isStatic }: CheckContext): void {
   const fail = (said: string, remedy: string): never => {
     throw new NetError("invalid", { tried: OPERATION, said, remedy });
   };
-  if (isStatic || isDcosMode(config))
+  if (isStatic || !profileOf(config).tunnel)
     fail("static clusters and the DC/OS mode cannot encrypt", "remove behind_nat and public_address");
   if (config.public_address !== "" && !isValidPublicAddress(config.public_address))
     fail("public_address is invalid", "set public_address to an IP address or a hostname, without a port");

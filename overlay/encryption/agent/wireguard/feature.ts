@@ -1,6 +1,5 @@
 import { hasTable } from "../../../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../../../agent/feature.ts";
 import { hostFirewallFeature } from "../../../agent/host-firewall/feature.ts";
 import { guardFeature } from "../../../guard/agent/feature.ts";
@@ -37,5 +36,6 @@ export const wireguardFeature: Feature<EncryptedTunnel> = {
   // The tunnel removes its resources itself, once no peer uses them.
   disable: async () => undefined,
   tables: [ENCRYPTION_TABLE],
-  resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).wireguardResources(host)),
+  resources: async (host) => (await import("./resources.ts")).wireguardResources(host),
+  resourcesNeed: "tunnel",
 };
