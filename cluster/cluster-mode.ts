@@ -346,7 +346,8 @@ export class ClusterMode implements ClusterSource {
   gossip(): GossipReport {
     const { transport, gossip, counts, conflict } = this.facts;
     const { pendingRumors, slowness } = gossip;
-    return { counts: transport.counts(), pendingRumors, slowness, hasNameConflict: conflict !== undefined, ...counts };
+    const packets = { counts: transport.counts(), outdated: transport.listOutdated() };
+    return { ...packets, pendingRumors, slowness, hasNameConflict: conflict !== undefined, ...counts };
   }
 
   master(): MasterReport | undefined {

@@ -84,6 +84,8 @@ export interface GossipReport extends MemberCounts {
   readonly pendingRumors: number;
   readonly slowness: number;
   readonly hasNameConflict: boolean;
+  /** The IDs of the nodes that are too old to gossip with this node. */
+  readonly outdated: readonly string[];
 }
 
 /** The means to sign and publish this node's tunnel key, and to verify the keys of its peers. */

@@ -1,3 +1,4 @@
+import { decodePreviousPacket, PREVIOUS_PACKET_VERSION } from "../history/previous-release/gossip.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { LogEntry } from "./log-entry.ts";
 import { type MemberRecord, memberRecord, STATES } from "./member.ts";
@@ -7,22 +8,11 @@ import type { Delta } from "./owner-log.ts";
 import { WIRE } from "./settings.ts";
 import { Counter, Reader, type Sink, Writer } from "./wire.ts";
 
-// Version 1 has no length prefixes, so one unknown message type invalidates the whole packet. Version
-// 2 prefixes the header and each message with a length, which lets a reader skip appended fields and new message
-// types. Any other change requires version 3.
-// Every packet announces the highest version that its sender supports. A node sends requests in version 1 and sends
-// replies in the highest version that both nodes support, so upgrades and downgrades need no per-peer state.
-
-/** The version that every node supports. Used for all packets except replies. */
-export const COMMON_VERSION = 1;
-/** The newest version that this release reads and writes. */
-export const NEWEST_VERSION = 2;
-
 /**
- * Version 1 announces the supported version as a "nack" whose sequence number is this offset plus the version. No ping
- * uses such a number, so a reader of only version 1 ignores the message.
+ * The header and each message have a length prefix, so a reader skips appended fields and new message types. Any other
+ * change requires a new version. For that case, the header repeats the highest version that the sender reads.
  */
-const VERSION_ANNOUNCEMENT_OFFSET = 2 ** 52;
+export const PACKET_VERSION = 2;
 
 const TYPES = [
   "ping",
@@ -43,91 +33,57 @@ const NAME = /^[A-Za-z0-9._@:-]{1,253}$/;
 const ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[0-9a-f:.]{2,45}\]):\d{1,5}$/;
 
 /** Serializes a packet without encrypting it. */
-export function encodePacket({ sender, messages, reads }: Packet, version: number = COMMON_VERSION): Uint8Array {
+export function encodePacket({ sender, messages }: Packet): Uint8Array {
   const out = new Writer();
-  out.byte(version);
-  if (version === COMMON_VERSION) {
-    putSender(out, sender);
-    if (reads > COMMON_VERSION) putMessage(out, buildVersionAnnouncement(reads));
-    for (const message of messages) putMessage(out, message);
-  } else {
-    out.varint(encodedSize((counter) => putHead(counter, sender, reads)));
-    putHead(out, sender, reads);
-    for (const message of messages) {
-      out.byte(TYPES.indexOf(message.type));
-      out.varint(encodedSize((counter) => putBody(counter, message)));
-      putBody(out, message);
-    }
+  out.byte(PACKET_VERSION);
+  out.varint(encodedSize((counter) => putHead(counter, sender)));
+  putHead(out, sender);
+  for (const message of messages) {
+    out.byte(TYPES.indexOf(message.type));
+    out.varint(encodedSize((counter) => putBody(counter, message)));
+    putBody(out, message);
   }
   return out.finish();
 }
 
-/**
- * Parses a packet from this or a newer release. If any part is malformed, rejects the whole packet with a NetError
- * `invalid`.
- */
+/** Parses a packet. If any part is malformed, rejects the whole packet with a NetError `invalid`. */
 export function decodePacket(bytes: Uint8Array): Packet {
   const input = new Reader(bytes, "gossip packet");
   const version = input.byte();
-  if (version === COMMON_VERSION) return decodeVersion1(input);
-  if (version === NEWEST_VERSION) return decodeVersion2(input);
-  throw new NetError("unsupported", {
-    tried: "read a gossip packet",
-    said: `the packet has version ${version}; this release supports ${COMMON_VERSION} to ${NEWEST_VERSION}`,
-    remedy: "run the same release on all nodes",
-  });
-}
-
-function decodeVersion1(input: Reader): Packet {
-  const sender = getSender(input);
-  const messages: Message[] = [];
-  let reads = COMMON_VERSION;
-  while (!input.atEnd) {
-    checkCount(input, messages);
-    const type = TYPES[input.byte()];
-    if (type === undefined || type === "claim") throw input.refusal("unknown message type");
-    const message = getBody(input, type);
-    if (message.type === "nack" && message.sequence > VERSION_ANNOUNCEMENT_OFFSET)
-      reads = message.sequence - VERSION_ANNOUNCEMENT_OFFSET;
-    else messages.push(message);
+  if (version === PREVIOUS_PACKET_VERSION) return decodePreviousPacket(input, { getSender, getMessage });
+  if (version !== PACKET_VERSION) {
+    throw new NetError("unsupported", {
+      tried: "read a gossip packet",
+      said: `the packet has version ${version}; this node sends version ${PACKET_VERSION}`,
+      remedy: "run the same release on all nodes",
+    });
   }
-  return { sender, messages, reads };
-}
-
-function decodeVersion2(input: Reader): Packet {
   const head = input.part(WIRE.frame);
-  const reads = head.varint();
+  head.varint();
   const sender = getSender(head);
   const messages: Message[] = [];
   while (!input.atEnd) {
-    checkCount(input, messages);
-    const type = TYPES[input.byte()];
-    const body = input.part(WIRE.frame);
-    if (type !== undefined) messages.push(getBody(body, type));
+    if (messages.length === WIRE.list) throw input.refusal(`the packet has more than ${WIRE.list} messages`);
+    const type = input.byte();
+    const message = getMessage(input.part(WIRE.frame), type);
+    if (message !== undefined) messages.push(message);
   }
-  return { sender, messages, reads };
+  return { sender, messages };
 }
 
-function checkCount(input: Reader, { length }: readonly Message[]): void {
-  if (length === WIRE.list) throw input.refusal(`the packet has more than ${WIRE.list} messages`);
-}
-
-function buildVersionAnnouncement(reads: number): Message {
-  return { type: "nack", sequence: VERSION_ANNOUNCEMENT_OFFSET + reads };
-}
-
-/** Returns the maximum size of an empty packet across all versions, in bytes. */
+/** Returns the size of a packet without messages, in bytes. */
 export function sizeOfEmpty(sender: MemberRecord): number {
-  const common = encodedSize((counter) => {
-    putSender(counter, sender);
-    putMessage(counter, buildVersionAnnouncement(NEWEST_VERSION));
-  });
-  return 1 + common;
+  return sizeOfPart((counter) => putHead(counter, sender));
 }
 
-/** Returns the maximum encoded size of a message across all versions, in bytes. */
+/** Returns the encoded size of a message, in bytes. */
 export function sizeOfMessage(message: Message): number {
-  const length = encodedSize((counter) => putBody(counter, message));
+  return sizeOfPart((counter) => putBody(counter, message));
+}
+
+/** A part starts with the version or type, and with its length. */
+function sizeOfPart(put: (counter: Counter) => void): number {
+  const length = encodedSize(put);
   return 1 + encodedSize((counter) => counter.varint(length)) + length;
 }
 
@@ -160,25 +116,16 @@ function isAddress(address: string): boolean {
   return address.length <= WIRE.address && ADDRESS.test(address) && port > 0 && port < 0x1_0000;
 }
 
-function putHead(out: Sink, sender: MemberRecord, reads: number): void {
-  out.varint(reads);
-  putSender(out, sender);
-}
-
 function getSender(input: Reader): MemberRecord {
   return memberRecord(getName(input), getAddress(input), input.varint(), input.varint(), "alive");
 }
 
-function putSender(out: Sink, sender: MemberRecord): void {
+function putHead(out: Sink, sender: MemberRecord): void {
+  out.varint(PACKET_VERSION);
   out.text(sender.name);
   out.text(sender.address);
   out.varint(sender.generation);
   out.varint(sender.incarnation);
-}
-
-function putMessage(out: Sink, message: Message): void {
-  out.byte(TYPES.indexOf(message.type));
-  putBody(out, message);
 }
 
 function putBody(out: Sink, message: Message): void {
@@ -231,7 +178,10 @@ function putBody(out: Sink, message: Message): void {
   }
 }
 
-function getBody(input: Reader, type: Message["type"]): Message {
+/** Returns undefined for an unknown type. */
+function getMessage(input: Reader, typeNumber: number): Message | undefined {
+  const type = TYPES[typeNumber];
+  if (type === undefined) return undefined;
   switch (type) {
     case "ping": {
       const sequence = input.varint();

@@ -1,6 +1,5 @@
 import type { Clock } from "../lib/clock.ts";
 import { hashText } from "../lib/text/hash.ts";
-import { COMMON_VERSION, NEWEST_VERSION } from "./codec.ts";
 import { type MemberRecord, memberRecord } from "./member.ts";
 import type { Message, Outgoing, Packet, Via } from "./message.ts";
 import { BUCKETS } from "./names.ts";
@@ -118,8 +117,7 @@ export class DuplicateSearch {
   }
 
   #buildPacket(to: string, messages: readonly Message[]): Outgoing {
-    const packet = { sender: this.#self, messages, reads: NEWEST_VERSION };
-    return { via: "datagram", to, packet, size: 0, version: COMMON_VERSION };
+    return { via: "datagram", to, packet: { sender: this.#self, messages }, size: 0 };
   }
 }
 

@@ -57,7 +57,7 @@ export type Message =
   | { readonly type: "request"; readonly wants: readonly Position[] }
   /** Ends the response to a request. `more` is set if the response was truncated. */
   | { readonly type: "end"; readonly more: boolean }
-  /** Resolves a name conflict (version 2). `since` is when the sender took the name, as Unix time in milliseconds. */
+  /** Resolves a name conflict. `since` is when the sender took the name, as Unix time in milliseconds. */
   | { readonly type: "claim"; readonly since: number };
 
 /** The payload of one datagram or stream frame. */
@@ -65,8 +65,8 @@ export interface Packet {
   /** The sender's own record, always in the alive state. */
   readonly sender: MemberRecord;
   readonly messages: readonly Message[];
-  /** Highest wire format version that the sender supports. */
-  readonly reads: number;
+  /** Set in a received packet if the sender cannot read this node's packets. */
+  readonly isOutdated?: boolean;
 }
 
 /** Datagrams are small and can be lost, duplicated or reordered. Streams are reliable and ordered. */
@@ -77,8 +77,6 @@ export interface Outgoing {
   readonly via: Via;
   readonly to: string;
   readonly packet: Packet;
-  /** Upper bound of the encoded size in bytes, before encryption. */
+  /** The encoded size in bytes, before encryption. */
   readonly size: number;
-  /** A wire format version that the receiver supports. */
-  readonly version: number;
 }

@@ -1,5 +1,5 @@
 import type { Clock } from "../lib/clock.ts";
-import { COMMON_VERSION, checkAddress, checkName, NEWEST_VERSION, sizeOfEmpty, sizeOfMessage } from "./codec.ts";
+import { checkAddress, checkName, sizeOfEmpty, sizeOfMessage } from "./codec.ts";
 import { Detector } from "./detector.ts";
 import type { GossipEvent } from "./events.ts";
 import { isPresent, type MemberRecord, memberRecord } from "./member.ts";
@@ -232,18 +232,17 @@ export class GossipNode {
   /** Processes a packet. `from` is the datagram's source address or the stream's ID. */
   receive(via: Via, from: string, packet: Packet): Outgoing[] {
     this.#beginStep();
-    const { sender, reads } = packet;
+    const { sender } = packet;
     const hasSameName = sender.name === this.self.name;
     if (this.#isDisplaced || (hasSameName && sender.address === this.self.address)) return [];
-    const version = Math.min(reads, NEWEST_VERSION);
-    if (hasSameName && version > COMMON_VERSION && this.#resolveNameConflict(from, packet)) return [];
+    if (hasSameName && this.#resolveNameConflict(from, packet)) return [];
     // A joining node learns only records that the cluster already has, so it does not spread them.
     this.#isJoiner = this.#members.present === 1;
     this.#membership.startPacket();
     this.#membership.learn(sender, "self", "");
     for (const message of packet.messages) this.#handleMessage(via, from, sender, message);
     this.#isJoiner = false;
-    return this.#drainQueues(from, version);
+    return this.#drainQueues();
   }
 
   /** Writes local facts atomically. See {@link Replica.write} for errors. */
@@ -488,8 +487,7 @@ export class GossipNode {
       const messages: Message[] = [];
       const size = datagramBytes - this.#rumors.take(availableBytes, limit, messages);
       if (messages.length === 0) break;
-      const packet = this.#buildPacket(messages);
-      outgoing.push({ via: "datagram", to: member.address, packet, size, version: COMMON_VERSION });
+      outgoing.push({ via: "datagram", to: member.address, packet: { sender: this.self, messages }, size });
     }
     const gapMs = Math.min(gossipIntervalMs, gossipDelayMs * 2 ** (this.#rumors.minSendCount() / fanout));
     this.#flushAt = now + (this.#rumors.size === 0 ? Infinity : this.#members.present > 1 ? gapMs : joinIntervalMs);
@@ -550,36 +548,28 @@ export class GossipNode {
     queue.getOrInsert(to, []).push(message);
   }
 
-  /**
-   * Packs the queued messages into as few packets as possible and fills spare space with rumors. Packets to `peer` use
-   * wire format `version`.
-   */
-  #drainQueues(peer = "", version: number = COMMON_VERSION): Outgoing[] {
-    const versionFor = (to: string): number => (to === peer ? version : COMMON_VERSION);
+  /** Packs the queued messages into as few packets as possible and fills spare space with rumors. */
+  #drainQueues(): Outgoing[] {
     const outgoing: Outgoing[] = [];
     if (this.#queue.size > 0) {
-      for (const [to, messages] of this.#queue) this.#pack(outgoing, "datagram", to, messages, versionFor(to));
+      for (const [to, messages] of this.#queue) this.#pack(outgoing, "datagram", to, messages);
       this.#queue = new Map();
     }
     if (this.#streams.size > 0) {
-      for (const [to, messages] of this.#streams) this.#pack(outgoing, "stream", to, messages, versionFor(to));
+      for (const [to, messages] of this.#streams) this.#pack(outgoing, "stream", to, messages);
       this.#streams = new Map();
     }
     return outgoing;
   }
 
-  #buildPacket(messages: readonly Message[]): Packet {
-    return { sender: this.self, messages, reads: NEWEST_VERSION };
-  }
-
-  #pack(outgoing: Outgoing[], via: Via, to: string, messages: readonly Message[], version: number): void {
+  #pack(outgoing: Outgoing[], via: Via, to: string, messages: readonly Message[]): void {
     const isDatagram = via === "datagram";
     const bytes = isDatagram ? this.#settings.datagramBytes : this.#settings.frameBytes;
     const availableBytes = bytes - this.#headSize;
     let left = availableBytes;
     let packed: Message[] = [];
     const emitPacket = (): void => {
-      outgoing.push({ via, to, packet: this.#buildPacket(packed), size: bytes - left, version });
+      outgoing.push({ via, to, packet: { sender: this.self, messages: packed }, size: bytes - left });
       packed = [];
       left = availableBytes;
     };

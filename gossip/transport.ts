@@ -75,6 +75,8 @@ export interface Transport {
   /** Sends a datagram that is not gossip from the gossip port. */
   sendBytes(to: string, bytes: Uint8Array): void;
   counts(): Readonly<TransportCounts>;
+  /** Lists the nodes whose packets were recently refused, because they cannot read the replies. */
+  listOutdated(): readonly string[];
   /** Closes all streams. Call this method after an address change, which breaks the existing streams. */
   closeStreams(): void;
   /** Closes all sockets. If `announceLeave` is set, announces a graceful leave first. */
@@ -83,6 +85,8 @@ export interface Transport {
 
 /** Maximum number of addresses tracked to deduplicate rejection logs. */
 const MAX_LOGGED_HOSTS = 4096;
+/** A node contacts its dead members in turn, so a large cluster has long gaps. */
+const OUTDATED_REPORT_MS = 60_000;
 
 interface Stream {
   readonly connection: Connection;
@@ -123,6 +127,8 @@ class SocketTransport implements Transport {
   readonly #inbound: ConnectionLimiter;
   readonly #outbound: ConnectionLimiter;
   readonly #loggedHosts = new Set<string>();
+  /** The time of the last packet, by node. */
+  readonly #outdated = new Map<string, number>();
   readonly #counts: TransportCounts = {
     sentDatagrams: 0,
     sentBytes: 0,
@@ -194,6 +200,11 @@ class SocketTransport implements Transport {
     return { ...this.#counts };
   }
 
+  listOutdated(): readonly string[] {
+    const since = this.#options.clock.monotonic() - OUTDATED_REPORT_MS;
+    return [...this.#outdated].flatMap(([name, at]) => (at > since ? name : []));
+  }
+
   closeStreams(): void {
     this.#inbound.closeAll();
     this.#outbound.closeAll();
@@ -241,6 +252,13 @@ class SocketTransport implements Transport {
   #onContent(via: Via, from: string, content: Uint8Array): void {
     try {
       const packet = decodePacket(content);
+      this.#outdated.delete(packet.sender.name);
+      if (packet.isOutdated) {
+        this.#outdated.set(packet.sender.name, this.#options.clock.monotonic());
+        this.#counts.malformed++;
+        this.#logRejection(from, "the sender cannot read this node's packets");
+        return;
+      }
       if (via === "datagram") this.#options.translation?.observe(packet.sender.name, from);
       this.#sendAll(this.#options.node.receive(via, from, packet));
     } catch (error) {
@@ -261,8 +279,8 @@ class SocketTransport implements Transport {
   }
 
   #sendAll(outgoing: readonly Outgoing[]): void {
-    for (const { via, to, packet, version } of outgoing) {
-      const content = encodePacket(packet, version);
+    for (const { via, to, packet } of outgoing) {
+      const content = encodePacket(packet);
       if (via === "datagram") this.#sendDatagram(to, content);
       else this.#sendFrame(to, content);
     }

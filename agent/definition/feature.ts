@@ -11,6 +11,7 @@ const FINDINGS: FeatureFindings<DefinitionObservations> = {
   observe: (state) => ({
     definition: DEFINITION_STATE.read(state) ?? {},
     conflicts: CONFLICTS_STATE.read(state)?.list() ?? [],
+    refusedNodes: state.gossip()?.outdated.map((id) => state.facts().nodes.get(id)?.fact.body.name ?? id) ?? [],
   }),
 };
 

@@ -1,8 +1,9 @@
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { Family } from "../../lib/address.ts";
+import { type Family, tryParseIp } from "../../lib/address.ts";
 import { tryOr } from "../../lib/error.ts";
 import { isObject } from "../../lib/formats/object.ts";
 import type { Files } from "../../lib/storage/files.ts";
+import type { HostService } from "../host/opening.ts";
 import { findLockDirectory } from "../lock-directory.ts";
 
 /** The name of the table, in the families `ip` and `ip6`, that keeps the host from routing for other machines. */
@@ -16,6 +17,8 @@ export interface OwnForwarding {
   readonly routedLinks: readonly string[];
   /** The gateway links of the CNI plugins, which have no alias. */
   readonly pluginLinks: readonly string[];
+  /** The backends on Docker's default bridge. The agent records them, so that a plugin builds the same table. */
+  readonly backends?: readonly HostService[];
 }
 
 /** `foreign` means that the operator or another program is responsible for forwarding. */
@@ -64,6 +67,17 @@ function isOwnForwarding(value: unknown): value is OwnForwarding {
     isObject(value) &&
     typeof value["lastIndex"] === "number" &&
     isNames(value["routedLinks"]) &&
-    isNames(value["pluginLinks"])
+    isNames(value["pluginLinks"]) &&
+    (value["backends"] === undefined || (Array.isArray(value["backends"]) && value["backends"].every(isBackend)))
+  );
+}
+
+function isBackend(value: unknown): boolean {
+  return (
+    isObject(value) &&
+    typeof value["address"] === "string" &&
+    tryParseIp(value["address"]) !== undefined &&
+    (value["protocol"] === "tcp" || value["protocol"] === "udp") &&
+    Number.isInteger(value["port"])
   );
 }

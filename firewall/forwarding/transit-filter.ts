@@ -23,7 +23,7 @@ export interface TransitOptions {
   readonly note: (change: string) => void;
   /** Set if the host is a router, whatever its sysctl files say. */
   readonly isRouter?: boolean;
-  /** Lists the backends on Docker's default bridge that the containers of dcos-net may reach. */
+  /** Lists the backends on Docker's default bridge that overlay containers may reach. By default, the recorded ones. */
   readonly listBackends?: () => readonly HostService[];
 }
 
@@ -95,13 +95,14 @@ export class TransitFilter {
 
   #apply(candidate: ForwardingOwner): boolean {
     const { kernel, files, family, note, isRouter, listBackends } = this.#options;
-    const owner = candidate === "foreign" || isRouter || isDeclaredRouter(files, family) ? "foreign" : candidate;
+    const isForeign = candidate === "foreign" || isRouter || isDeclaredRouter(files, family);
+    const owner = isForeign ? "foreign" : { ...candidate, ...(listBackends && { backends: listBackends() }) };
     this.#save(owner);
     try {
       const commands =
         owner === "foreign"
           ? []
-          : buildTransitCommands(family, classifyLinks(kernel, family, owner), listBackends?.() ?? []);
+          : buildTransitCommands(family, classifyLinks(kernel, family, owner), owner.backends ?? []);
       const hadTable = this.#table.exists();
       this.#table.put(commands);
       if (hadTable !== commands.length > 0)

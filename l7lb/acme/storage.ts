@@ -44,7 +44,7 @@ export class AcmeStorage {
   /** `root` holds one subdirectory for each ACME directory URL. `now` is Unix time in milliseconds. */
   constructor(files: Files, root: string, url: string, now: number) {
     this.#files = files;
-    // The first URL on a host gets the host's name. Some stored subdirectories have no `url` file.
+    // The first URL on a host gets the host's name.
     const host = new URL(url).host.replace(/[^\w.-]/g, "_");
     const name = (this.#readText(`${root}/${host}/url`) || url) === url ? host : `${host}_${digest(url)}`;
     this.#directory = `${root}/${name}`;

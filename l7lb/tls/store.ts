@@ -1,3 +1,4 @@
+import { type ColonFiles, readColonFiles } from "../../history/migrations/certificates.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { isStorageError, writeIfPossible } from "../../lib/storage/errors.ts";
@@ -64,8 +65,7 @@ export class CertificateStore {
   #problems: readonly FileProblem[] = [];
   /** The client CA certificates in PEM format. */
   #clientCas = "";
-  /** Some stores have files whose names are encoded with colons. They are read, but never written. */
-  readonly #colonFiles: readonly string[];
+  readonly #colonFiles: ColonFiles;
   #operatorHostnames: ReadonlySet<string> = new Set();
   #servedHostnames: ReadonlySet<string> = new Set();
   #nextChange = Number.POSITIVE_INFINITY;
@@ -74,7 +74,7 @@ export class CertificateStore {
   constructor(options: CertificateStoreOptions) {
     this.#options = options;
     this.#validator = new CertificateValidator(options);
-    this.#colonFiles = options.files.list(options.directory).filter((name) => name.indexOf(":") > 0);
+    this.#colonFiles = readColonFiles(options.files, options.directory);
   }
 
   /** The path of the crt-list file, which maps hostnames to certificates. */
@@ -102,7 +102,7 @@ export class CertificateStore {
     const oversized = [...this.#stored].filter(([path, { text }]) => isTooLong(path, text));
     const clients = this.#clientCas === "" ? [] : [Bun.hash(this.#clientCas).toString(16)];
     // HAProxy cannot delete a crt-list entry at runtime if its path contains a colon.
-    const fixedEntries = this.#options.directory.includes(":") ? this.#lines : this.#colonFiles;
+    const fixedEntries = this.#options.directory.includes(":") ? this.#lines : this.#colonFiles.names;
     const list = fixedEntries.length === 0 ? [] : [Bun.hash(fixedEntries.join()).toString(16)];
     // A worker that starts in the meantime loads outdated files.
     const unsaved = this.#saveError === undefined ? [] : ["unsaved"];
@@ -262,8 +262,7 @@ export class CertificateStore {
     const changed = identities.filter(({ file, pem }) => this.#read(this.#pathFor(file)) !== pem);
     const files = new Set([...[...changed, ...problems].map(({ file }) => file), ...unrelated]);
     return [...files].flatMap((file) => {
-      const colonName = encodeName(file, ":");
-      const colonPath = this.#colonFiles.includes(colonName) && `${this.#options.directory}/${colonName}`;
+      const colonPath = this.#colonFiles.findPath(encodeName(file));
       const text = this.#read(this.#pathFor(file)) ?? (colonPath ? this.#read(colonPath) : undefined);
       if (text === undefined) return [];
       // Only a default certificate may lack hostnames, and a link may have made this file the default.
@@ -301,7 +300,7 @@ export class CertificateStore {
   }
 
   #pathFor(file: string): string {
-    const name = encodeName(file, "+");
+    const name = encodeName(file);
     const short = name.length > MAX_NAME ? `${name.slice(0, MAX_NAME - 30)}+${Bun.hash(file).toString(16)}.pem` : name;
     return `${this.#options.directory}/${short}`;
   }
@@ -311,11 +310,11 @@ export class CertificateStore {
  * Maps a source file to a unique name that needs no quoting. The name always ends in `.pem`, because HAProxy treats a
  * file with an extension such as `.key` as one part of another certificate.
  */
-function encodeName(file: string, mark: "+" | ":"): string {
+function encodeName(file: string): string {
   const plain = file.replace(/[^\w.-]/gu, (character) =>
-    character === "/" ? mark : `${mark}${character.codePointAt(0)?.toString(16)}${mark}`,
+    character === "/" ? "+" : `+${character.codePointAt(0)?.toString(16)}+`,
   );
-  return plain.endsWith(".pem") ? plain : `${plain}${mark}.pem`;
+  return plain.endsWith(".pem") ? plain : `${plain}+.pem`;
 }
 
 /** A file that is served from its last valid version is broken whatever its name, so its problem is no mere notice. */

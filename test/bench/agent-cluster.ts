@@ -7,7 +7,6 @@ import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
 import type { NodeBody } from "../../facts/fact.ts";
 import { Publisher, type Statement } from "../../facts/publisher.ts";
 import { vipKey } from "../../facts/vip-key.ts";
-import { COMMON_VERSION, NEWEST_VERSION } from "../../gossip/codec.ts";
 import type { KeyRing } from "../../gossip/key.ts";
 import { memberRecord } from "../../gossip/member.ts";
 import type { Message, Packet, Via } from "../../gossip/message.ts";
@@ -180,8 +179,8 @@ export class SimulatedCluster {
 
   #send(message: Message): void {
     const to = this.#node.members.get(this.#guest)?.address;
-    const packet = { sender: this.#node.self, messages: [message], reads: NEWEST_VERSION };
-    if (to !== undefined) this.#transport?.send([{ via: "datagram", to, packet, size: 0, version: COMMON_VERSION }]);
+    const packet = { sender: this.#node.self, messages: [message] };
+    if (to !== undefined) this.#transport?.send([{ via: "datagram", to, packet, size: 0 }]);
   }
 }
 

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { expect } from "chai";
 import * as fc from "fast-check";
-import { COMMON_VERSION, decodePacket, encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
+import { decodePacket, encodePacket, PACKET_VERSION } from "../../gossip/codec.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { memberRecord } from "../../gossip/member.ts";
 import { GossipNode } from "../../gossip/node.ts";
@@ -10,6 +10,7 @@ import { decodeSnapshot, encodeSnapshot } from "../../gossip/snapshot.ts";
 import { StreamSeal } from "../../gossip/stream-seal.ts";
 import { NetError } from "../../lib/error.ts";
 import { chaos } from "../sim/chaos.ts";
+import { encodePreviousPacket } from "../support/cluster/previous-gossip.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
@@ -29,7 +30,7 @@ const PACKETS: Uint8Array[] = (() => {
   const found: Uint8Array[] = [];
   const { world } = chaos({ seed: SEED, nodes: 6, seconds: 15, loss: 0.05 });
   world.taps.push((_, packet) => {
-    for (const version of [COMMON_VERSION, NEWEST_VERSION]) found.push(encodePacket(packet, version).slice());
+    found.push(encodePreviousPacket(packet), encodePacket(packet).slice());
   });
   for (const host of world.up()) world.write(host, [{ key: "k", value: new Uint8Array(40) }]);
   world.run(2_000);
@@ -80,9 +81,10 @@ describe("gossip fuzzing", function () {
         (bytes) => {
           refuses(() => {
             const packet = decodePacket(bytes);
-            // Newer versions need not round-trip, because the decoder skips unknown extensions.
-            if (bytes[0] === COMMON_VERSION) expect(encodePacket(packet)).to.deep.equal(new Uint8Array(bytes));
-            else expect(decodePacket(encodePacket(packet, NEWEST_VERSION))).to.deep.equal(packet);
+            // The bytes need not round-trip, because the decoder skips unknown extensions and the announcement.
+            const encode = bytes[0] === PACKET_VERSION ? encodePacket : encodePreviousPacket;
+            expect(decodePacket(encode(packet))).to.deep.equal(packet);
+            if (packet.isOutdated) expect(encode(packet)).to.deep.equal(new Uint8Array(bytes));
           });
         },
       ),

@@ -1,4 +1,4 @@
-import { encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
+import { encodePacket, PACKET_VERSION } from "../../gossip/codec.ts";
 import recorded from "./gossip-packets.json" with { type: "json" };
 import { MESSAGES, SENDER } from "./gossip-packets.ts";
 
@@ -8,7 +8,7 @@ import { MESSAGES, SENDER } from "./gossip-packets.ts";
  */
 
 const bytes = MESSAGES.map((message) => {
-  return encodePacket({ sender: SENDER, messages: [message], reads: NEWEST_VERSION }, NEWEST_VERSION).toHex();
+  return encodePacket({ sender: SENDER, messages: [message] }).toHex();
 });
-const all = { ...recorded, [NEWEST_VERSION]: bytes };
+const all = { ...recorded, [PACKET_VERSION]: bytes };
 await Bun.write(new URL("gossip-packets.json", import.meta.url), `${JSON.stringify(all, null, 2)}\n`);

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { requestJoin } from "../../cluster/join/client.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { PROTOCOL } from "../../cluster/membership/protocol.ts";
-import { encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
+import { encodePacket, PACKET_VERSION } from "../../gossip/codec.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { DatagramSealer, SESSION_BYTES } from "../../gossip/seal.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
@@ -34,9 +34,9 @@ export interface JoinCapture {
 
 export function captureGossip(): GossipCapture {
   const [secret, acceptorNonce] = [randomBytes(32), randomBytes(STREAM_NONCE_BYTES)];
-  const [version, identity] = [NEWEST_VERSION, "recorded"];
+  const [version, identity] = [PACKET_VERSION, "recorded"];
   const ring = { primary: deriveClusterKey(secret, identity), others: [] };
-  const packets = MESSAGES.map((each) => encodePacket({ sender: SENDER, messages: [each], reads: version }, version));
+  const packets = MESSAGES.map((each) => encodePacket({ sender: SENDER, messages: [each] }));
   const sealer = new DatagramSealer(ring, randomBytes(SESSION_BYTES));
   const stream = new StreamSeal("initiator", ring, randomBytes(STREAM_NONCE_BYTES));
   stream.receive(new StreamSeal("acceptor", ring, acceptorNonce).hello());

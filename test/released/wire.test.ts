@@ -28,10 +28,9 @@ const listPrevious = (file: string) => Recording.containing(file).filter(({ rele
 
 for (const recording of listPrevious("gossip.json")) {
   describe(`gossip packets of release ${recording.release}`, () => {
-    const { version, secret, identity, datagrams, acceptorNonce, stream } =
-      recording.json<GossipCapture>("gossip.json");
+    const { secret, identity, datagrams, acceptorNonce, stream } = recording.json<GossipCapture>("gossip.json");
     const ring = { primary: deriveClusterKey(Uint8Array.fromHex(secret), identity), others: [] };
-    const expected = datagrams.map((_, index) => ({ sender: SENDER, messages: [MESSAGES[index]], reads: version }));
+    const expected = datagrams.map((_, index) => ({ sender: SENDER, messages: [MESSAGES[index]] }));
 
     it("decrypts and decodes a datagram of each message type", () => {
       const opener = new DatagramOpener(ring);

@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { COMMON_VERSION, NEWEST_VERSION } from "../../gossip/codec.ts";
 import { memberRecord } from "../../gossip/member.ts";
 import type { GossipNode } from "../../gossip/node.ts";
 import { byLevel } from "../support/level.ts";
@@ -64,7 +63,7 @@ class Cluster {
     };
     const { self: sender, summary } = this.seed.node ?? expect.fail("the seed has stopped");
     const messages = [{ type: "ping", sequence: 0, target: "", root: summary.root() }] as const;
-    if (firstContact === "ping") this.world.inject(this.host, sender.address, { sender, messages, reads: 1 });
+    if (firstContact === "ping") this.world.inject(this.host, sender.address, { sender, messages });
   }
 
   runUntilFetched(share: number): void {
@@ -116,7 +115,7 @@ describe("a node that joins a simulated cluster", () => {
   it("does not fetch again because datagrams are lost, repeated or slow, or because its peers are older", () => {
     for (const seed of seeds) {
       const cluster = new Cluster(400, { seed, loss: 0.1, doubled: 0.1, delayMs: 100, codec: true });
-      for (const peer of cluster.peers) peer.protocolVersion = seed % 2 === 0 ? NEWEST_VERSION : COMMON_VERSION;
+      for (const peer of cluster.peers) peer.isPrevious = seed % 2 === 1;
       cluster.join();
       cluster.finish();
       expect(cluster.fetchesPerLog, `seed ${seed}`).to.be.at.most(MAX_FETCHES);

@@ -172,7 +172,10 @@ describe("simulator invariants", () => {
     expect(displaced()).to.equal(1);
     const conflicts = GossipNode.prototype.receive;
     const dropMessages: GossipNode["receive"] = function (this: GossipNode, via, from, packet) {
-      return conflicts.call(this, via, from, { ...packet, reads: 1 });
+      return conflicts.call(this, via, from, {
+        ...packet,
+        messages: packet.messages.filter(({ type }) => type !== "claim"),
+      });
     };
     broken(GossipNode.prototype, "receive", dropMessages, () => expect(displaced()).to.equal(0));
   });

@@ -1,4 +1,4 @@
-import { COMMON_VERSION, decodePacket, encodePacket, NEWEST_VERSION } from "../../gossip/codec.ts";
+import { decodePacket, encodePacket } from "../../gossip/codec.ts";
 import { DuplicateSearch } from "../../gossip/duplicate-search.ts";
 import type { GossipEvent } from "../../gossip/events.ts";
 import { hashNumber } from "../../gossip/hash.ts";
@@ -8,6 +8,7 @@ import { GossipNode } from "../../gossip/node.ts";
 import type { ValueChange } from "../../gossip/replica.ts";
 import { DEFAULT_SETTINGS, type GossipSettings, WIRE } from "../../gossip/settings.ts";
 import type { NodeState } from "../../gossip/state.ts";
+import { encodePreviousPacket } from "../support/cluster/previous-gossip.ts";
 import { seededRandom } from "../support/random.ts";
 import { EventLog } from "./event-log.ts";
 import { Wheel } from "./wheel.ts";
@@ -65,8 +66,8 @@ export interface Host {
   /** Wall clock offset. */
   skewMs: number;
   wakeAt: number;
-  /** Highest supported wire format version. A version 1 host has no version negotiation. */
-  protocolVersion: number;
+  /** True if the host encodes its packets like the previous release. */
+  isPrevious: boolean;
   /** The snapshot on disk. */
   saved: NodeState | undefined;
   sentBytes: number;
@@ -90,8 +91,6 @@ export class World {
   /** Hash of every delivered packet, including its destination and arrival time. */
   traceHash = 0;
   packets = 0;
-  /** Number of packets sent in a version that the receiver does not support. */
-  refused = 0;
   largestDatagram = 0;
   largestFrame = 0;
   /** Time at which a partition or stall last began or ended. */
@@ -125,7 +124,7 @@ export class World {
       group: 0,
       skewMs: 0,
       wakeAt: Number.POSITIVE_INFINITY,
-      protocolVersion: NEWEST_VERSION,
+      isPrevious: false,
       saved: undefined,
       sentBytes: 0,
       sentPackets: 0,
@@ -374,9 +373,7 @@ export class World {
     if (target === undefined) this.#options.outside?.(host, outgoing);
     if (target === undefined || target.group !== host.group) return;
     if (via === "datagram" && this.random() < this.loss) return;
-    const carried = this.#carried(host, target, outgoing);
-    if (carried === undefined) return;
-    const delivery = { to: target, via, from: host.address, packet: carried };
+    const delivery = { to: target, via, from: host.address, packet: this.#carried(host, outgoing) };
     this.#wheel.add(this.now, this.now + this.#delay(via), delivery);
     if (via === "datagram" && this.random() < (this.#options.doubled ?? 0)) {
       this.#wheel.add(this.now, this.now + this.#delay(via), delivery);
@@ -389,17 +386,13 @@ export class World {
     return via === "stream" ? 2 * longest : 1 + Math.floor(this.random() * longest);
   }
 
-  /** Returns the packet as the receiver decodes it, or undefined if its release rejects the version. */
-  #carried(from: Host, to: Host, { packet, version }: Outgoing): Packet | undefined {
+  /** Returns the packet as the receiver decodes it. */
+  #carried(from: Host, { packet }: Outgoing): Packet {
     if (this.#options.codec !== true) return packet;
-    const negotiatedVersion = Math.min(version, from.protocolVersion);
-    if (negotiatedVersion > to.protocolVersion) {
-      this.refused++;
-      return undefined;
-    }
-    const bytes = encodePacket({ ...packet, reads: from.protocolVersion }, negotiatedVersion);
+    // A claim is always a reply, and replies have the current version.
+    const isPrevious = from.isPrevious && packet.messages.every(({ type }) => type !== "claim");
+    const bytes = isPrevious ? encodePreviousPacket(packet) : encodePacket(packet);
     if (bytes.length > WIRE.frame) throw new Error(`a packet of ${bytes.length} bytes`);
-    const read = decodePacket(bytes);
-    return to.protocolVersion === COMMON_VERSION ? { ...read, reads: COMMON_VERSION } : read;
+    return decodePacket(bytes);
   }
 }

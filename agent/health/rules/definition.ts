@@ -12,6 +12,8 @@ const MAX_VALUE_LENGTH = 300;
 export interface DefinitionObservations {
   readonly definition?: Partial<DefinitionReport>;
   readonly conflicts?: readonly ConflictEntry[];
+  /** The nodes that are too old even for gossip. */
+  readonly refusedNodes?: readonly string[];
 }
 
 function describeValue(value: string | null): string {
@@ -76,14 +78,15 @@ export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] 
   {
     kind: "node-outdated",
     severity: "failing",
-    *find({ definition }) {
-      const names = definition?.outdatedPeers?.map(({ name }) => name).sort() ?? [];
+    *find({ definition, refusedNodes = [] }) {
+      const members = definition?.outdatedPeers?.map(({ name }) => name) ?? [];
+      const names = [...new Set([...members, ...refusedNodes])].sort();
       if (names.length === 0) return;
       yield {
         object: `${names.length === 1 ? "node" : "nodes"} ${formatList(names, MAX_SHOWN)}`,
         cause: `dcos-net is older than ${PREVIOUS_VERSION} there, so this node exchanges no requests, policies or settings with it`,
         remedy: UPGRADE_REMEDY,
-        impact: "the cluster refuses changes",
+        impact: members.length > 0 ? "the cluster refuses changes" : "this node receives no updates from there",
       };
     },
   },

@@ -15,8 +15,8 @@ import { contains, FAMILIES, type Family, formatIp } from "../../../lib/address.
 import { profileOf } from "../../../lib/dcos/profile.ts";
 import { formatList } from "../../../lib/log.ts";
 import { isPhysical } from "../../../lib/net/physical-link.ts";
-import { mayHaveEnabledForwarding } from "../../../overlay/agent/transit/previous-agent.ts";
 import { listVirtualUplinks } from "../../../overlay/lan-filter.ts";
+import { mayHaveEnabledForwarding } from "../forwarding.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
 import { inspectContainers } from "./containers.ts";
 import { type HostFlow, LOCAL, readHostTraffic } from "./host-flows.ts";

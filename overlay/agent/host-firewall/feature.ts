@@ -4,7 +4,6 @@ import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { Feature, RunningFeature } from "../../../agent/feature.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import { CONTAINER_ENGINE } from "../inputs.ts";
-import { transitFeature } from "../transit/feature.ts";
 import { listPortMapperBridges } from "./mapped-bridges.ts";
 import type { HostFirewall } from "./start.ts";
 
@@ -26,7 +25,6 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
     const firewall = startHostFirewall({
       ...context,
       services: followHostServices(context, source),
-      admit: (backends) => context.find(transitFeature)?.admit(backends),
       peerPorts: PEER_PORTS.list(context.features).flatMap((list) => list(config)),
       otherBridges: () => [...(docker?.bridges() ?? []), ...listMappedBridges()],
     });

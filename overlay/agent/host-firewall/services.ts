@@ -18,9 +18,7 @@ export function followHostServices(
   source: ClusterSource,
 ): () => HostServices {
   const listBackends = TrieMap.createFilter(({ body }: RegisteredTask) => isHostBackend(body, source.self.addresses));
-  const listOnBridges = TrieMap.createFilter(
-    ({ body }: RegisteredTask) => listBridgeBackends(body, source.self.addresses).length > 0,
-  );
+  const listOnBridge = followBridgeBackends(source);
   const contributors = HOST_SERVICES.list(features);
   return () => {
     const contributed = contributors.map((list) => list(state, config));
@@ -33,11 +31,16 @@ export function followHostServices(
     return {
       services: sortServices(all),
       isComplete: !contributed.includes(undefined),
-      bridgeBackends: sortServices(
-        listOnBridges(registrations).flatMap(({ body }) => listBridgeBackends(body, source.self.addresses)),
-      ),
+      bridgeBackends: listOnBridge(),
     };
   };
+}
+
+/** Returns a function that lists the backends of virtual IPs on this host's default Docker bridge. */
+export function followBridgeBackends(source: ClusterSource): () => HostService[] {
+  const list = ({ body }: RegisteredTask) => listBridgeBackends(body, source.self.addresses);
+  const filter = TrieMap.createFilter((task: RegisteredTask) => list(task).length > 0);
+  return () => sortServices(filter(source.facts.view.snapshot().inventory.registrations).flatMap(list));
 }
 
 /** Also removes duplicates. */

@@ -11,7 +11,7 @@ import {
   podmanMarkerDir,
 } from "../../../firewall/host/firewalld.ts";
 import { openIptables } from "../../../firewall/host/iptables.ts";
-import { type AllowedTraffic, type HostService, openLinksOnly } from "../../../firewall/host/opening.ts";
+import { type AllowedTraffic, openLinksOnly } from "../../../firewall/host/opening.ts";
 import { replaceWithWildcards } from "../../../firewall/host/wildcards.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { formatIp } from "../../../lib/address.ts";
@@ -43,8 +43,6 @@ export interface HostFirewallOptions extends Pick<FeatureContext, "config" | "ke
   /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
   readonly services: () => HostServices;
-  /** Passes the backends on Docker's default bridge to the filter that replaces Docker's FORWARD policy. */
-  readonly admit?: ((backends: readonly HostService[]) => void) | undefined;
   /** The TCP and UDP ports on which other features serve the other nodes. */
   readonly peerPorts?: readonly number[];
 }
@@ -96,7 +94,6 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
     const planned = plan(lastUpdate, otherBridges().join(" "));
     const current = services();
     seenServices = JSON.stringify(current);
-    options.admit?.(current.bridgeBackends);
     const [opening, text] = [{ ...planned.opening, ...current }, `${planned.text} ${seenServices}`];
     const state = () => `${kernel.nftables.generation()} ${text}`;
     if (state() === appliedState) return;

@@ -1,3 +1,4 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { TRANSIT_TABLE } from "../../../firewall/forwarding/record.ts";
 import type { TransitReconciler } from "./reconciler.ts";
@@ -11,8 +12,9 @@ const FINDINGS: FeatureFindings<TransitObservations> = {
 /** Keeps a host whose forwarding dcos-net has enabled from routing for other machines. Starts before the overlay. */
 export const transitFeature: Feature<TransitReconciler> = {
   name: "transit",
-  needs: ["nftables"],
-  start: async (context) => new (await import("./reconciler.ts")).TransitReconciler(context),
+  needs: [clusterFeature, "nftables"],
+  start: async (context) =>
+    new (await import("./reconciler.ts")).TransitReconciler({ ...context, source: context.get(clusterFeature).source }),
   tables: [`ip ${TRANSIT_TABLE}`, `ip6 ${TRANSIT_TABLE}`],
   resources: async (host) => (await import("./resources.ts")).transitResources(host),
   findings: FINDINGS,

@@ -1,24 +1,32 @@
 import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
 import { TransitFilter, UNRECORDED } from "../../../firewall/forwarding/transit-filter.ts";
 import type { HostService } from "../../../firewall/host/opening.ts";
+import { mayHaveEnabledForwarding } from "../../../history/previous-release/forwarding.ts";
 import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { sameItems } from "../../../lib/collections/memo.ts";
 import { profileOf } from "../../../lib/dcos/profile.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
+import { Deferred } from "../../../lib/scheduling/deferred.ts";
 import { WATCHFUL_REST_MS } from "../../../lib/scheduling/rest.ts";
-import { mayHaveEnabledForwarding } from "./previous-agent.ts";
+import { followBridgeBackends } from "../host-firewall/services.ts";
 import { DROPPED_TRANSIT, type DroppedTransit } from "./rules.ts";
 
 const DRIFT_CHECK_INTERVAL_MS = 2000;
 /** Waiting for the lock blocks the event loop. A plugin holds it for some milliseconds, and only for a new network. */
 const LOCK_WAIT_MS = 1000;
+/** Combines the updates of containers that start together. */
+const BACKEND_CHECK_MS = 100;
 const OPERATION = "keep this host from routing for other machines";
 
-type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "retries">;
+interface Dependencies
+  extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "retries" | "own"> {
+  readonly source: ClusterSource;
+}
 
-/** Keeps the transit filters of both address families in sync with the host's links and sysctl files. */
+/** Keeps the transit filters of both address families in sync with the host's links, sysctl files and backends. */
 export class TransitReconciler implements RunningFeature {
   readonly state: SlotValues = DROPPED_TRANSIT.provide(() => this.#dropped);
   readonly #dependencies: Dependencies;
@@ -26,13 +34,20 @@ export class TransitReconciler implements RunningFeature {
   readonly #sysctlFiles: DirectoryChanges;
   /** The inputs of the last successful pass. */
   #synced: readonly unknown[] = [];
-  #backends: readonly HostService[] = [];
+  #backends: readonly HostService[];
   #filtered: readonly Family[] = [];
   #dropped: readonly DroppedTransit[] = [];
 
   constructor(dependencies: Dependencies) {
-    const { config, kernel, files, log, clock } = dependencies;
+    const { config, kernel, files, log, clock, source, own } = dependencies;
     this.#dependencies = dependencies;
+    const listBackends = followBridgeBackends(source);
+    this.#backends = listBackends();
+    const backendCheck = new Deferred(() => this.#admit(listBackends()));
+    own(
+      source.facts.view.subscribe(() => backendCheck.request(clock, BACKEND_CHECK_MS)),
+      () => backendCheck.cancel(),
+    );
     const note = (change: string): void => log.info("forwarding changed", { change });
     const { isRouter } = profileOf(config);
     const open = (family: Family) =>
@@ -47,7 +62,7 @@ export class TransitReconciler implements RunningFeature {
       });
     this.#filters = { 4: open(4), 6: open(6) };
     this.#sysctlFiles = new DirectoryChanges(dependencies, "/etc/sysctl.d");
-    // This pass precedes the overlay's first, whose routing rules would look like those of an earlier agent.
+    // This pass must precede the overlay's first, because it infers from the routing rules who enabled forwarding.
     this.#reconcile();
     startTimer(clock, "table", [DRIFT_CHECK_INTERVAL_MS, WATCHFUL_REST_MS], () => this.#reconcile());
   }
@@ -58,7 +73,7 @@ export class TransitReconciler implements RunningFeature {
   }
 
   /** Opens these backends on Docker's default bridge to the containers of dcos-net. */
-  admit(backends: readonly HostService[]): void {
+  #admit(backends: readonly HostService[]): void {
     if (Bun.deepEquals(backends, this.#backends)) return;
     this.#backends = backends;
     this.#reconcile();

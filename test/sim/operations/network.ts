@@ -109,6 +109,7 @@ export class HostProcess {
       sendBytes: () => {
         throw new Error("the simulation carries only gossip");
       },
+      listOutdated: () => [],
       closeStreams: () => {},
       stop: (announceLeave) => {
         if (announceLeave) this.#sendGossip(node.leave());

@@ -217,6 +217,7 @@ export function sampleState(): SampleState {
         overLimit: 10,
         nameConflicts: sample.nameConflicts,
         hasNameConflict: sample.hasNameConflict,
+        outdated: [],
       }),
       ...DNS_STATE.provide(() => sample.dns),
       ...VIP_NAME_SERVER.provide(() => ({ expect: () => {}, publish: () => {}, flush: async () => {} })),

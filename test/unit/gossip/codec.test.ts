@@ -1,12 +1,10 @@
 import { expect } from "chai";
 import * as fc from "fast-check";
 import {
-  COMMON_VERSION,
   checkAddress,
   checkName,
   decodePacket,
   encodePacket,
-  NEWEST_VERSION,
   sizeOfEmpty,
   sizeOfMessage,
 } from "../../../gossip/codec.ts";
@@ -17,6 +15,7 @@ import { Writer } from "../../../gossip/wire.ts";
 import { NetError } from "../../../lib/error.ts";
 import recorded from "../../golden/gossip-packets.json" with { type: "json" };
 import { MESSAGES, SENDER } from "../../golden/gossip-packets.ts";
+import { encodePreviousPacket } from "../../support/cluster/previous-gossip.ts";
 
 const name = fc.stringMatching(/^[a-z0-9][a-z0-9.-]{0,40}$/);
 const number = fc.maxSafeNat();
@@ -72,25 +71,23 @@ const sender = fc.tuple(name, address, number, number).map(([n, a, g, i]) => mem
 const packet: fc.Arbitrary<Packet> = fc.record({
   sender,
   messages: fc.array(message, { maxLength: 6 }),
-  reads: fc.integer({ min: 1, max: 9 }),
 });
-const version = fc.constantFrom(COMMON_VERSION, NEWEST_VERSION);
+const encoder = fc.constantFrom(encodePacket, encodePreviousPacket);
 
 describe("the gossip codec", () => {
   it("round-trips every packet", async () => {
     await fc.assert(
-      fc.property(packet, version, (original, protocolVersion) => {
-        expect(decodePacket(encodePacket(original, protocolVersion))).to.deep.equal(original);
+      fc.property(packet, encoder, (original, encode) => {
+        expect(decodePacket(encode(original))).to.deep.equal(original);
       }),
     );
   });
 
-  it("computes an upper bound of the packet size without encoding", async () => {
+  it("computes the packet size without encoding", async () => {
     await fc.assert(
-      fc.property(packet, version, ({ sender: from, messages }, protocolVersion) => {
+      fc.property(packet, ({ sender: from, messages }) => {
         const size = messages.reduce((sum, each) => sum + sizeOfMessage(each), sizeOfEmpty(from));
-        const { length } = encodePacket({ sender: from, messages, reads: NEWEST_VERSION }, protocolVersion);
-        expect(length).to.be.within(size - 3 * messages.length - 8, size);
+        expect(encodePacket({ sender: from, messages })).to.have.length(size);
       }),
     );
   });
@@ -109,27 +106,32 @@ describe("the gossip codec", () => {
         if (received !== undefined) expect(encodePacket(received)).to.deep.equal(cut);
       }),
     );
-    const bytes = encodePacket({ sender: SENDER, messages: [], reads: 1 }).slice();
+    const bytes = encodePacket({ sender: SENDER, messages: [] }).slice();
     bytes[0] = 9;
-    expect(() => decodePacket(bytes)).to.throw("the packet has version 9; this release supports 1 to 2");
+    expect(() => decodePacket(bytes)).to.throw("the packet has version 9; this node sends version 2");
   });
 
-  for (const [protocolVersion, packets] of Object.entries(recorded)) {
-    it(`matches the released encoding of version ${protocolVersion}`, () => {
-      const reads = Number(protocolVersion);
-      for (const [index, hex] of packets.entries()) {
-        const original: Packet = { sender: SENDER, messages: MESSAGES.slice(index, index + 1), reads };
-        expect(decodePacket(Uint8Array.fromHex(hex))).to.deep.equal(original);
-        expect(encodePacket(original, reads).toHex()).to.equal(hex);
-      }
-    });
-  }
+  it("matches the released encoding", () => {
+    for (const [index, hex] of recorded[2].entries()) {
+      const original: Packet = { sender: SENDER, messages: MESSAGES.slice(index, index + 1) };
+      expect(decodePacket(Uint8Array.fromHex(hex))).to.deep.equal(original);
+      expect(encodePacket(original).toHex()).to.equal(hex);
+    }
+  });
 
-  it("announces newer versions with a backward-compatible version 1 message", () => {
-    const bytes = encodePacket({ sender: SENDER, messages: MESSAGES.slice(0, 1), reads: 2 });
-    const asBefore = encodePacket({ sender: SENDER, messages: [{ type: "nack", sequence: 2 ** 52 + 2 }], reads: 1 });
-    expect(bytes.subarray(0, asBefore.length)).to.deep.equal(asBefore);
-    expect(decodePacket(bytes)).to.deep.equal({ sender: SENDER, messages: MESSAGES.slice(0, 1), reads: 2 });
+  it("reads version 1, and marks a sender that announces no later version", () => {
+    for (const [index, hex] of recorded[1].entries()) {
+      const original: Packet = { sender: SENDER, messages: MESSAGES.slice(index, index + 1), isOutdated: true };
+      expect(decodePacket(Uint8Array.fromHex(hex))).to.deep.equal(original);
+      expect(encodePreviousPacket(original).toHex()).to.equal(hex);
+    }
+  });
+
+  it("reads a request of the previous release", () => {
+    const request = Uint8Array.fromHex(
+      "01066e6f64652d310e31302e302e302e313a363235303181a0f1c2b134030382808080808080080005066e6f64652d3200000001fedcba98",
+    );
+    expect(decodePacket(request)).to.deep.equal({ sender: SENDER, messages: MESSAGES.slice(0, 1) });
   });
 
   it("skips unknown header fields, message fields and message types in version 2", () => {
@@ -150,7 +152,6 @@ describe("the gossip codec", () => {
     expect(decodePacket(out.finish())).to.deep.equal({
       sender: SENDER,
       messages: [{ type: "nack", sequence: 7 }],
-      reads: 5,
     });
   });
 

@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { NEWEST_VERSION } from "../../../gossip/codec.ts";
 import { memberRecord } from "../../../gossip/member.ts";
 import type { Message } from "../../../gossip/message.ts";
 import { GossipNode } from "../../../gossip/node.ts";
@@ -25,7 +24,7 @@ function joiner(owners: number) {
   const receive = (peer: number, at: number, messages: readonly Message[]): string[] => {
     now = at;
     const sender = recordOf(peer);
-    const sent = node.receive("stream", sender.address, { sender, messages, reads: NEWEST_VERSION });
+    const sent = node.receive("stream", sender.address, { sender, messages });
     const wants = sent.flatMap(({ packet }) => packet.messages).flatMap((each) => ("wants" in each ? each.wants : []));
     return wants.map(({ owner }) => owner);
   };

@@ -3,13 +3,16 @@ import { createConnection } from "node:net";
 import { expect } from "chai";
 import { parseEndpoint } from "../../../gossip/endpoint.ts";
 import { deriveClusterKey, type KeyRing } from "../../../gossip/key.ts";
+import { memberRecord } from "../../../gossip/member.ts";
 import { GossipNode } from "../../../gossip/node.ts";
+import { DatagramSealer, SESSION_BYTES } from "../../../gossip/seal.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../../gossip/stream-seal.ts";
 import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { LISTENER_LIMITS } from "../../../lib/listeners/limits.ts";
 import { createJsonLog, type Fields } from "../../../lib/log.ts";
 import { SILENT_LOG } from "../../support/cluster/definition.ts";
+import { encodePreviousPacket } from "../../support/cluster/previous-gossip.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
@@ -94,6 +97,20 @@ describe("the transport", () => {
     expect(Buffer.compare(third.node.replica.get("b", "large") ?? new Uint8Array(0), large)).to.equal(0);
     second.transport.stop(true);
     await until(() => third.node.members.get("b")?.state === "left", "the nodes to exchange packets");
+  });
+
+  it("refuses and lists a node that cannot read its packets, until that node is upgraded", async () => {
+    const { node, transport, address } = await startKept("a", [], keys);
+    const sealer = new DatagramSealer(keys, randomBytes(SESSION_BYTES));
+    const sender = memberRecord("old", freeAddress(), 1, 0, "alive");
+    const send = (isOutdated: boolean) =>
+      transport.sendBytes(address, sealer.seal(encodePreviousPacket({ sender, messages: [], isOutdated })));
+    send(true);
+    await until(() => transport.listOutdated().includes("old"), "the refusal");
+    expect(node.members.present).to.equal(1);
+    send(false);
+    await until(() => node.members.present === 2, "the upgraded node to join");
+    expect(transport.listOutdated()).to.deep.equal([]);
   });
 
   it("ignores a node from another cluster and logs its address once", async () => {

@@ -16,7 +16,10 @@ export const DEFINITION_EXAMPLES: Readonly<Record<string, readonly DefinitionObs
   "definition-not-saved": [{ definition: { saveProblem: "cannot write /var/lib/dcos-net/definition.part: ENOSPC" } }],
   "definition-damaged": [{ definition: { unrecoveredFile: "/var/lib/dcos-net/definition.unreadable" } }],
   "definition-record-ignored": [{ definition: { unreadableRecords: ["overlay/blue"] } }],
-  "node-outdated": [{ definition: { outdatedPeers: [{ id: "node-b-84c6", name: "node-b" }] } }],
+  "node-outdated": [
+    { definition: { outdatedPeers: [{ id: "node-b-84c6", name: "node-b" }] } },
+    { refusedNodes: ["node-b"] },
+  ],
   "definition-not-replicated": [
     { definition: { failingPeers: [{ node: "n2-84c6", problem: "the request timed out" }] } },
   ],

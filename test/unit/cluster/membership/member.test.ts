@@ -74,7 +74,7 @@ describe("ClusterMember", () => {
       const range = { from: 0, to: entries.length, latest: entries.length, floor: 0 };
       const delta = { owner: "n2", generation: sender.generation, ...range, entries };
       const messages: Message[] = log === undefined ? [] : [{ type: "delta", delta }];
-      member.gossip.receive("datagram", ADDRESS, { sender, messages, reads: 1 });
+      member.gossip.receive("datagram", ADDRESS, { sender, messages });
       member.flush();
       return member.view.snapshot().tasks.size;
     }

@@ -1,13 +1,13 @@
-import { isForwarding } from "../../../firewall/forwarding/sysctls.ts";
-import type { Kernel } from "../../../kernel/kernel.ts";
-import { AGENT_TABLE, RULE_PRIORITIES } from "../../../kernel/packet-path/identifiers.ts";
-import { IP_KEYWORD } from "../../../kernel/packet-path/rules/fields.ts";
-import type { Family } from "../../../lib/address.ts";
-import { tryOr } from "../../../lib/error.ts";
+import { isForwarding } from "../../firewall/forwarding/sysctls.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { AGENT_TABLE, RULE_PRIORITIES } from "../../kernel/packet-path/identifiers.ts";
+import { IP_KEYWORD } from "../../kernel/packet-path/rules/fields.ts";
+import type { Family } from "../../lib/address.ts";
+import { tryOr } from "../../lib/error.ts";
 
 /**
  * Returns true if an agent has needed forwarding since the boot, and nothing shows that another program has enabled it.
- * Use this only if the host has no record of who enabled forwarding.
+ * Release 0.5.0 kept no record of who enabled forwarding.
  */
 export function mayHaveEnabledForwarding(kernel: Kernel, family: Family): boolean {
   const hasOverlay = kernel
