@@ -1,7 +1,16 @@
-import { ensureBridgeOptions } from "../firewall/guard.ts";
+import {
+  ensureBridgeOptions,
+  findMissingTable,
+  GUARD_POLL_MS,
+  GUARD_WAIT_MS,
+  missingTableError,
+} from "../firewall/guard.ts";
+import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import type { Clock } from "../lib/clock.ts";
 import { NetError, tryOr } from "../lib/error.ts";
 import type { ConfigObject } from "../lib/formats/go-json.ts";
+import { sleep } from "../lib/scheduling/poll.ts";
 import type { Services } from "../lib/services.ts";
 import type { AddressHistory } from "./address-history.ts";
 import {
@@ -28,7 +37,6 @@ import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-l
 import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
 import type { PortBinding, ReportedPorts } from "./gateway/network.ts";
 import type { GatewayTakeover } from "./gateway/takeover.ts";
-import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
 import { needsFallbackGateway } from "./ipv6-only.ts";
@@ -512,4 +520,17 @@ function hasIpv6({ addresses }: EndpointRecord): boolean {
 function masqueradeExclusions(overlays: readonly DockerOverlay[], network: NetworkRecord): readonly Prefix[] {
   if (network.isLocal === true) return resolveOverlay(overlays, network).overlayRanges;
   return overlays.find(({ name }) => name === network.overlay)?.overlayRanges ?? [];
+}
+
+/** Resolves once the agent's rules cover the overlay. Rejects with `unavailable` after a limited time. */
+async function awaitGuard(kernel: Kernel, clock: Clock, readOverlay: () => DockerOverlay): Promise<void> {
+  const deadline = clock.monotonic() + GUARD_WAIT_MS;
+  for (;;) {
+    // The guard can end during the wait, for example with the last policy.
+    const { name, bridge, guard } = readOverlay();
+    const table = guard && findMissingTable(kernel, guard, bridge);
+    if (table === undefined) return;
+    if (clock.monotonic() >= deadline) throw missingTableError(name, table);
+    await sleep(clock, GUARD_POLL_MS);
+  }
 }

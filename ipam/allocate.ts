@@ -1,11 +1,13 @@
 import { equalIp, formatIp, type Ip, offsetIp, type Prefix } from "../lib/address.ts";
 import { type ErrorCode, NetError } from "../lib/error.ts";
 import type { HeldLease } from "./directory.ts";
-import { describeExhaustion, EXHAUSTED_REMEDY } from "./exhausted.ts";
-import { findLargestHolders } from "./holders.ts";
+import { findLargestHolders, formatHolders, type HolderCount } from "./holders.ts";
 import { leasesForInterface, type Owner } from "./lease.ts";
-import { formatSet, isGateway, type RangeSet, rangeFor, type Span, spansAfter } from "./range.ts";
+import { formatSet, isGateway, type RangeSet, rangeFor, type Span, sizeOfSet, spansAfter } from "./range.ts";
 import type { LeaseStore, Leases } from "./store.ts";
+
+const EXHAUSTED_REMEDY =
+  "remove containers, widen the range, or release the addresses of deleted containers (see `dcos-net ipam show`)";
 
 /** An address allocated to an attachment. */
 export interface Lease {
@@ -233,4 +235,14 @@ function formatAddressInUse({ set, index }: SetRequest, ip: Ip): string {
 
 function formatRangeError(index: number, reason: string): string {
   return `failed to allocate for range ${index}: ${reason}`;
+}
+
+/**
+ * Describes an exhausted range set for ADD and STATUS: the reference plugin's message, followed by the network, pool
+ * size and largest holders. `index` is the set's position in the configuration.
+ */
+function describeExhaustion(network: string, index: number, set: RangeSet, holders: readonly HolderCount[]): string {
+  const pool = `failed to allocate for range ${index}: no IP addresses available in range set: ${formatSet(set)}`;
+  const size = sizeOfSet(set);
+  return `${pool} (network ${network}, ${size} ${size === 1n ? "address" : "addresses"}; ${formatHolders(holders)})`;
 }

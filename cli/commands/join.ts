@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
 import { parseDuration } from "../../agent/cli/arguments.ts";
-import { show } from "../../agent/cli/output.ts";
+import { formatAge, show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
@@ -11,7 +11,6 @@ import { listUsedRanges } from "../../cluster/networks/free-range.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 import { findPublicAddress, selectAdvertiseAddress } from "../membership/address.ts";
-import { checkClock } from "../membership/clock.ts";
 import {
   type Contact,
   endAttempt,
@@ -55,6 +54,9 @@ import {
 import { addTokenOptions, promptForToken, readSuppliedToken, type TokenOptions } from "../membership/token-input.ts";
 import { checkTunnel } from "../membership/tunnel.ts";
 import { waitForCluster } from "../membership/wait.ts";
+
+/** A larger skew makes fact ages, token expiry times and log timestamps misleading. */
+const MAX_SKEW_MS = 60_000;
 
 interface Options extends TokenOptions, MesosOptions {
   /** Milliseconds to wait for the cluster. */
@@ -252,4 +254,16 @@ function planSecretFile({ files }: App, path: string, offer: JoinResponse): Plan
 function withSecret(plan: SetupPlan, secret: string): SetupPlan {
   const content = Buffer.concat([Buffer.from(secret, "base64"), Buffer.from("\n")]);
   return { ...plan, others: plan.others.map((file) => (file.isSecret === true ? { ...file, content } : file)) };
+}
+
+/** Throws a NetError if the member's clock differs too much from this host's. Both are Unix time in milliseconds. */
+function checkClock(memberTime: number, localTime: number, host: string): void {
+  const ahead = localTime - memberTime;
+  if (Math.abs(ahead) <= MAX_SKEW_MS) return;
+  const time = new Date(memberTime).toISOString().slice(0, 19).replace("T", " ");
+  throw new NetError("conflict", {
+    tried: "join",
+    said: `this host's clock is ${formatAge(Math.abs(ahead))} ${ahead > 0 ? "ahead of" : "behind"} the clock on ${host}`,
+    remedy: `run timedatectl set-ntp true on the host with the wrong time, or set this host's clock: date --utc --set='${time}'`,
+  });
 }

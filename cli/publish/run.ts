@@ -12,17 +12,19 @@ import { resolveDirectoryUrl } from "../../l7lb/agent/acme-settings.ts";
 import { listInstalledNames } from "../../l7lb/agent/certificate-files.ts";
 import { balancerResources } from "../../l7lb/agent/resources.ts";
 import { isStandalone } from "../../l7lb/agent/standalone/lock.ts";
+import { parseGroups } from "../../l7lb/marathon-lb/port.ts";
+import type { PoolProblem } from "../../l7lb/report.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/scheduling/poll.ts";
+import type { RefusedClaim } from "../../services/claims/api/claims.ts";
 import { changeNodeSettings, type NodeChange } from "../settings/change.ts";
-import { listClaimProblems } from "./claims.ts";
 import { checkFirewall, isHttpsClosed } from "./firewall.ts";
 import { formatPublication, formatWithdrawal, type Publication } from "./format.ts";
 import { planHostname } from "./hostnames.ts";
 import { type CertificateOptions, planSettings } from "./plan.ts";
 import { requireFreePorts, requireHaproxy } from "./prerequisites.ts";
-import { queryRequests, waitForHostnames } from "./wait.ts";
+import { type Outcome, queryRequests, waitForHostnames } from "./wait.ts";
 
 const DEFAULT_TIMEOUT_MS = 120_000;
 
@@ -128,4 +130,15 @@ function describeChange({ dryRun, changes }: NodeChange): Pick<NodeChange, "dryR
 async function planHostnames(app: App, config: Config): Promise<Publication["hostnames"]> {
   const installed = listInstalledNames(config);
   return (await queryRequests(app, config)).map(({ hostname }) => planHostname(hostname, installed, config));
+}
+
+/** Lists the refused claims that the outcome does not show yet, except those for other load balancers. */
+async function listClaimProblems(app: App, config: Config, outcome: Outcome): Promise<PoolProblem[]> {
+  const groups = parseGroups(config.l7_groups);
+  const shown = [...outcome.problems, ...outcome.hostnames].flatMap(({ problem }) => problem ?? []);
+  const claims = (await queryAgent(app, {}, "/v1/claims/refused")) as readonly RefusedClaim[];
+  return claims
+    .filter(({ scope }) => scope === undefined || groups.includes("*") || groups.includes(scope))
+    .filter(({ cause, isImplicit }) => !isImplicit && !shown.some((problem) => problem.includes(cause)))
+    .map(({ service, cause, detail, remedy }) => ({ object: service, problem: cause + detail, remedy }));
 }

@@ -2,7 +2,6 @@ import { NetError } from "../../lib/error.ts";
 import { replaceDurably } from "../../lib/storage/durable.ts";
 import type { FileLock, Files } from "../../lib/storage/files.ts";
 import { fileSignature } from "../../lib/storage/files.ts";
-import { checksum } from "./checksum.ts";
 import type { Change } from "./registry.ts";
 import type { LeaderStore, Term } from "./store.ts";
 import {
@@ -170,4 +169,9 @@ function readContent(files: Files, path: string): Content {
 function termEndedError(path: string, reason: string): NetError {
   const remedy = "wait for the next leadership term, which reloads the store";
   return new NetError("conflict", { tried: `store allocations in ${path}`, said: reason, remedy });
+}
+
+/** Returns the CRC-32 (ISO 3309) of UTF-8 text as eight hex digits. Detects corruption, but not tampering. */
+function checksum(text: string): string {
+  return Bun.hash.crc32(text).toString(16).padStart(8, "0");
 }

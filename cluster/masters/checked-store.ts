@@ -1,13 +1,17 @@
 import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
+import type { Files } from "../../lib/storage/files.ts";
 import { planImport } from "../allocation/adopt.ts";
 import { readStoredEpoch } from "../allocation/file-store.ts";
 import { archiveFileStore, openUncheckedStore, storePath } from "../allocation/open-store.ts";
 import type { LeaderStore, Term } from "../allocation/store.ts";
 import { withChanges } from "../allocation/stored.ts";
+import type { ClusterDefinition } from "../definition/definition.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
-import { recordFirstMode } from "../encryption/first-mode.ts";
+import { ENCRYPTION_KEY, ENCRYPTION_OFF, encryptionKind } from "../definition/kinds/encryption.ts";
+import { anonymousRecord } from "../definition/record.ts";
+import { savedEncryptionPath } from "../encryption/saved-mode.ts";
 import type { Appointments } from "./appointments.ts";
 import { ChangeLog } from "./change-log.ts";
 import {
@@ -20,6 +24,12 @@ import {
 } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, allocationsFromDefinition, type StoredAllocations, sortRoutedFirst } from "./records.ts";
+
+interface Context {
+  readonly definition: ClusterDefinition;
+  readonly files: Files;
+  readonly config: { readonly state_dir: string };
+}
 
 /** Interval at which a master that started a new cluster checks for an existing cluster. */
 const EXISTING_CLUSTER_POLL_MS = 1000;
@@ -157,4 +167,17 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
   // An appointment makes the previous leader step down if it returns.
   const previous = activeNetwork(definition)?.leader ?? leadersWithAssignments(member)[0]?.key ?? member.id;
   if (previous !== member.id) await appointments.appointSelf("file");
+}
+
+/**
+ * Records the mode of a cluster for which no command has chosen one. A new cluster requires encryption, and an existing
+ * one stays as it is. The mode is durable before the leader allocates the first subnet.
+ */
+async function recordFirstMode({ definition, files, config }: Context, isNewCluster: boolean): Promise<void> {
+  if (definition.record(encryptionKind, ENCRYPTION_KEY) !== undefined) return;
+  if (files.stat(savedEncryptionPath(config.state_dir)) !== undefined) return;
+  const record = anonymousRecord(encryptionKind, ENCRYPTION_KEY, ENCRYPTION_OFF);
+  // A master that has lost its state can start a cluster before it finds its own, whose mode must then win.
+  definition.merge([isNewCluster ? { ...record, rank: [-1], value: { ...ENCRYPTION_OFF, mode: "required" } } : record]);
+  if (isNewCluster) await definition.flush();
 }

@@ -5,13 +5,16 @@ import type { RunningFeature } from "../../agent/feature.ts";
 import { followDaemonOptions } from "../../agent/host/docker-daemon.ts";
 import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
+import { listListeningSockets } from "../../agent/host/socket-table.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
+import { listDnsAddresses } from "../../cluster/networks/name-servers.ts";
 import type { AttachmentObserver, JoinedEndpoint } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine, type Engine } from "../../cnm-driver/engine.ts";
 import { DockerInquiry } from "../../cnm-driver/gateway/inquiry.ts";
 import { GatewayNetwork } from "../../cnm-driver/gateway/network.ts";
+import type { HostListener } from "../../cnm-driver/host-port-choice.ts";
 import { forgetNeighbors } from "../../cnm-driver/neighbors.ts";
 import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
 import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
@@ -19,6 +22,7 @@ import type { RecordedPort } from "../../cnm-driver/record.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { equalIp } from "../../lib/address.ts";
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
 import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
 import { memoUntilChange } from "../../lib/collections/memo.ts";
@@ -32,7 +36,6 @@ import type { Files } from "../../lib/storage/files.ts";
 import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
 import { CONTAINER_ENGINE, type ContainerEngine } from "../../overlay/agent/inputs.ts";
 import { listServiceRanges } from "../../overlay/agent/service-ranges.ts";
-import { listHostListeners } from "./host-listeners.ts";
 import { createLocalNetworks } from "./local-networks.ts";
 import { buildDockerOverlays } from "./overlays.ts";
 import { USER_NETWORKS } from "./rules.ts";
@@ -305,4 +308,14 @@ function startReconciler(
     backoff: BACKOFF_MS,
     onFailure: (error) => retries.note(what, messageOf(error)),
   });
+}
+
+/** Lists the host's listening sockets. NAT does not see the DNS server's untracked queries (dns/notrack.ts). */
+function listHostListeners(kernel: Kernel, config: Config): HostListener[] {
+  const isUntracked = config.dns === "on" && config.dns_notrack === "on";
+  const addresses = isUntracked ? listDnsAddresses(config) : [];
+  return kernel.enter(listListeningSockets).map((socket) => ({
+    ...socket,
+    bypassesNat: socket.port === config.dns_port && addresses.some((ip) => equalIp(ip, socket.ip)),
+  }));
 }

@@ -3,14 +3,15 @@ import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import { listUsableNameServers } from "../../cluster/networks/name-servers.ts";
 import {
+  ALL_NETWORKS,
   MAX_TASK_DNS_BYTES,
   type MesosDnsFlags,
   type MesosTaskDns,
   mesosTaskDnsPath,
 } from "../../cni/mesos-task-dns-file.ts";
+import type { MesosFlags } from "../../inventory/adapters/mesos/flags.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
 import type { FlagsReply } from "../mesos-setup/flags.ts";
-import { selectDnsFlags } from "./flags.ts";
 import { FLAGS_REFUSAL_STATE } from "./rules.ts";
 
 type Dependencies = Pick<FeatureContext, "config" | "files" | "retries">;
@@ -67,4 +68,17 @@ export class RunningMesosTaskDns implements RunningFeature {
     // The first poll replaces a missing or damaged file.
     return new StateFile(this.#dependencies.files, this.#path, { schema, maxBytes: MAX_TASK_DNS_BYTES }).tryRead();
   }
+}
+
+/** Selects the flags of a Mesos agent that affect the name servers of its tasks. */
+function selectDnsFlags(flags: MesosFlags): MesosDnsFlags {
+  const exceptNetworks = listCniNetworks(flags.get("default_container_dns") ?? "");
+  return { exceptNetworks, hasImages: flags.has("image_providers") };
+}
+
+/** Mesos reports the flag in the text format of Protocol Buffers. An entry without a name covers all networks. */
+function listCniNetworks(flag: string): string[] {
+  return (flag.match(/^mesos \{$.*?^\}/gms) ?? [])
+    .filter((entry) => /^\s*network_mode:\s+CNI$/m.test(entry))
+    .map((entry) => /^\s*network_name:\s+"(.*)"$/m.exec(entry)?.[1] ?? ALL_NETWORKS);
 }

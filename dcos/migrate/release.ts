@@ -2,12 +2,13 @@ import * as v from "valibot";
 import { listResources } from "../../agent/cleanup/feature-resources.ts";
 import { listTable } from "../../agent/cleanup/feature-tables.ts";
 import { cleanUp, formatCleanupSteps } from "../../agent/cleanup/resource.ts";
-import { discardSavedView } from "../../agent/cluster/saved-view.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
 import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
+import { snapshotPath } from "../../cluster/state-paths.ts";
 import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { tableResources } from "../../containers/cleanup/tables.ts";
 import { dnsResources } from "../../dns/agent/resources.ts";
+import { tailPath } from "../../gossip/snapshot-tail.ts";
 import { LEFTOVER_MIGRATION_TABLE } from "../../history/migrations/leftover-tables.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { releaseVipsToDcos, vipResources } from "../../l4lb/agent/resources.ts";
@@ -121,4 +122,10 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   if (failed.length === 0) return;
   const said = formatCleanupSteps(failed).join("; ");
   throw new NetError("unavailable", { tried: "remove the agent's resources", said, remedy: "fix the cause" });
+}
+
+/** Makes the next agent start without the tasks and nodes that the stopped agent knew. */
+function discardSavedView(files: Files, stateDir: string): void {
+  files.remove(snapshotPath(stateDir));
+  files.remove(tailPath(snapshotPath(stateDir)));
 }

@@ -4,17 +4,19 @@ import { UsageError } from "../../agent/cli/checked.ts";
 import { findReplicas, ignoreUnlessMisspelled } from "../../agent/cli/workloads.ts";
 import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { listServiceVips } from "../../l4lb/cli/workload-vips.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { ignoreNetError } from "../../lib/error.ts";
+import { formatFlowCacheReport } from "../../overlay/flow-cache/report.ts";
 import { measureRequest } from "../trace/answer.ts";
 import { addClaimHops } from "../trace/claims.ts";
-import { fetchTraceContext } from "../trace/context.ts";
+import { fetchTraceContext, type TraceContext } from "../trace/context.ts";
 import { type Destination, type Search, traceDestination } from "../trace/destination.ts";
-import { noteFlowCache } from "../trace/flow-cache.ts";
 import type { Hop } from "../trace/hop.ts";
 import { NameTracer } from "../trace/name.ts";
+import type { TraceOrigin } from "../trace/origin.ts";
 import { showHops } from "../trace/output.ts";
 import { traceProxy } from "../trace/proxy.ts";
 import { explainBindError } from "../trace/source-ports.ts";
@@ -167,4 +169,13 @@ export function splitPort(text: string): { readonly name: string; readonly port:
   if (tryParseIp(text) !== undefined) return { name: text, port: undefined };
   const [, name = text, port] = /^(.*):(\d+)$/.exec(text) ?? [];
   return { name, port };
+}
+
+/** A probe never takes the path of a cached connection. The shortcut needs no note, because a capture pauses it. */
+function noteFlowCache({ files }: App, { hasAgent, config }: TraceContext, origin: TraceOrigin): string[] {
+  const cache = hasAgent && origin.isContainer ? readStatus(files, config.run_dir)?.flowCache : undefined;
+  if (cache === undefined || cache.connections === 0) return [];
+  return [
+    `the probes do not test the flow cache (${formatFlowCacheReport(cache)}); to rule it out, set flow_cache to off`,
+  ];
 }

@@ -1,9 +1,8 @@
-import type { RuleEvent, SeenEvent } from "../../kernel/trace/events.ts";
+import type { Packet, RuleEvent, SeenEvent } from "../../kernel/trace/events.ts";
 import { type Case, type DnsServer, type Found, isDelivery } from "./case.ts";
 import { addCircumstances } from "./circumstances.ts";
 import { explainDrop } from "./drops.ts";
 import { explainFault } from "./faults.ts";
-import { suggestForLostTunnelPacket } from "./lost.ts";
 import type { Evidence, Explanation, NodeEvidence } from "./model.ts";
 import { findLastSighting, type Located, locateEvents, ofType } from "./route.ts";
 import { explainLegacy, explainRule } from "./rules.ts";
@@ -16,6 +15,9 @@ import {
   formatEndpoint,
   suggest,
 } from "./wording.ts";
+
+/** No usable link has a smaller MTU than IPv6 requires. */
+const MIN_MTU = 1280;
 
 /**
  * Returns the observed cause of a flow's failure, or else the last point where its packets were seen. `evidence` must
@@ -182,4 +184,14 @@ function describeLastSighting({ evidence, protocol }: Case, last: Located<SeenEv
   if (blind.length === 0) return { kind: "last-seen", cause };
   const next = event.packet.isTunnel && { remedy: suggestForLostTunnelPacket(event.packet) };
   return { kind: "last-seen", cause, reason: "lost-between-nodes", ...next };
+}
+
+/** Suggests the next step for a tunnel packet that left one node and did not arrive at the other. */
+function suggestForLostTunnelPacket({ bytes = 0, destinationPort }: Packet): string {
+  const offload =
+    "the network card may compute wrong checksums, as some virtual ones do: turn off the tunnel device's offload " +
+    "with ethtool's option tx-checksum-ip-generic on both hosts";
+  if (bytes > MIN_MTU)
+    return `the packet has ${bytes} bytes, so compare the MTU of the network between the hosts with the setting overlay_mtu`;
+  return `check that the firewalls between the hosts allow UDP port ${destinationPort}; if they do, or if pings between containers pass, ${offload}`;
 }

@@ -1,5 +1,7 @@
+import { lookup } from "node:dns/promises";
 import type { Snapshot } from "../../facts/view.ts";
 import type { Caller } from "../../inventory/adapters/mesos/http.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { DEFAULT_MESOS_MASTER_PORT } from "../../lib/dcos/names.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
@@ -7,7 +9,6 @@ import { type Controller, startController } from "../../lib/scheduling/controlle
 import { Deferred } from "../../lib/scheduling/deferred.ts";
 import type { Services } from "../../lib/services.ts";
 import { VERSION } from "../../lib/version.ts";
-import { resolveHosts } from "../hosts.ts";
 import { MesosDnsApi } from "../mesos/api.ts";
 import { configuredLabelMode, listensOnAllAddresses, type MesosDnsConfig } from "../mesos/config.ts";
 import { generateMesosRecords, type MesosRecords, type RecordOptions, type SourceRule } from "../mesos/records.ts";
@@ -269,4 +270,21 @@ function listMemberAddresses(
     ...hosts.flatMap(({ host }) => resolve(host)),
     ...tasks.flatMap(({ addresses }) => Object.values(addresses).flat()),
   ]);
+}
+
+/** Resolves each distinct host and returns a lookup function. A host that fails to resolve has no addresses. */
+async function resolveHosts(hosts: Iterable<string>): Promise<(host: string) => readonly string[]> {
+  const known = new Map<string, readonly string[]>();
+  await Promise.all([...new Set(hosts)].map(async (host) => known.set(host, await resolveHost(host))));
+  return (host) => known.get(host) ?? [];
+}
+
+async function resolveHost(host: string): Promise<readonly string[]> {
+  const ip = tryParseIp(host);
+  if (ip !== undefined) return [formatIp(ip)];
+  try {
+    return (await lookup(host, { all: true })).map(({ address }) => address);
+  } catch {
+    return [];
+  }
 }

@@ -3,7 +3,14 @@ import { hasErrno } from "../../lib/error.ts";
 import { MessageWriter, readAttributes, readU8, readU16Network, readU32 } from "../netlink/attribute.ts";
 import { type Message, Netlink, NLM_F_REQUEST, type Request } from "../netlink/netlink.ts";
 import { AF_INET, AF_INET6 } from "./socket.ts";
-import { deduceRole, type TcpRole } from "./tcp-role.ts";
+
+type TcpRole = "client" | "server";
+
+/** Offsets in struct tcp_info (linux/tcp.h). The last two exist since Linux 4.19. */
+const ACKNOWLEDGED_AT = 120;
+const UNSENT_AT = 144;
+const SENT_AT = 200;
+const RETRANSMITTED_AT = 208;
 
 /** Constants from linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h. */
 const NETLINK_SOCK_DIAG = 4;
@@ -378,4 +385,20 @@ function encodeCondition({ ip, port }: Destination): Uint8Array {
   new DataView(bytes.buffer).setUint32(8, port, true);
   bytes.set(address, 12);
   return bytes;
+}
+
+/**
+ * Tells whether an established socket was connected or accepted. The kernel keeps no such flag, but only a client's SYN
+ * counts as an acknowledged byte. `queued` is the data that has not been acknowledged, whether it was sent or not.
+ * Returns `unclear` if the counters do not add up: they may have changed while the kernel read them, and a segment
+ * that the host has dropped counts as sent twice. Returns undefined if the kernel lacks the counters.
+ */
+function deduceRole(info: Uint8Array, queued: number): TcpRole | "unclear" | undefined {
+  if (info.length < RETRANSMITTED_AT + 8) return undefined;
+  // The lower halves of the 64-bit counters suffice for a difference.
+  const sequenceSpace = readU32(info, ACKNOWLEDGED_AT) + queued - readU32(info, UNSENT_AT);
+  const data = readU32(info, SENT_AT) - readU32(info, RETRANSMITTED_AT);
+  const surplus = (sequenceSpace - data) | 0;
+  if (surplus === 0) return "server";
+  return surplus === 1 ? "client" : "unclear";
 }

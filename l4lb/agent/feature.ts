@@ -1,12 +1,17 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
+import type { Config } from "../../agent/config/config.ts";
 import { HOST_SERVICES, IPVS_USERS, NAT_USERS, REQUIRES_ENCRYPTION } from "../../agent/contracts/packet-path.ts";
 import { VIP_NAME_SERVER } from "../../agent/contracts/vip-names.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
+import { parseVipSettings, vipRanges } from "../../cluster/networks/vip-pools.ts";
+import type { HostService } from "../../firewall/host/opening.ts";
+import { contains, formatIp, formatPrefix } from "../../lib/address.ts";
+import { CANARY_VIP } from "../../lib/dcos/names.ts";
 import { IPVS_TABLE, L4LB_TABLE } from "../dataplanes/table-names.ts";
+import type { VipReport } from "../report.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import { VIP_FINDINGS } from "./findings.ts";
-import { listLocalVips } from "./host-services.ts";
 import { DATAPLANE_FOLLOWER, PUBLISH_PROBED } from "./inputs.ts";
 import { VIP_METRICS } from "./metrics.ts";
 import { vipRoutes } from "./routes.ts";
@@ -89,3 +94,14 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
   ],
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };
+
+/** Lists the virtual IPs if their packets pass the host's input chain, as they do on the way to IPVS. */
+function listLocalVips(report: VipReport, config: Config): HostService[] {
+  if (report.dataplane.kind !== "ipvs") return [];
+  const pools = vipRanges(parseVipSettings(config));
+  const literal = [...report.rows()].filter(({ service }) => !pools.some((pool) => contains(pool, service.ip)));
+  return [
+    ...[...pools.map(formatPrefix), CANARY_VIP].map((address) => ({ address })),
+    ...literal.map(({ service: { ip, protocol, port } }) => ({ address: formatIp(ip), protocol, port })),
+  ];
+}

@@ -2,8 +2,10 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { HAS_PENDING_PROXY, HOST_SERVICES } from "../../agent/contracts/packet-path.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { followBindings } from "../../cluster/definition/bindings.ts";
+import type { HostService } from "../../firewall/host/opening.ts";
+import { formatIp, tryParseIp } from "../../lib/address.ts";
+import type { L7State } from "../report.ts";
 import { L7_FINDINGS } from "./findings.ts";
-import { listBalancerPorts } from "./host-services.ts";
 import { L7_METRICS } from "./metrics.ts";
 import { balancerResources, removeObsoleteBalancers } from "./resources.ts";
 import { l7Routes } from "./routes.ts";
@@ -78,3 +80,15 @@ export const l7SharingFeature: Feature = {
     return { state: CERTIFICATE_SOURCE.provide(() => source) };
   },
 };
+
+/** Lists the ports of the load balancers. Returns undefined until all of them have a configuration. */
+function listBalancerPorts(l7: L7State): HostService[] | undefined {
+  const balancers = [...l7.pools()].map(({ balancer }) => balancer());
+  if (balancers.includes(undefined)) return undefined;
+  return balancers
+    .flatMap((balancer) => balancer?.pool().frontends ?? [])
+    .map(({ address, port }) => {
+      const ip = tryParseIp(address);
+      return { ...(ip !== undefined && ip.value !== 0n && { address: formatIp(ip) }), protocol: "tcp", port };
+    });
+}

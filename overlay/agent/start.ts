@@ -1,3 +1,4 @@
+import type { Config } from "../../agent/config/config.ts";
 import { HAS_CLOSED_NETWORK } from "../../agent/contracts/packet-path.ts";
 import { DirectoryChanges } from "../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
@@ -5,13 +6,18 @@ import { type ErrorSummary, summarizeError } from "../../agent/health/error-summ
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { Repair } from "../../agent/status/status-file.ts";
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
+import { listDnsAddresses, listUsableNameServers } from "../../cluster/networks/name-servers.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
+import { mesosTaskDnsPath } from "../../cni/mesos-task-dns-file.ts";
 import { describeOperation } from "../../kernel/netlink/encode.ts";
-import type { Family, Prefix } from "../../lib/address.ts";
+import { type Family, formatPrefix, hostPrefix, type Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { memoLast } from "../../lib/collections/memo.ts";
+import { findMesosAgentPort } from "../../lib/dcos/mesos-agent-port.ts";
 import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf } from "../../lib/error.ts";
+import { recordDirectory } from "../../lib/host/container-records.ts";
 import { truncateList } from "../../lib/log.ts";
 import {
   type Controller,
@@ -21,16 +27,18 @@ import {
 } from "../../lib/scheduling/controller.ts";
 import { KERNEL_POLL_MS, RESYNC_MS, WATCHFUL_REST_MS } from "../../lib/scheduling/rest.ts";
 import { runSliced } from "../../lib/scheduling/time-slice.ts";
+import { splitWords } from "../../lib/text/words.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
 import { OverlayReconciler, type OverlayReport } from "../apply.ts";
+import type { ContainerServices } from "../cni-config.ts";
 import type { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
 import type { GuardRequest } from "../guard/request.ts";
+import type { LanSettings } from "../lan-filter.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../metric.ts";
 import type { ServiceSets } from "../service-sets.ts";
 import { ContainerMtus } from "./container-mtu.ts";
-import { followContainerServices } from "./container-services.ts";
 import { awaitDocker } from "./docker-boot.ts";
-import { readLanSettings } from "./lan-settings.ts";
+import { listServiceRanges } from "./service-ranges.ts";
 import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
 import { RECONCILIATION_STATUS, type ReconciliationStatus } from "./status.ts";
 
@@ -404,4 +412,28 @@ function describeChanges({ plan, filesWritten, filesRemoved }: OverlayReport): s
     ...filesWritten.map((path) => `write ${path}`),
     ...filesRemoved.map((path) => `remove ${path}`),
   ];
+}
+
+/** Returns a function that describes the node's services for the CNI files and the isolation rules. */
+function followContainerServices(config: Config): () => ContainerServices {
+  // The arguments are the settings that can change without a restart.
+  const describe = memoLast((_pool4: string, _pool6: string, _access: string) => ({
+    recordDirectory: recordDirectory(config.run_dir),
+    nameservers: listUsableNameServers(config),
+    taskDnsFile: mesosTaskDnsPath(config.state_dir),
+    ranges: listServiceRanges(config),
+    mesosAgent: findMesosAgentPort(config),
+  }));
+  return () => describe(config.l4lb_pool, config.l4lb_pool6, config.mesos_agent_access);
+}
+
+/** Returns undefined on a host without nftables. */
+function readLanSettings(config: Config): LanSettings | undefined {
+  if (!profileOf(config).nftables) return undefined;
+  return {
+    clients: splitWords(config.lan_clients),
+    dnsAddresses: config.dns === "on" ? listDnsAddresses(config).map(hostPrefix).map(formatPrefix) : [],
+    dnsPort: config.dns_port,
+    admitsContainers: config.direct_routing === "on",
+  };
 }

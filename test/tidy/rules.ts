@@ -39,7 +39,6 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "cluster/trust/identity-key.ts": ["node:crypto"],
   "cnm-driver/hosts-file.ts": ["node:fs"],
   "dns/own-endpoints.ts": ["node:os"],
-  "dns/hosts.ts": ["node:dns/promises"],
   "dns/resolv-conf-file.ts": ["node:fs", "node:path"],
   "dns/resolved/scopes.ts": ["node:fs"],
   "inventory/adapters/watch-directory.ts": ["node:fs"],

@@ -1,9 +1,12 @@
+import { listTable } from "../../../agent/cleanup/feature-tables.ts";
+import type { Host } from "../../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { choice } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
+import { checkpointPaths } from "../counters-file.ts";
 import { TRAFFIC_TABLE } from "../table.ts";
 import { trafficFeature } from "./feature.ts";
-import { listTrafficResources } from "./resources.ts";
 
 const SETTINGS = {
   traffic_counters: choice(["on", "connections", "off"], "on", {
@@ -38,3 +41,12 @@ export const trafficCountersFeature: Feature = {
   tables: [TRAFFIC_TABLE, `bridge ${TRAFFIC_TABLE}`],
   resources: async (host) => listTrafficResources(host),
 };
+
+function listTrafficResources({ config, kernel, files }: Host): ManagedResource[] {
+  const paths = checkpointPaths(config.run_dir).filter((path) => files.stat(path) !== undefined);
+  return [
+    ...listTable({ config, kernel }, TRAFFIC_TABLE),
+    ...listTable({ config, kernel }, TRAFFIC_TABLE, {}, "bridge"),
+    ...paths.map((path) => ({ what: `file ${path}`, remove: () => void files.remove(path) })),
+  ];
+}

@@ -1,6 +1,9 @@
+import type { Host } from "../../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { choice } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { AGENT_INACTIVE } from "../../../agent/status/status-file.ts";
+import type { Log } from "../../../lib/log.ts";
 import {
   createTotals,
   type FlowCacheReport,
@@ -12,7 +15,6 @@ import {
 } from "../report.ts";
 import { listMarkers } from "./marker.ts";
 import { FLOW_CACHE_METRICS } from "./metrics.ts";
-import { listFlowCacheResources } from "./resources.ts";
 import { FLOW_CACHE } from "./state.ts";
 
 const SETTINGS = {
@@ -78,4 +80,17 @@ export const flowCacheFeature: Feature = {
 
 function isRunning(report: FlowCacheReport | ShortcutReport | undefined): boolean {
   return report?.state === "active" || report?.state === "idle";
+}
+
+async function listFlowCacheResources(host: Host, log: Log): Promise<ManagedResource[]> {
+  const { hasFilters, removeFilters } = await import("./start.ts");
+  return [
+    ...(hasFilters(host)
+      ? [{ what: "traffic filters of the flow cache", remove: () => removeFilters(host, log) }]
+      : []),
+    ...listMarkers(host).map((path) => ({
+      what: `file ${path}`,
+      remove: () => void host.files.remove(path),
+    })),
+  ];
 }

@@ -1,4 +1,5 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
+import { listActiveNetns } from "../../../agent/host/process.ts";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { listRanges } from "../../../cluster/networks/ranges.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
@@ -9,8 +10,11 @@ import { parsePrefix } from "../../../lib/address.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { truncateList } from "../../../lib/log.ts";
 import type { NetworkGuard } from "../../../lib/net/network-guard.ts";
+import type { Files } from "../../../lib/storage/files.ts";
 import { type ContainerPort, routeContainer } from "../container-routes.ts";
-import { listNamespacePaths } from "./namespaces.ts";
+
+/** Runtimes mount a namespace here before the container has a process. */
+const NETNS_DIRECTORIES = ["/run/netns", "/run/docker/netns"];
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "retries">;
 
@@ -123,4 +127,12 @@ export class ContainerRouter {
     routeContainer(container, ports);
     if (ports.length > 0) this.#routed.set(id, ports);
   }
+}
+
+/** Yields the paths of the host's network namespaces, the cheapest to find first. A namespace can have several. */
+function* listNamespacePaths(files: Files): Generator<string> {
+  for (const directory of NETNS_DIRECTORIES) {
+    if (files.stat(directory) !== undefined) yield* files.list(directory).map((name) => `${directory}/${name}`);
+  }
+  for (const { path } of listActiveNetns()) yield path;
 }

@@ -4,11 +4,14 @@ import { isOnLink } from "../../../../cluster/membership/own-address.ts";
 import type { AppliedOverlay, EncryptedRouting, EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import { type Cluster, type ClusterNode, vtepName } from "../../../../cluster/networks/cluster.ts";
 import type { ClusterSource, KnownCluster } from "../../../../cluster/source.ts";
+import type { Kernel } from "../../../../kernel/kernel.ts";
 import type { Wireguard } from "../../../../kernel/links/wireguard.ts";
-import type { Prefix } from "../../../../lib/address.ts";
+import { pinMasqueradedFlows } from "../../../../kernel/packet-path/conntrack/masquerade.ts";
+import { contains, type Ip, type Prefix } from "../../../../lib/address.ts";
 import type { Cancel } from "../../../../lib/clock.ts";
 import { memoLast, memoUntilChange } from "../../../../lib/collections/memo.ts";
 import { messageOf, NetError } from "../../../../lib/error.ts";
+import type { Log } from "../../../../lib/log.ts";
 import { type Controller, startController, startTimer } from "../../../../lib/scheduling/controller.ts";
 import { RESYNC_MS } from "../../../../lib/scheduling/rest.ts";
 import type { GuardRequest } from "../../../guard/request.ts";
@@ -22,14 +25,16 @@ import {
 } from "../../model.ts";
 import { PeerPaths, PROBE_TICK_MS } from "../../paths.ts";
 import type { DesiredPeer } from "../../peers.ts";
-import { findEncryptedPeers, findHiddenPeers } from "../../routing.ts";
+import { findEncryptedPeers, findHiddenPeers, listTunnelAddresses } from "../../routing.ts";
 import { PlaintextBarrier } from "./barrier.ts";
 import { type Configuration, DeviceConfigurator } from "./configurator.ts";
 import { WireguardDevice } from "./device.ts";
 import { markerPath } from "./marker.ts";
-import { preserveConnections } from "./open-connections.ts";
 import { TunnelProbes } from "./probes.ts";
 import { wireguardResources } from "./resources.ts";
+
+/** With more destinations, matching each connection against them costs more than preserving all connections. */
+const MAX_MATCHED_PREFIXES = 512;
 
 const MIN_GAP_MS = 500;
 const BACKOFF_MS = { first: 500, max: 4000 };
@@ -378,4 +383,18 @@ function isSameReport(a: EncryptionReport | undefined, b: EncryptionReport | und
   const isSameDevice =
     a.mode === b.mode && a.implementation === b.implementation && a.problem?.cause === b.problem?.cause;
   return isSameDevice && a.peers.size === b.peers.size && a.peers.entries().every(isSamePeer);
+}
+
+/** Preserves the masqueraded connections to destinations that are about to move to the other tunnel. */
+function preserveConnections(kernel: Kernel, log: Log, self: ClusterNode, moving: readonly Prefix[]): void {
+  const isMoving = (server: Ip) => moving.length > MAX_MATCHED_PREFIXES || moving.some((dst) => contains(dst, server));
+  for (const { ip } of listTunnelAddresses(self)) {
+    if (!moving.some((dst) => dst.ip.family === ip.family)) continue;
+    try {
+      pinMasqueradedFlows(kernel, ip, isMoving);
+    } catch (error) {
+      // The routes must move regardless, because the old tunnel may be broken or forbidden.
+      log.warn("cannot preserve masqueraded connections", { problem: messageOf(error) });
+    }
+  }
 }
