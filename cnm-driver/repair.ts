@@ -2,7 +2,7 @@ import type { TableCache } from "../firewall/firewall.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
 import { formatPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { sameItems } from "../lib/collections/memo.ts";
-import { messageOf } from "../lib/error.ts";
+import { messageOf, tryOr } from "../lib/error.ts";
 import type { Services } from "../lib/services.ts";
 import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
@@ -68,11 +68,10 @@ export class Repairer {
     const { kernel, driver } = this.#dependencies;
     const networks = driver.store.networks();
     if (networks.length === 0 || networks.some(({ id }) => driver.network.isSaving(id))) return undefined;
-    try {
-      return [kernel.revision(), kernel.nftables.generation(), overlays, ...networks, ...driver.store.endpoints()];
-    } catch {
-      return undefined;
-    }
+    return tryOr(
+      () => [kernel.revision(), kernel.nftables.generation(), overlays, ...networks, ...driver.store.endpoints()],
+      undefined,
+    );
   }
 
   /** A bridge's sysctls and reserved leases can change without a notification. */

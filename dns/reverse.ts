@@ -1,5 +1,4 @@
 import { formatIp, type Ip, ipBytes, type Prefix, parseIp, tryParseIp } from "../lib/address.ts";
-import { toHex } from "../lib/formats/bytes.ts";
 import type { Name } from "./name.ts";
 
 /**
@@ -39,6 +38,7 @@ export function reverseZones({ ip, length }: Prefix): Name[] {
 /** The first `count` labels of an address, least significant first. */
 function reverseLabels(ip: Ip, count: number): Name {
   const bytes = ipBytes(ip);
-  const [labels, suffix] = ip.family === 4 ? [[...bytes].map(String), "in-addr.arpa"] : [[...toHex(bytes)], "ip6.arpa"];
+  const [labels, suffix] =
+    ip.family === 4 ? [[...bytes].map(String), "in-addr.arpa"] : [[...bytes.toHex()], "ip6.arpa"];
   return [...labels.slice(0, count).reverse(), suffix].join(".");
 }

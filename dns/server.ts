@@ -87,8 +87,6 @@ export interface DnsServerOptions extends Pick<Services, "log" | "clock"> {
   readonly tableBytes: number;
   /** Once the table has this many entries, a name enters it only with its first query. Default: no limit. */
   readonly preloadedNames?: number;
-  /** A 16-byte secret, random by default. Servers that share it accept each other's cookies. */
-  readonly cookieSecret?: Uint8Array;
   /** Each function returns the descriptor of a bound socket. By default, the server binds its own. */
   readonly openSocket?: Readonly<Record<Transport, (ip: Ip, port: number) => number>> | undefined;
 }
@@ -131,7 +129,7 @@ export class DnsServer {
     this.#table = new SharedTable(options.tableBytes);
     this.#denials = new Denials(this.#table, zones);
     this.reserveDomains([...CLIENT_DOMAINS, ...listAliasDomains(authority.aliases)], []);
-    this.#cookies = new ServerCookies(options.cookieSecret ?? crypto.getRandomValues(new Uint8Array(16)));
+    this.#cookies = new ServerCookies(crypto.getRandomValues(new Uint8Array(16)));
     this.#rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
     this.#workers = new Workers({
       table: this.#table,

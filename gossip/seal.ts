@@ -1,4 +1,3 @@
-import { toHex } from "../lib/formats/bytes.ts";
 import { openWith, sealWith, TAG_BYTES } from "./cipher.ts";
 import { derive, FINGERPRINT_BYTES, findKey, type KeyRing } from "./key.ts";
 import { ReplayWindow } from "./replay.ts";
@@ -90,8 +89,8 @@ export class DatagramOpener {
     const head = bytes.subarray(0, HEAD_BYTES);
     const fingerprint = head.subarray(MAGIC.length, SESSION_AT);
     const clusterKey = findKey(this.#ring, fingerprint);
-    if (clusterKey === undefined) return { kind: "foreign", fingerprint: toHex(fingerprint) };
-    const id = toHex(head.subarray(MAGIC.length, COUNTER_AT));
+    if (clusterKey === undefined) return { kind: "foreign", fingerprint: fingerprint.toHex() };
+    const id = head.subarray(MAGIC.length, COUNTER_AT).toHex();
     const known = this.#sessions.get(id);
     const key = known?.key ?? derive(clusterKey.material, head.subarray(SESSION_AT, COUNTER_AT), PURPOSE);
     const view = new DataView(bytes.buffer, bytes.byteOffset + COUNTER_AT, COUNTER_BYTES);

@@ -1,5 +1,4 @@
 import { NetError } from "../lib/error.ts";
-import { toHex } from "../lib/formats/bytes.ts";
 import { openWith, sealWith, TAG_BYTES } from "./cipher.ts";
 import { derive, FINGERPRINT_BYTES, findKey, type KeyRing } from "./key.ts";
 import { MAGIC } from "./seal.ts";
@@ -72,7 +71,7 @@ export class StreamSeal {
     if (bytes.length < HELLO_BYTES) return false;
     const fingerprint = bytes.subarray(MAGIC.length, MAGIC.length + FINGERPRINT_BYTES);
     const key = findKey(this.#ring, fingerprint);
-    if (key === undefined) throw streamError("permission", `the stream uses unknown key ${toHex(fingerprint)}`);
+    if (key === undefined) throw streamError("permission", `the stream uses unknown key ${fingerprint.toHex()}`);
     const peerNonce = bytes.subarray(MAGIC.length + FINGERPRINT_BYTES, HELLO_BYTES);
     const salt = Buffer.concat(this.#role === "initiator" ? [this.#nonce, peerNonce] : [peerNonce, this.#nonce]);
     const other = this.#role === "initiator" ? "acceptor" : "initiator";

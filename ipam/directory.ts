@@ -1,5 +1,5 @@
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
-import { NetError } from "../lib/error.ts";
+import { NetError, tryOr } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/storage/files.ts";
 import { decodeLease, encodeLease, type Holder, LEASE_LIMIT, type Owner } from "./lease.ts";
 
@@ -104,11 +104,10 @@ export class NetworkDirectory {
    * only affects allocation order.
    */
   lastReserved(set: number): Ip | undefined {
-    try {
-      return tryParseIp(decoder.decode(this.#files.read(this.#markerPath(set), MARKER_LIMIT)).trim());
-    } catch {
-      return undefined;
-    }
+    return tryOr(
+      () => tryParseIp(decoder.decode(this.#files.read(this.#markerPath(set), MARKER_LIMIT)).trim()),
+      undefined,
+    );
   }
 
   setLastReserved(set: number, ip: Ip): void {

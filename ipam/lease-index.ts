@@ -1,4 +1,5 @@
 import { equalIp, formatIp, type Ip } from "../lib/address.ts";
+import { tryOr } from "../lib/error.ts";
 import type { Files } from "../lib/storage/files.ts";
 import type { HeldLease, NetworkDirectory, Scan } from "./directory.ts";
 import { decodeHeader, decodeLeases, encodeHeader, encodeLeases, type IndexHeader } from "./index-file.ts";
@@ -256,9 +257,5 @@ function readShard(files: Files, path: string): HeldLease[] | undefined {
 
 /** Treats an unreadable index file as missing, because the index can be rebuilt. */
 function tryRead<T>(read: () => T | undefined): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
+  return tryOr(read, undefined);
 }

@@ -1,5 +1,5 @@
-import { networkInterfaces } from "node:os";
 import type { Output } from "../agent/cli/output.ts";
+import { listHostAddresses } from "../dns/agent/own-addresses.ts";
 
 const CHUNK = new Uint8Array(64 * 1024);
 const MAX_BYTES = 10 * 2 ** 30;
@@ -30,7 +30,7 @@ export function serve({ port, text, out }: ServeOptions): { stop(): Promise<void
     if (!(error instanceof Error && "code" in error && error.code === "EAFNOSUPPORT")) throw error;
     server = start("0.0.0.0");
   }
-  out.line(`serving ${text} on port ${server.port} at ${ownAddresses().join(" ")}`);
+  out.line(`serving ${text} on port ${server.port} at ${listHostAddresses().join(" ")}`);
   return { port: server.port ?? port, stop: () => server.stop(true) };
 }
 
@@ -39,7 +39,7 @@ function handleRequest(path: string, text: string, client: string | undefined): 
   if (digits !== undefined && Number(digits) <= MAX_BYTES) return streamBytes(Number(digits));
   if (path !== "/") return new Response("not found; use / or /bytes/N\n", { status: 404 });
   const mapped = client?.replace(/^::ffff:/, "") ?? "unknown";
-  return new Response(`${text}\nserver ${ownAddresses().join(" ")}\nclient ${mapped}\n`);
+  return new Response(`${text}\nserver ${listHostAddresses().join(" ")}\nclient ${mapped}\n`);
 }
 
 /** Streams `count` bytes on demand. */
@@ -54,12 +54,4 @@ function streamBytes(count: number): Response {
     },
   });
   return new Response(body, { headers: { "content-type": "application/octet-stream" } });
-}
-
-/** Returns all local addresses except loopback and link-local addresses. */
-function ownAddresses(): string[] {
-  return Object.values(networkInterfaces())
-    .flatMap((addresses) => addresses ?? [])
-    .filter(({ internal, address }) => !internal && !address.startsWith("fe80:"))
-    .map(({ address }) => address);
 }

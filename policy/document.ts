@@ -11,6 +11,7 @@ import {
   tryParseIp,
   tryParsePrefix,
 } from "../lib/address.ts";
+import { tryOr } from "../lib/error.ts";
 import { asRecord, isObject } from "../lib/formats/object.ts";
 import {
   describe,
@@ -93,13 +94,7 @@ export function parsePolicy(value: unknown): Policy {
  * only allow traffic, so the selected tasks stay closed without the other rules.
  */
 export function salvagePolicy(name: string, value: unknown): Policy | undefined {
-  const attempt = <T>(read: () => T): T[] => {
-    try {
-      return [read()];
-    } catch {
-      return [];
-    }
-  };
+  const attempt = <T>(read: () => T): T[] => tryOr(() => [read()], []);
   const { mode, tasks, ...rest } = asRecord(value);
   const rules = DIRECTIONS.filter((direction) => rest[direction] !== undefined).map((direction) => {
     const all = [rest[direction]].flat().slice(0, POLICY_LIMIT.list);

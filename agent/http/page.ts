@@ -62,11 +62,5 @@ export function paginate<T>(
 /** Memoizes a function of an immutable object. */
 export function memoByObject<K extends object, V>(compute: (key: K) => V): (key: K) => V {
   const cache = new WeakMap<K, V>();
-  return (key) => {
-    const cached = cache.get(key);
-    if (cached !== undefined) return cached;
-    const value = compute(key);
-    cache.set(key, value);
-    return value;
-  };
+  return (key) => cache.getOrInsertComputed(key, compute);
 }

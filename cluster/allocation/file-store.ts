@@ -51,10 +51,6 @@ export function readStoredEpoch(files: Files, path: string): number {
   return readContent(files, path).epoch;
 }
 
-export function readStoredState(files: Files, path: string): StoredState {
-  return readContent(files, path).state;
-}
-
 interface Content {
   readonly epoch: number;
   readonly state: StoredState;

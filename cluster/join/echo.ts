@@ -1,6 +1,5 @@
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { ECHO } from "../../gossip/transport.ts";
-import { toHex } from "../../lib/formats/bytes.ts";
 import { exchangeDatagrams } from "./datagram-exchange.ts";
 
 const NONCE_BYTES = 8;
@@ -26,7 +25,7 @@ export async function findEchoingEndpoints(endpoints: readonly string[], ownPort
     return { endpoint, request: Buffer.concat([ECHO.request, nonce]), nonce };
   });
   if (targets.length === 0) return [];
-  const byReply = new Map(targets.map(({ endpoint, nonce }) => [toHex(Buffer.concat([ECHO.reply, nonce])), endpoint]));
+  const byReply = new Map(targets.map(({ endpoint, nonce }) => [Buffer.concat([ECHO.reply, nonce]).toHex(), endpoint]));
   const answered = new Set<string>();
   await exchangeDatagrams({
     address: endpoints.some((endpoint) => parseEndpoint(endpoint).host.includes(":")) ? "::" : "0.0.0.0",
@@ -35,7 +34,7 @@ export async function findEchoingEndpoints(endpoints: readonly string[], ownPort
       for (const { endpoint, request } of targets) send(request, endpoint);
     },
     receive(bytes) {
-      const endpoint = byReply.get(toHex(bytes));
+      const endpoint = byReply.get(bytes.toHex());
       if (endpoint !== undefined) answered.add(endpoint);
       return answered.size === targets.length;
     },

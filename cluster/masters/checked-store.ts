@@ -1,13 +1,11 @@
 import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
-import type { Files } from "../../lib/storage/files.ts";
 import { planImport } from "../allocation/adopt.ts";
 import { readStoredEpoch } from "../allocation/file-store.ts";
 import { archiveFileStore, openUncheckedStore, storePath } from "../allocation/open-store.ts";
 import type { LeaderStore, Term } from "../allocation/store.ts";
 import { withChanges } from "../allocation/stored.ts";
-import type { ClusterDefinition } from "../definition/definition.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { ENCRYPTION_KEY, ENCRYPTION_OFF, encryptionKind } from "../definition/kinds/encryption.ts";
 import { anonymousRecord } from "../definition/record.ts";
@@ -24,12 +22,6 @@ import {
 } from "./context.ts";
 import { recordAssignments } from "./recorder.ts";
 import { activeNetwork, allocationsFromDefinition, type StoredAllocations, sortRoutedFirst } from "./records.ts";
-
-interface Context {
-  readonly definition: ClusterDefinition;
-  readonly files: Files;
-  readonly config: { readonly state_dir: string };
-}
 
 /** Interval at which a master that started a new cluster checks for an existing cluster. */
 const EXISTING_CLUSTER_POLL_MS = 1000;
@@ -173,7 +165,7 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
  * Records the mode of a cluster for which no command has chosen one. A new cluster requires encryption, and an existing
  * one stays as it is. The mode is durable before the leader allocates the first subnet.
  */
-async function recordFirstMode({ definition, files, config }: Context, isNewCluster: boolean): Promise<void> {
+async function recordFirstMode({ definition, files, config }: MastersContext, isNewCluster: boolean): Promise<void> {
   if (definition.record(encryptionKind, ENCRYPTION_KEY) !== undefined) return;
   if (files.stat(savedEncryptionPath(config.state_dir)) !== undefined) return;
   const record = anonymousRecord(encryptionKind, ENCRYPTION_KEY, ENCRYPTION_OFF);

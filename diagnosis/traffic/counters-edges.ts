@@ -1,5 +1,4 @@
 import { formatIp, ipFromBytes } from "../../lib/address.ts";
-import { fromHex } from "../../lib/formats/bytes.ts";
 import type { Edge, EdgeCounts } from "../../lib/net/edge.ts";
 import type { CounterDelta } from "./counters-baseline.ts";
 import { type EdgeTraffic, NO_COUNTS } from "./edge.ts";
@@ -44,7 +43,8 @@ export class EdgeSums {
 
 function decodeEnds(ends: string): Omit<Edge, "protocol"> {
   const digits = (ends.length - WORD_DIGITS) / 3;
-  const address = (index: number) => formatIp(ipFromBytes(fromHex(ends.slice(index * digits, (index + 1) * digits))));
+  const address = (index: number) =>
+    formatIp(ipFromBytes(Uint8Array.fromHex(ends.slice(index * digits, (index + 1) * digits))));
   const port = Number.parseInt(ends.slice(3 * digits, 3 * digits + 4), 16);
   return { client: address(0), destination: address(1), port, backend: address(2) };
 }

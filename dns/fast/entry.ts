@@ -94,11 +94,7 @@ export class EntryBuilder {
     const { mname, rname } = zone.soa;
     if (child === undefined || isUnder(mname, child) || isUnder(rname, child))
       return this.#storeSoa(encodeSoa(name, zone));
-    let byLength = this.#soas.get(zone);
-    if (byLength === undefined) {
-      byLength = new Map();
-      this.#soas.set(zone, byLength);
-    }
+    const byLength = this.#soas.getOrInsertComputed(zone, () => new Map());
     const cachedOffset = byLength.get(keyBytes);
     if (cachedOffset !== undefined) return cachedOffset;
     const soaOffset = this.#storeSoa(encodeSoa(name, zone));

@@ -119,9 +119,7 @@ export class AnswerCache {
   }
 
   #schedulePrefetch(key: string, second: number): void {
-    const keys = this.#prefetchKeysBySecond.get(second);
-    if (keys === undefined) this.#prefetchKeysBySecond.set(second, new Set([key]));
-    else keys.add(key);
+    this.#prefetchKeysBySecond.getOrInsertComputed(second, () => new Set()).add(key);
   }
 
   #collectHits(cached: CachedAnswer): number {

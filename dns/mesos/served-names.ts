@@ -27,10 +27,7 @@ export class ServedNames {
     const names = new Map<Name, DnsRecord[]>();
     await timeSlice.each(records, (record) => {
       const served = toServedRecord(record, this.#config);
-      if (served === undefined) return;
-      const all = names.get(served.name);
-      if (all === undefined) names.set(served.name, [served]);
-      else all.push(served);
+      if (served !== undefined) names.getOrInsert(served.name, []).push(served);
     });
     await timeSlice.each(names, ([name, currentRecords]) => {
       if (!Bun.deepEquals(before.get(name), currentRecords)) onName(name, currentRecords);

@@ -1,4 +1,4 @@
-import { cString, fromCString, toHex } from "../../lib/formats/bytes.ts";
+import { cString, fromCString } from "../../lib/formats/bytes.ts";
 import { forEachAttribute, type MessageWriter, NESTED, readAttributes } from "../netlink/attribute.ts";
 import { NLM_F_CREATE, NLM_F_EXCL, type Request } from "../netlink/netlink.ts";
 import { LIST_ELEMENT } from "./expression.ts";
@@ -143,7 +143,7 @@ function readElement(bytes: Uint8Array): NftRawElement {
 function readValue(payload: Uint8Array): string {
   let value = "";
   forEachAttribute(payload, 0, (type, bytes) => {
-    if (type === DATA_VALUE) value = toHex(bytes);
+    if (type === DATA_VALUE) value = bytes.toHex();
   });
   return value;
 }

@@ -24,10 +24,6 @@ export function listVipLabels({ ports, group, namespaces = [group] }: FoundWorkl
   );
 }
 
-export function hasVipLabel(workload: FoundWorkload, word: string): boolean {
-  return listVipLabels(workload, word).length > 0;
-}
-
 /** Returns the virtual IPs that the replicas' labels declare in their own group. */
 export function listServiceVips(
   replicas: readonly FoundWorkload[],

@@ -1,6 +1,5 @@
 import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import { addressBits, type Family, type Ip, ipFromBytes } from "../../lib/address.ts";
-import { fromHex } from "../../lib/formats/bytes.ts";
 import { type Backend, compareBackends, type Scheduler, type Service, type ServiceKey } from "../service.ts";
 import { buildSlots } from "./nftables-slots.ts";
 
@@ -98,7 +97,7 @@ export function addressKey({ family, value }: Ip): string {
 
 /** Decodes the address at the start of a key. */
 export function decodeAddress(family: Family, key: string): Ip {
-  return ipFromBytes(fromHex(key.slice(0, addressDigits(family))));
+  return ipFromBytes(Uint8Array.fromHex(key.slice(0, addressDigits(family))));
 }
 
 /** Encodes the service key (address, protocol, port), which prefixes the keys of all the service's elements. */

@@ -6,7 +6,6 @@ import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { splitWords } from "../../lib/text/words.ts";
-import { DefinitionCache } from "../marathon-lb/definition-cache.ts";
 import { Marathon, type MarathonOptions } from "../marathon-lb/marathon.ts";
 import { MarathonApi } from "../marathon-lb/marathon-api.ts";
 import type { MarathonLogin, StandaloneOptions } from "../marathon-lb/standalone-options.ts";
@@ -65,15 +64,6 @@ export function startMarathonClient(dependencies: MarathonDependencies): Maratho
       files.replace(`${directory}/marathon.json`, text, 0o600);
     },
   });
-}
-
-/** Returns the applications that a load balancer on this host last read from Marathon. */
-export function readSavedDefinitions(
-  config: Config,
-  files: Files,
-  log: Log,
-): Pick<DefinitionCache, "framework" | "definitions"> {
-  return new DefinitionCache({ clock: systemClock, log, saved: () => readCacheFile(config, files), save() {} });
 }
 
 function readCacheFile(config: Config, files: Files): Uint8Array | undefined {

@@ -54,7 +54,7 @@ export async function openDBus(timeoutMs: number = REPLY_TIMEOUT_MS): Promise<DB
     waiting.clear();
   };
   const handleData = (data: Uint8Array): void => {
-    received = concat(received, data);
+    received = new Uint8Array(Bun.concatArrayBuffers([received, data]));
     if (!authenticated) {
       // The authentication response is a single line of text.
       const end = received.indexOf(10);
@@ -114,11 +114,4 @@ export async function openDBus(timeoutMs: number = REPLY_TIMEOUT_MS): Promise<DB
     throw error;
   }
   return { call, close: () => void socket.end() };
-}
-
-function concat(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> {
-  const whole = new Uint8Array(first.length + second.length);
-  whole.set(first);
-  whole.set(second, first.length);
-  return whole;
 }

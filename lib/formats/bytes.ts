@@ -12,15 +12,6 @@ export function fromCString(bytes: Uint8Array): string {
   return decoder.decode(end < 0 ? bytes : bytes.subarray(0, end));
 }
 
-export function toHex(bytes: Uint8Array): string {
-  return bytes.toHex();
-}
-
-/** Throws a SyntaxError if the input is not valid hexadecimal. */
-export function fromHex(digits: string): Uint8Array {
-  return Uint8Array.fromHex(digits);
-}
-
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return Buffer.compare(a, b) === 0;
 }

@@ -1,6 +1,5 @@
 import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import { addressBits, FAMILIES, type Family, formatIp, ipFromBytes } from "../../lib/address.ts";
-import { fromHex } from "../../lib/formats/bytes.ts";
 import { DIRECTIONS, type Direction } from "../model.ts";
 import { DYNAMIC, defineSets, type FamilySets, SERVICE } from "./sets.ts";
 
@@ -27,7 +26,7 @@ export const DENIAL_SETS: readonly DenialSet[] = (["refused", "audited"] as cons
 
 export function decodeElement(family: Family, { key, packets = 0 }: NftRawElement) {
   const digits = addressBits(family) / 4;
-  const addressAt = (start: number) => formatIp(ipFromBytes(fromHex(key.slice(start, start + digits))));
+  const addressAt = (start: number) => formatIp(ipFromBytes(Uint8Array.fromHex(key.slice(start, start + digits))));
   const numberAt = (start: number, length: number) => Number.parseInt(key.slice(start, start + length), 16);
   return {
     client: addressAt(0),

@@ -1,6 +1,6 @@
 import { IFNAME_BYTES } from "../../kernel/nft/fields.ts";
 import { addressBits, type Family, firstAddress, type Ip, lastAddress, type Prefix } from "../../lib/address.ts";
-import { cString, toHex } from "../../lib/formats/bytes.ts";
+import { cString } from "../../lib/formats/bytes.ts";
 import type { PolicyProtocol } from "../model.ts";
 
 // Set keys are hexadecimal. Each field of a concatenation is padded to a multiple of four bytes.
@@ -37,7 +37,9 @@ export function protocolPortKey(protocol: PolicyProtocol, port: number): string 
 }
 
 export function linkKey(name: string): string {
-  return toHex(cString(name)).padEnd(2 * IFNAME_BYTES, "0");
+  return cString(name)
+    .toHex()
+    .padEnd(2 * IFNAME_BYTES, "0");
 }
 
 export function rangeOf(prefix: Prefix): AddressRange {

@@ -11,7 +11,6 @@ import { decodeFdb, decodeNeighbor } from "../../kernel/routing/neighbor.ts";
 import { decodeRoutes } from "../../kernel/routing/route.ts";
 import { decodeRule } from "../../kernel/routing/rule.ts";
 import { NetError } from "../../lib/error.ts";
-import { fromHex } from "../../lib/formats/bytes.ts";
 import type { Replies } from "../golden/dump-requests.ts";
 import type { IpvsRecordings } from "../golden/ipvs-cases.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
@@ -50,12 +49,12 @@ const VLANS = new MessageWriter(16, 0)
   })
   .finish();
 
-const DATAGRAMS = [...RECORDED.replies.map(({ hex }) => fromHex(hex)), VLANS];
+const DATAGRAMS = [...RECORDED.replies.map(({ hex }) => Uint8Array.fromHex(hex)), VLANS];
 
 /** IPVS uses generic netlink, where the kernel assigns message types dynamically. */
 const IPVS: IpvsRecordings = JSON.parse(readFileSync(new URL("../golden/ipvsadm.json", import.meta.url), "utf8"));
 
-const SEEDS = [...DATAGRAMS, ...IPVS.replies.map(fromHex)];
+const SEEDS = [...DATAGRAMS, ...IPVS.replies.map((hex) => Uint8Array.fromHex(hex))];
 
 /** Interface indexes in the recording. Some decoders filter by index. */
 const INDEXES = [1, 2, 3, 4, 5];

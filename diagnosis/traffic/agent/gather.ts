@@ -116,10 +116,7 @@ class Merger {
 /** A policy does not see the virtual IP. If all failed attempts of a pair used one, the denials belong to that pair. */
 async function attachDenials(pairs: readonly PairTraffic[]): Promise<PairTraffic[]> {
   const groups = new Map<string, PairTraffic[]>();
-  await forEachSliced(pairs, (pair) => {
-    const key = pairKey({ ...pair, vip: undefined });
-    groups.set(key, [...(groups.get(key) ?? []), pair]);
-  });
+  await forEachSliced(pairs, (pair) => void groups.getOrInsert(pairKey({ ...pair, vip: undefined }), []).push(pair));
   return [...groups.values()].flatMap((group) => {
     const denials = group.find((pair) => pair.denied > 0 && pair.denied === weigh(pair));
     const [failed, ...others] = group.filter(({ failures }) => failures > 0);

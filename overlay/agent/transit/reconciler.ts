@@ -8,6 +8,7 @@ import { mayHaveEnabledForwarding } from "../../../history/previous-release/forw
 import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { sameItems } from "../../../lib/collections/memo.ts";
 import { profileOf } from "../../../lib/dcos/profile.ts";
+import { tryOr } from "../../../lib/error.ts";
 import { startTimer } from "../../../lib/scheduling/controller.ts";
 import { Deferred } from "../../../lib/scheduling/deferred.ts";
 import { WATCHFUL_REST_MS } from "../../../lib/scheduling/rest.ts";
@@ -106,10 +107,6 @@ export class TransitReconciler implements RunningFeature {
 
   /** A router needs no nftables. */
   #readGeneration(): number | undefined {
-    try {
-      return this.#dependencies.kernel.nftables.generation();
-    } catch {
-      return undefined;
-    }
+    return tryOr(() => this.#dependencies.kernel.nftables.generation(), undefined);
   }
 }

@@ -1,6 +1,5 @@
 import { expect } from "chai";
 import { sipHash24 } from "../../../dns/siphash.ts";
-import { toHex } from "../../../lib/formats/bytes.ts";
 
 describe("SipHash-2-4", () => {
   // Vectors from the paper's appendix A and the reference implementation: key 00 01 … 0f, message 00 01 … n-1.
@@ -12,7 +11,7 @@ describe("SipHash-2-4", () => {
   ] as const) {
     it(`matches the published vector for ${length} bytes`, () => {
       const upTo = (count: number): Uint8Array => Uint8Array.from({ length: count }, (_, index) => index);
-      expect(toHex(sipHash24(upTo(16), upTo(length)))).to.equal(hash);
+      expect(sipHash24(upTo(16), upTo(length)).toHex()).to.equal(hash);
     });
   }
 });

@@ -9,7 +9,6 @@ import {
   networkPrefix,
   type Prefix,
 } from "../../../../lib/address.ts";
-import { toHex } from "../../../../lib/formats/bytes.ts";
 import { readKernelClockNs, toNanoseconds } from "../control.ts";
 import type { ShortcutControl, ShortcutEdge, ShortcutLink, ShortcutTerms, Tuple } from "../datapath.ts";
 import { decodeKey } from "../entries.ts";
@@ -78,7 +77,7 @@ export class ShortcutMaps implements ShortcutControl {
     return FAMILIES.flatMap((family) =>
       listElements(this.#map(`edges${family}`)).flatMap(({ key, value }) => {
         const counts = COUNTS.map((name) => Number(value.getBigUint64(EDGE[name].offset, true)));
-        const id = toHex(key);
+        const id = key.toHex();
         this.#counted.set(id, counts);
         const changes = counts.map((value, at) => value - (previous.get(id)?.[at] ?? 0));
         if (changes.every((change) => change === 0)) return [];

@@ -1,11 +1,10 @@
 import { expect } from "chai";
 import { BpfAssembler } from "../../../../kernel/bpf/assembler.ts";
-import { toHex } from "../../../../lib/formats/bytes.ts";
 
 /** Returns each instruction of a program in hexadecimal. */
 function encoded(write: (assembler: BpfAssembler) => BpfAssembler): string[] {
   const bytes = write(new BpfAssembler()).finish();
-  return Array.from({ length: bytes.length / 8 }, (_, index) => toHex(bytes.subarray(index * 8, index * 8 + 8)));
+  return Array.from({ length: bytes.length / 8 }, (_, index) => bytes.subarray(index * 8, index * 8 + 8).toHex());
 }
 
 // The expected encodings come from llvm-mc 14 (-triple bpfel). It does not support `%=`, immediate stores or atomic

@@ -2,7 +2,6 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { decodeIpvsDestination, decodeIpvsService, encodeIpvsMessage } from "../../../../kernel/ipvs/message.ts";
 import { decodeMessages } from "../../../../kernel/netlink/netlink.ts";
-import { fromHex, toHex } from "../../../../lib/formats/bytes.ts";
 import { attributeLines } from "../../../golden/attributes.ts";
 import { IPVS_CASES, type IpvsRecordings } from "../../../golden/ipvs-cases.ts";
 import { textOf } from "../../../kernel/fixture.ts";
@@ -24,7 +23,7 @@ function linesOf(message: Uint8Array): string[] {
 }
 
 function payloadLines(path: string, payload: Uint8Array): string[] {
-  return NESTED.has(path) ? attributeLines(`${path}/`, payload, payloadLines) : [`${path} = ${toHex(payload)}`];
+  return NESTED.has(path) ? attributeLines(`${path}/`, payload, payloadLines) : [`${path} = ${payload.toHex()}`];
 }
 
 /** Attributes that only ipvsadm sends, with the reason for omitting each. */
@@ -53,7 +52,7 @@ describe("IPVS encoding compared with ipvsadm", () => {
     it(`ipvsadm ${command}`, () => {
       const recorded = recordings.find((each) => each.command === command);
       if (recorded === undefined) throw new Error("it isn't recorded: run test/golden/record-ipvs.ts");
-      const reference = linesOf(fromHex(recorded.hex));
+      const reference = linesOf(Uint8Array.fromHex(recorded.hex));
       const leftOut = LEFT_OUT.filter((each) => each.command.test(command));
       for (const each of leftOut)
         expect(
@@ -66,7 +65,7 @@ describe("IPVS encoding compared with ipvsadm", () => {
   }
 
   it("decodes the kernel's dumps", () => {
-    const messages = replies.flatMap((hex) => decodeMessages(fromHex(hex)));
+    const messages = replies.flatMap((hex) => decodeMessages(Uint8Array.fromHex(hex)));
     const services = messages.filter(({ payload }) => payload[0] === 1).map(decodeIpvsService);
     expect(services.map(({ counters: _, ...service }) => textOf(service)).sort()).to.deep.equal([
       "family 4 mark 7 onePacket false persistence 0 scheduler rr schedulerFlags 0",

@@ -1,7 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { encodeOperation } from "../../../../kernel/netlink/encode.ts";
-import { fromHex, toHex } from "../../../../lib/formats/bytes.ts";
 import { attributeLines } from "../../../golden/attributes.ts";
 import { CASES, type GoldenCase, type Recordings } from "../../../golden/cases.ts";
 
@@ -28,17 +27,17 @@ function linesOf(message: Uint8Array): string[] {
   const noun = type - (type % 4);
   const flags = view.getUint16(6, true) & ~NLM_F_REQUEST_ACK;
   const fixed = HEADER + (FIXED[noun] ?? 0);
-  const head = `type ${type} flags 0x${flags.toString(16)} ${toHex(message.subarray(HEADER, fixed))}`;
+  const head = `type ${type} flags 0x${flags.toString(16)} ${message.subarray(HEADER, fixed).toHex()}`;
   const describeAttribute = (path: string, payload: Uint8Array) => payloadLines(noun, path, payload);
   return [head, ...attributeLines("", message.subarray(fixed), describeAttribute).sort()];
 }
 
 function payloadLines(noun: number, path: string, payload: Uint8Array): string[] {
-  if (!NESTED[noun]?.includes(path)) return [`${path} = ${toHex(payload)}`];
+  if (!NESTED[noun]?.includes(path)) return [`${path} = ${payload.toHex()}`];
   // A veth peer has its own header. For VXLAN, the same attribute type is the 4-byte VNI.
-  if (path === VETH_PEER && payload.length === 4) return [`${path} = ${toHex(payload)}`];
+  if (path === VETH_PEER && payload.length === 4) return [`${path} = ${payload.toHex()}`];
   const start = path === VETH_PEER ? (FIXED[LINK] ?? 0) : 0;
-  const head = start === 0 ? [] : [`${path} = ${toHex(payload.subarray(0, start))} …`];
+  const head = start === 0 ? [] : [`${path} = ${payload.subarray(0, start).toHex()} …`];
   const describeAttribute = (inner: string, content: Uint8Array) => payloadLines(noun, inner, content);
   return [...head, ...attributeLines(`${path}/`, payload.subarray(start), describeAttribute)];
 }
@@ -123,7 +122,10 @@ describe("netlink encoding compared with iproute2", () => {
   const bothSides = ({ command, operation }: GoldenCase) => {
     const recorded = recordings.find((recording) => recording.command === command);
     if (recorded === undefined) throw new Error(`${command} isn't recorded: run test/golden/record.ts`);
-    return { encoded: linesOf(encodeOperation(operation, resolve)), reference: linesOf(fromHex(recorded.hex)) };
+    return {
+      encoded: linesOf(encodeOperation(operation, resolve)),
+      reference: linesOf(Uint8Array.fromHex(recorded.hex)),
+    };
   };
 
   for (const each of CASES) {

@@ -12,7 +12,6 @@ import { decodeRoutes, encodeRouteDump } from "../../../../kernel/routing/route.
 import { decodeRouteLookup } from "../../../../kernel/routing/route-lookup.ts";
 import { encodeRuleDump } from "../../../../kernel/routing/rule.ts";
 import { ipBytes, parseIp, parsePrefix } from "../../../../lib/address.ts";
-import { toHex } from "../../../../lib/formats/bytes.ts";
 import { CASES } from "../../../golden/cases.ts";
 
 /** An attribute namespace: its highest attribute in the headers of Linux 3.10, and its nested namespaces. */
@@ -128,11 +127,11 @@ describe("netlink requests on Linux 3.10", () => {
       do: "address.add",
       address: { dev: "x", address: parsePrefix("fd00::1/64"), noDad: true },
     });
-    expect(toHex(message.subarray(HEADER_LENGTH, HEADER_LENGTH + 8))).to.equal("0a40020007000000");
+    expect(message.subarray(HEADER_LENGTH, HEADER_LENGTH + 8).toHex()).to.equal("0a40020007000000");
   });
 
   it("select the link of an FDB dump with struct ifinfomsg", () => {
-    expect(toHex(encodeFdbDump(9, false).subarray(HEADER_LENGTH))).to.equal("07000000090000000000000000000000");
+    expect(encodeFdbDump(9, false).subarray(HEADER_LENGTH).toHex()).to.equal("07000000090000000000000000000000");
   });
 });
 

@@ -2,7 +2,6 @@ import { expect } from "chai";
 import * as fc from "fast-check";
 import { buildDestinationFilter, type Destination } from "../../../../kernel/sockets/diag.ts";
 import { parseIp } from "../../../../lib/address.ts";
-import { toHex } from "../../../../lib/formats/bytes.ts";
 
 const JUMP = 1;
 const DESTINATION = 8;
@@ -13,13 +12,13 @@ const DESTINATION = 8;
  */
 function accepts(filter: Uint8Array, peer: Destination): boolean {
   const view = new DataView(filter.buffer);
-  const wanted = toHex(buildDestinationFilter([peer]).subarray(4));
+  const wanted = buildDestinationFilter([peer]).subarray(4).toHex();
   let offset = 0;
   while (offset < filter.length) {
     const code = view.getUint8(offset);
     expect(code).to.be.oneOf([JUMP, DESTINATION]);
     const matches =
-      code === DESTINATION && toHex(filter.subarray(offset + 4, offset + view.getUint8(offset + 1))) === wanted;
+      code === DESTINATION && filter.subarray(offset + 4, offset + view.getUint8(offset + 1)).toHex() === wanted;
     offset += matches ? view.getUint8(offset + 1) : view.getUint16(offset + 2, true);
   }
   return offset === filter.length;
@@ -33,7 +32,7 @@ const destination: fc.Arbitrary<Destination> = fc.record({
 describe("socket destination filter", () => {
   it("matches the bytecode that ss sends for one destination", () => {
     // The INET_DIAG_REQ_BYTECODE attribute of `ss -tn dst 10.0.0.1:80`.
-    expect(toHex(buildDestinationFilter([{ ip: parseIp("10.0.0.1"), port: 80 }]))).to.equal(
+    expect(buildDestinationFilter([{ ip: parseIp("10.0.0.1"), port: 80 }]).toHex()).to.equal(
       "08101400" + "02200000" + "50000000" + "0a000001",
     );
   });

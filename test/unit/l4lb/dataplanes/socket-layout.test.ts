@@ -16,7 +16,6 @@ import {
 } from "../../../../l4lb/dataplanes/socket-layout.ts";
 import type { Backend, ServiceKey } from "../../../../l4lb/service.ts";
 import { type Ip, parseIp } from "../../../../lib/address.ts";
-import { toHex } from "../../../../lib/formats/bytes.ts";
 
 const ip: fc.Arbitrary<Ip> = fc.oneof(
   fc.bigInt({ min: 0n, max: 2n ** 32n - 1n }).map((value): Ip => ({ family: 4, value })),
@@ -60,8 +59,8 @@ describe("socket map layout", () => {
 
   it("encodes IPv4 addresses in IPv4-mapped form", () => {
     const service: ServiceKey = { protocol: "tcp", ip: parseIp("11.0.0.1"), port: 80 };
-    expect(toHex(serviceKey(service))).to.equal("00000000000000000000ffff0b000001" + "0050" + "0600");
-    expect(toHex(slotKey(5n, 2))).to.equal("0500000000000000" + "02000000" + "00000000");
+    expect(serviceKey(service).toHex()).to.equal("00000000000000000000ffff0b000001" + "0050" + "0600");
+    expect(slotKey(5n, 2).toHex()).to.equal("0500000000000000" + "02000000" + "00000000");
   });
 
   it("decodes malformed data as undefined", () => {

@@ -3,7 +3,6 @@ import { LocalFacts } from "../../../../../cluster/view/local-facts.ts";
 import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
 import type { NftTimedElement } from "../../../../../kernel/nft/elements.ts";
 import { ipBytes, parseIp } from "../../../../../lib/address.ts";
-import { toHex } from "../../../../../lib/formats/bytes.ts";
 import { createJsonLog } from "../../../../../lib/log.ts";
 import { DenialCollector } from "../../../../../policy/agent/audit/collector.ts";
 import { formatDeniedPort, formatParty } from "../../../../../policy/denials/denial.ts";
@@ -52,7 +51,7 @@ function start() {
   const createCollector = (restoredUntil: number) =>
     new DenialCollector({ log, restoredUntil, readSet, parties, recentPolicies: () => [[], POLICIES], clock });
   const send = (client: string, server: string, port: number, packets = 1): void => {
-    const key = `${[client, server].map((ip) => toHex(ipBytes(parseIp(ip)))).join("")}06000000${port.toString(16).padStart(4, "0")}0000`;
+    const key = `${[client, server].map((ip) => ipBytes(parseIp(ip)).toHex()).join("")}06000000${port.toString(16).padStart(4, "0")}0000`;
     kernel.set(key, { packets: (kernel.get(key)?.packets ?? 0) + packets, at: clock.now() });
   };
   const rows = () =>
