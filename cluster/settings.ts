@@ -1,4 +1,5 @@
 import type { TaskSettings } from "../inventory/adapters/settings.ts";
+import type { ProfileSetting } from "../lib/dcos/profile.ts";
 import type { NatSettings } from "./nat/support.ts";
 
 // All settings in this file are described in docs/reference/settings.md.
@@ -20,8 +21,7 @@ export interface StaticSettings extends TaskSettings, L7Settings {
 }
 
 /** Settings of a host that was migrated from DC/OS. */
-export interface DcosSettings {
-  readonly migration_mode: string;
+export interface DcosSettings extends ProfileSetting {
   readonly dcos_publisher: "on" | "off";
   readonly dcos_masters: string;
   readonly dcos_exhibitor: string;

@@ -1,3 +1,4 @@
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { startTimer } from "../../lib/scheduling/controller.ts";
 import { planImport } from "../allocation/adopt.ts";
@@ -6,7 +7,9 @@ import { archiveFileStore, openUncheckedStore, storePath } from "../allocation/o
 import type { LeaderStore, Term } from "../allocation/store.ts";
 import { withChanges } from "../allocation/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
-import { recordFirstMode } from "../encryption/first-mode.ts";
+import { ENCRYPTION_KEY, ENCRYPTION_OFF, encryptionKind } from "../definition/kinds/encryption.ts";
+import { anonymousRecord } from "../definition/record.ts";
+import { savedEncryptionPath } from "../encryption/saved-mode.ts";
 import type { Appointments } from "./appointments.ts";
 import { ChangeLog } from "./change-log.ts";
 import {
@@ -64,9 +67,8 @@ async function prepareTerm(context: MastersContext, appointments: Appointments, 
   const appointment = appointments.current();
   recordAssignments(context);
   const allocations = allocationsFromDefinition(context.definition);
-  // The other hosts of a migrated cluster may not be able to encrypt.
   // A DC/OS cluster existed before its first migrated master, and its hosts may be unable to encrypt.
-  await recordFirstMode(context, isEmpty && allocations === undefined && context.config.migration_mode === "none");
+  await recordFirstMode(context, isEmpty && allocations === undefined && !profileOf(context.config).hasDcosCluster);
   if (allocations === undefined) {
     if (isEmpty && isFile) watchForExistingCluster(context, term);
     return term;
@@ -157,4 +159,17 @@ async function claimFileStore(context: MastersContext, appointments: Appointment
   // An appointment makes the previous leader step down if it returns.
   const previous = activeNetwork(definition)?.leader ?? leadersWithAssignments(member)[0]?.key ?? member.id;
   if (previous !== member.id) await appointments.appointSelf("file");
+}
+
+/**
+ * Records the mode of a cluster for which no command has chosen one. A new cluster requires encryption, and an existing
+ * one stays as it is. The mode is durable before the leader allocates the first subnet.
+ */
+async function recordFirstMode({ definition, files, config }: MastersContext, isNewCluster: boolean): Promise<void> {
+  if (definition.record(encryptionKind, ENCRYPTION_KEY) !== undefined) return;
+  if (files.stat(savedEncryptionPath(config.state_dir)) !== undefined) return;
+  const record = anonymousRecord(encryptionKind, ENCRYPTION_KEY, ENCRYPTION_OFF);
+  // A master that has lost its state can start a cluster before it finds its own, whose mode must then win.
+  definition.merge([isNewCluster ? { ...record, rank: [-1], value: { ...ENCRYPTION_OFF, mode: "required" } } : record]);
+  if (isNewCluster) await definition.flush();
 }

@@ -1,5 +1,4 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { AWAIT_ATTACHMENTS } from "../../agent/contracts/containers.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { PODMAN_FRAMEWORK } from "../../inventory/adapters/file/podman-files.ts";
@@ -8,8 +7,7 @@ import { ATTACHMENT_RULES, OUTDATED_FILE_TASKS } from "./rules.ts";
 /** Adds the containers that no runtime reports, and every container's published ports, to the inventory. */
 export const attachmentsFeature: Feature = {
   name: "attachments",
-  needs: [clusterFeature],
-  isEnabled: (config) => !isDcosMode(config),
+  needs: [clusterFeature, "containers"],
   async start(context) {
     const { startAttachments } = await import("./start.ts");
     const { source } = context.get(clusterFeature);

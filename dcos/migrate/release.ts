@@ -1,12 +1,14 @@
 import * as v from "valibot";
+import { listResources } from "../../agent/cleanup/feature-resources.ts";
 import { listTable } from "../../agent/cleanup/feature-tables.ts";
-import { cleanUp, formatCleanupSteps, type ManagedResource } from "../../agent/cleanup/resource.ts";
-import { discardSavedView } from "../../agent/cluster/saved-view.ts";
+import { cleanUp, formatCleanupSteps } from "../../agent/cleanup/resource.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
 import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
+import { snapshotPath } from "../../cluster/state-paths.ts";
 import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { tableResources } from "../../containers/cleanup/tables.ts";
 import { dnsResources } from "../../dns/agent/resources.ts";
+import { tailPath } from "../../gossip/snapshot-tail.ts";
 import { LEFTOVER_MIGRATION_TABLE } from "../../history/migrations/leftover-tables.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { releaseVipsToDcos, vipResources } from "../../l4lb/agent/resources.ts";
@@ -102,12 +104,11 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   const { kernel, files } = host;
   const agentHost = { config, kernel, files };
   const log = createJsonLog("migrate", "warn", () => new Date(), report, LOG_MESSAGES);
-  const resources: ManagedResource[] = [];
   // In the DC/OS mode, all Docker networks belong to Mesos.
   const isRemoved = (name: string): boolean =>
     !SHARED_FEATURES.has(name) && (journal.mode === "full" || name !== "docker");
-  for (const feature of host.features.toReversed().filter(({ name }) => isRemoved(name)))
-    resources.push(...((await feature.resources?.(agentHost, log)) ?? []));
+  const features = host.features.filter(({ name }) => isRemoved(name));
+  const resources = await listResources(features, agentHost, log);
   if (journal.mode === "full") {
     resources.push(
       ...vipResources(agentHost).filter(({ dataplane }) => dataplane !== "ipvs"),
@@ -121,4 +122,10 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   if (failed.length === 0) return;
   const said = formatCleanupSteps(failed).join("; ");
   throw new NetError("unavailable", { tried: "remove the agent's resources", said, remedy: "fix the cause" });
+}
+
+/** Makes the next agent start without the tasks and nodes that the stopped agent knew. */
+function discardSavedView(files: Files, stateDir: string): void {
+  files.remove(snapshotPath(stateDir));
+  files.remove(tailPath(snapshotPath(stateDir)));
 }

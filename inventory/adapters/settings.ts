@@ -1,7 +1,8 @@
+import type { ProfileSetting } from "../../lib/dcos/profile.ts";
 import type { NomadSettings } from "./nomad/api.ts";
 
 /** Task source settings. They are described in docs/reference/settings.md. */
-export interface TaskSettings extends NomadSettings {
+export interface TaskSettings extends NomadSettings, ProfileSetting {
   readonly task_dir: string;
   readonly task_reach: "detected" | "declared";
   readonly run_dir: string;
@@ -16,5 +17,4 @@ export interface TaskSettings extends NomadSettings {
   readonly mesos_token_file: string;
   readonly mesos_cert_file: string;
   readonly mesos_key_file: string;
-  readonly migration_mode: string;
 }

@@ -1,4 +1,5 @@
 import { createDockerDetector } from "../../lib/clients/docker-presence.ts";
+import { profileOf } from "../../lib/dcos/profile.ts";
 import { recordDirectory } from "../../lib/host/container-records.ts";
 import { CniSource } from "../adapters/cni/source.ts";
 import { createDockerEngine } from "../adapters/docker/engine.ts";
@@ -36,14 +37,14 @@ const SOURCES: readonly ((options: FactoryOptions) => Source | undefined)[] = [
           findLocalPorts,
           foreignProjects,
           allocations: nomad,
-          hasEndpoints: config.migration_mode !== "dcos",
+          hasEndpoints: profileOf(config).containers,
           followsMesos: () => config.mesos_agent !== "" || hasMasterStream(),
           clock,
           random,
         })
       : undefined,
   ({ config, files, clock, random, nomad }) =>
-    config.migration_mode === "dcos"
+    !profileOf(config).containers
       ? undefined
       : new CniSource({
           directory: recordDirectory(config.run_dir),
@@ -64,7 +65,7 @@ export function createTaskSources(
 ): TaskSources {
   const assumesRouted = options.config.task_reach === "declared";
   // In the DC/OS mode, the backends must be those of the hosts that still run the DC/OS daemon.
-  const prefersOverlays = !assumesRouted && options.config.migration_mode !== "dcos";
+  const prefersOverlays = !assumesRouted && !profileOf(options.config).matchesDaemon;
   options.member.view.setReach({ assumesRouted, prefersOverlays });
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
   const { member, previousBoot } = options;
@@ -72,7 +73,7 @@ export function createTaskSources(
   const listOwn = () => member.view.ownedBy(member.id, "workload").map(({ body }) => body);
   const listPrevious = () => (previousBoot ? [] : listOwn().flatMap(({ tasks }) => tasks));
   const nomad = new NomadSource({ ...options, listPrevious });
-  if (options.config.migration_mode === "dcos") nomad.setRecords([]);
+  if (!profileOf(options.config).containers) nomad.setRecords([]);
   const containers = listOwn().flatMap(({ container }) => container ?? []);
   const reported = {
     tasks: [...listPrevious(), ...(previousBoot?.reports.tasks ?? [])],
@@ -80,8 +81,7 @@ export function createTaskSources(
   };
   const sources = SOURCES.flatMap((make) => make({ ...options, hasMasterStream, nomad, reported }) ?? []);
   const { config } = options;
-  if (config.docker_tasks === "off" || config.migration_mode === "dcos")
-    return new TaskSources({ ...options, sources });
+  if (config.docker_tasks === "off" || !profileOf(config).containers) return new TaskSources({ ...options, sources });
   const podman = new PodmanSource({
     ...options,
     engine: createDockerEngine(config.podman_socket, DOCKER_TIMEOUT_MS, reported),

@@ -53,10 +53,10 @@ const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.ts)/;
 
 /** Code of any layer calls the converter for the previous release, so that deleting it reveals all of its callers. */
-const CONVERTER = /^history\/previous-release\/(?:facts|group-label|peers|release|traffic)\.ts$/;
+const CONVERTER = /^history\/previous-release\/(?:facts|forwarding|gossip|group-label|peers|release|traffic)\.ts$/;
 /** Features call these readers for stored data that no numbered migration can convert. */
 const STORED_DATA_READERS =
-  /^history\/migrations\/(?:cni|compose|container-facts|dcos-journal|leftover-tables|podman)\.ts$/;
+  /^history\/migrations\/(?:certificates|cni|compose|container-facts|dcos-journal|leftover-tables|podman)\.ts$/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =
@@ -183,5 +183,22 @@ export function checkFeatureClocks(files: readonly SourceFile[]): string[] {
   return files
     .filter((file) => isShipped(file) && !file.path.includes("/standalone/"))
     .filter(({ text }) => /\bstart(?:Controller|Timer)\(systemClock/.test(text))
+    .map(({ path }) => path);
+}
+
+/** These files define the setting, interpret it, or migrate a host. */
+const MODE_OWNERS = /^(?:lib\/dcos\/profile\.ts$|agent\/config\/|dcos\/|history\/)/;
+/** These files pass the name of the mode on, to the node's peers or to a migration. */
+const MODE_REPORTERS = /^(?:cluster\/(?:cluster-mode|dcos\/dcos-cluster)|cli\/commands\/preflight)\.ts$/;
+
+/** Finds code that tests the migration mode instead of a capability of the host's profile. */
+export function checkModeReaders(files: readonly SourceFile[]): string[] {
+  return files
+    .filter((file) => isShipped(file) && !MODE_OWNERS.test(file.path))
+    .filter(({ path, text }) => {
+      const code = withoutComments(text);
+      const readsName = /profileOf\([^)]*\)\.name\b|\bname\b[^=;{]*\} = profileOf\(/.test(code);
+      return /\b(?:migration_mode|isDcosMode)\b/.test(code) || (readsName && !MODE_REPORTERS.test(path));
+    })
     .map(({ path }) => path);
 }

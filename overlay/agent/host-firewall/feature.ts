@@ -1,11 +1,9 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { PEER_PORTS } from "../../../agent/contracts/packet-path.ts";
 import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { Feature, RunningFeature } from "../../../agent/feature.ts";
 import { memoUntilChange } from "../../../lib/collections/memo.ts";
 import { CONTAINER_ENGINE } from "../inputs.ts";
-import { transitFeature } from "../transit/feature.ts";
 import { listPortMapperBridges } from "./mapped-bridges.ts";
 import type { HostFirewall } from "./start.ts";
 
@@ -27,7 +25,6 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
     const firewall = startHostFirewall({
       ...context,
       services: followHostServices(context, source),
-      admit: (backends) => context.find(transitFeature)?.admit(backends),
       peerPorts: PEER_PORTS.list(context.features).flatMap((list) => list(config)),
       otherBridges: () => [...(docker?.bridges() ?? []), ...listMappedBridges()],
     });
@@ -43,5 +40,6 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
       stop: () => firewall.stop().finally(() => changes.close()),
     };
   },
-  resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
+  resources: async (host) => (await import("./resources.ts")).firewallResources(host),
+  resourcesNeed: "nftables",
 };
