@@ -29,8 +29,7 @@ export function chooseWorkload(facts: readonly WorkloadReport[], context: Choice
   if (best === undefined || isEndMarker(best)) return undefined;
   const host = hostOf(best);
   const fact = complete(best, reports, facts, context);
-  const hasPath =
-    host === "serving" || (host === "host-only" && !context.needsTunnel(best.body) && !isAttachedToOverlay(fact.body));
+  const hasPath = host === "serving" || (host === "host-only" && !context.needsTunnel(best.body));
   return (context.probeResultOf(fact.key) ?? hasPath) ? fact : markUnreachable(fact);
 }
 

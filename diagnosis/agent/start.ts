@@ -325,7 +325,7 @@ export class RunningDiagnosis {
       const host = node?.liveness === "unreachable" ? node.host : undefined;
       const isProbed = ip !== undefined && index < MAX_PROBED_HOSTS;
       const port = isProbed ? this.#underlayTcpProbes.resultOf(address, gossipPort) : undefined;
-      const tasks = view.listHosted(id).filter(({ body }) => body.tasks.length > 0);
+      const tasks = view.listHosted(id).flatMap((workload) => workload.body.tasks.map(() => workload));
       const servedTasks = tasks.filter(isReachable).length;
       return {
         node: id,

@@ -6,14 +6,14 @@ import type { Services } from "../../lib/services.ts";
 import type { RuntimeNames } from "../adapters/cni/containerd.ts";
 import type { MesosContainer } from "../adapters/mesos/containers.ts";
 import { CNI_PREFIX, type ContainerReport, UNKNOWN_RUNTIME } from "../container.ts";
-import { listPodMembers } from "../holder.ts";
+import { chooseHolder, listPodMembers } from "../holder.ts";
 import { extractIdentity, type Identity } from "../identity.ts";
 import { LIMIT } from "../limit.ts";
 import { type HostPortRange, type HostPorts, isTaskKey } from "../record.ts";
 import { type Inventory, shortenId, type Workload } from "../workload.ts";
 import { type LeaseOwner, nameContainer, nameLease } from "./names.ts";
 import type { Reporter } from "./reporter.ts";
-import type { Lease } from "./workloads.ts";
+import type { Lease, LocalWorkloads } from "./workloads.ts";
 
 /** A network namespace on this node, named after its first interface. */
 export interface LocalContainer {
@@ -76,7 +76,8 @@ export class LeaseReporter {
   readonly #owners = new Map<string, { readonly container: string; readonly identity: ContainerIdentity }>();
   /** The callers of `require`. */
   readonly #dependents = new Set<{ onPublished: (() => void) | undefined }>();
-  #hasLocalAddresses = false;
+  #hasLeases = false;
+  #hasHostPorts = false;
   #compared: Inventory;
   #mesos: readonly MesosContainer[] = [];
   #queriedAt = Number.NEGATIVE_INFINITY;
@@ -131,10 +132,14 @@ export class LeaseReporter {
     return this.#options.facts.view.snapshot().inventory;
   }
 
+  get #workloads(): LocalWorkloads {
+    return this.#options.facts.publisher.workloads;
+  }
+
   #hasLocalChanges(): boolean {
     const [before, inventory] = [this.#compared, this.#inventory];
     this.#compared = inventory;
-    if (!this.#hasLocalAddresses) return false;
+    if (!this.#hasLeases && !this.#hasHostPorts && this.#workloads.listMesosContainers().length === 0) return false;
     const changed = inventory.since(before);
     const isLocal = (id: string): boolean => (inventory.get(id) ?? before.get(id))?.node === this.#options.facts.id;
     return changed.size > MAX_COMPARED || changed.values().some(isLocal);
@@ -153,6 +158,11 @@ export class LeaseReporter {
       if (containers !== undefined) this.#options.followContainers?.(containers);
       if (containers !== undefined) await this.#identify(containers, this.#isFirstPass || waiting.length > 0);
       else if (waiting.length > 0) this.#cancelRetry = clock.schedule(READINESS_POLL_MS, () => this.request());
+    } catch (error) {
+      // The host ports do not depend on the leases, whose last state stays.
+      const kept = [...this.#workloads.leases].map(([id, { hostPorts: _, ...lease }]) => [id, lease] as const);
+      if (isReady && !this.#isStopped) this.#publish(new Map(kept), this.#inventory);
+      throw error;
     } finally {
       // An unreadable lease must not keep the policies from being enforced.
       if (isReady && !this.#isStopped) {
@@ -168,6 +178,7 @@ export class LeaseReporter {
   async #identify(containers: readonly LocalContainer[], skipsGrace: boolean): Promise<void> {
     const { clock } = this.#options;
     this.#isFirstPass = false;
+    this.#hasLeases = containers.length > 0;
     const inventory = this.#inventory;
     const examined = containers.map((container) => this.#examine(container, inventory));
     this.#recordOwners(examined, inventory);
@@ -183,7 +194,9 @@ export class LeaseReporter {
     if (unknown.some((container) => this.#needsMesosQuery(container))) await this.#queryMesos();
     if (this.#isStopped) return;
     const unreported = unknown.flatMap((container) => this.#describe(container) ?? []);
-    this.#publish(examined, unreported, inventory);
+    const leases = new Map(examined.flatMap((each) => describeExtras(each, inventory)));
+    for (const { container, lease } of unreported) leases.set(idOfLease(container), lease);
+    this.#publish(leases, inventory);
     if (unreported.length < unknown.length) this.#cancelRetry = clock.schedule(RETRY_MS, () => this.request());
   }
 
@@ -253,7 +266,9 @@ export class LeaseReporter {
   }
 
   #findPublished(container: LocalContainer): ContainerIdentity | undefined {
-    const lease = this.#options.facts.publisher.workloads.leases.get(idOfLease(container));
+    const { leases } = this.#workloads;
+    // A saved record can have the plain container ID.
+    const lease = leases.get(idOfLease(container)) ?? leases.get(container.id);
     if (!lease?.isUnreported || lease.container !== undefined || lease.names.selector === undefined) return undefined;
     const { runtime, group, service, selector } = lease.names;
     // An unrecognized runtime may still be recognized.
@@ -268,7 +283,9 @@ export class LeaseReporter {
       [...this.#owners.values()].findLast((each) => each.container === id)?.identity ??
       this.#findPublished(container);
     const names = container.runtime === "cni" ? this.#options.identifyRuntime?.(id) : undefined;
-    const reported = findDockerReport(addresses, this.#inventory, this.#options.facts.id);
+    const reported = this.#workloads
+      .listMesosContainers()
+      .find((report) => listAddresses(report).some((address) => addresses.includes(address)));
     const describe = (owner: ContainerIdentity): Unreported => {
       const lease = {
         names: nameLease(id, owner),
@@ -295,33 +312,49 @@ export class LeaseReporter {
     return isExpected || this.#mayBelongToMesos(container) ? RUNTIME_GRACE_MS : GRACE_MS;
   }
 
-  #publish(examined: readonly Examined[], unreported: readonly Unreported[], inventory: Inventory): void {
-    const { facts, listHostPorts, log } = this.#options;
-    const leases = new Map(examined.flatMap((each) => describeExtras(each, inventory)));
-    // The inventory does not show these addresses yet.
-    const holders = new Map([...leases].flatMap(([id, { addresses }]) => addresses.map((each) => [each, id] as const)));
-    for (const { container, lease } of unreported) {
-      leases.set(idOfLease(container), lease);
-      for (const address of listAddresses(container)) holders.set(address, idOfLease(container));
-    }
-    const hostPorts = listHostPorts();
-    for (const [address, ranges] of hostPorts) {
-      const add = (id: string, describe: () => Lease): void => {
-        const lease = leases.get(id) ?? describe();
-        leases.set(id, { ...lease, hostPorts: addHostPorts(lease.hostPorts ?? [], address, ranges) });
-      };
-      const holder = holders.get(address);
-      // The canary has a host port too, but is no workload.
-      for (const workload of holder === undefined ? inventory.claimants(address) : [])
-        if (workload.node === facts.id && isReported(workload))
-          add(localIdOf(workload), () => describeOwner(workload, [], inventory));
-      const lease = holder && leases.get(holder);
-      if (lease) add(holder, () => lease);
-    }
-    this.#hasLocalAddresses = examined.length + hostPorts.size > 0;
-    for (const [container, { message: problem }] of facts.publisher.workloads.setLeases(leases))
+  /** Completes `leases` with the parts that only an address ties to a workload, and publishes them. */
+  #publish(leases: Map<string, Lease>, inventory: Inventory): void {
+    const { facts, log } = this.#options;
+    this.#addDockerContainers(leases, inventory);
+    this.#addHostPorts(leases, inventory);
+    for (const [container, { message: problem }] of this.#workloads.setLeases(leases))
       log.warn("container identity not published", { container, problem });
     facts.publisher.flush();
+  }
+
+  /** This step does not start from the leases, because Docker itself assigns the addresses of an overlay's bridge. */
+  #addDockerContainers(leases: Map<string, Lease>, inventory: Inventory): void {
+    const self = this.#options.facts.id;
+    const findTask = (address: string): Workload | undefined => {
+      const tasks = inventory.claimants(address).filter(({ id, node }) => node === self && isTaskKey(id));
+      const reporters = tasks.filter((task) => reportsItself(task, address));
+      return chooseHolder(reporters, address, self);
+    };
+    for (const report of this.#workloads.listMesosContainers()) {
+      const [task] = listAddresses(report).flatMap((address) => findTask(address) ?? []);
+      if (task === undefined) continue;
+      leases.set(task.id, { ...(leases.get(task.id) ?? describeOwner(task, [], inventory)), dockerId: report.id });
+    }
+  }
+
+  #addHostPorts(leases: Map<string, Lease>, inventory: Inventory): void {
+    const { facts, listHostPorts } = this.#options;
+    // The inventory may not show these addresses yet. The tasks of a pod share theirs.
+    const leased = new Map<string, [string, Lease][]>();
+    for (const [id, lease] of leases)
+      for (const address of [...lease.addresses, ...(lease.container ? listAddresses(lease.container) : [])])
+        leased.getOrInsert(address, []).push([id, lease]);
+    const hostPorts = listHostPorts();
+    this.#hasHostPorts = hostPorts.size > 0;
+    for (const [address, ranges] of hostPorts) {
+      // The canary has a host port too, but is no workload.
+      const reported = inventory.claimants(address).filter((each) => each.node === facts.id && isReported(each));
+      const holders = reported.map((each) => [localIdOf(each), describeOwner(each, [], inventory)] as const);
+      for (const [id, described] of new Map([...holders, ...(leased.get(address) ?? [])])) {
+        const lease = leases.get(id) ?? described;
+        leases.set(id, { ...lease, hostPorts: addHostPorts(lease.hostPorts ?? [], address, ranges) });
+      }
+    }
   }
 }
 
@@ -362,30 +395,17 @@ function localIdOf({ id, node }: Workload): string {
   return isTaskKey(id) ? id : id.slice(node.length + 1);
 }
 
-function listAddresses({ addresses, local = [] }: LocalContainer): string[] {
-  return [...addresses, ...local.map(({ address }) => address)];
+function listAddresses({ networks }: ContainerReport): string[] {
+  return networks.flatMap(({ addresses }) => addresses);
 }
 
-/** Returns Docker's report of the Mesos container that has one of the addresses. */
-function findDockerReport(
-  addresses: readonly string[],
-  inventory: Inventory,
-  self: string,
-): ContainerReport | undefined {
-  const claimants = addresses.flatMap((address) => inventory.claimants(address));
-  return claimants.find(({ node, container }) => node === self && container?.runtime === "mesos")?.container;
-}
-
-/** Gives a reported workload the addresses that its runtime omits, and Docker's report of its container. */
+/** Gives a reported workload the addresses that its runtime omits. */
 function describeExtras({ owner, owned, unreported }: Examined, inventory: Inventory): [string, Lease][] {
-  if (owner === undefined) return [];
-  const dockerId =
-    owner.kind === "task" && isTaskKey(owner.id) ? findDockerReport(owned, inventory, owner.node)?.id : undefined;
-  if (unreported.length === 0 && dockerId === undefined) return [];
+  if (owner === undefined || unreported.length === 0) return [];
   const addresses = unreported.slice(0, LIMIT.addresses);
   return listPodMembers(inventory, owner, owned).map((member) => [
     localIdOf(member),
-    { ...describeOwner(member, owned, inventory), addresses, dockerId: member.id === owner.id ? dockerId : undefined },
+    { ...describeOwner(member, owned, inventory), addresses },
   ]);
 }
 

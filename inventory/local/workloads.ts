@@ -3,7 +3,7 @@ import { KeyedValues } from "../../lib/collections/keyed-values.ts";
 import { catchNetError, type NetError } from "../../lib/error.ts";
 import { compareText } from "../../lib/text/compare.ts";
 import { isRenamedPodmanTask } from "../adapters/podman/ids.ts";
-import { type ContainerReport, UNKNOWN_RUNTIME } from "../container.ts";
+import { type ContainerReport, isOnOverlay, UNKNOWN_RUNTIME } from "../container.ts";
 import type { Identity } from "../identity.ts";
 import {
   type HostPorts,
@@ -70,6 +70,11 @@ export class LocalWorkloads {
     return this.#leases;
   }
 
+  /** Lists Docker's reports of the containers that run Mesos tasks. */
+  listMesosContainers(): ContainerReport[] {
+    return [...this.#containers.values().filter(({ runtime }) => runtime === "mesos")];
+  }
+
   /** Takes over the records that the previous run has published. Call this first. */
   inherit(records: Iterable<WorkloadRecord>): void {
     const leases = new Map<string, Lease>();
@@ -116,11 +121,16 @@ export class LocalWorkloads {
       this.removeTask(key);
       return;
     }
-    if (containerId !== undefined)
-      this.#check({ containerId, names: nameTask(task, undefined), tasks: [task] }, () => this.removeTask(key));
+    const id = containerId ?? key;
     this.#inherited.tasks.delete(key);
     this.#store(key, task, containerId);
-    this.#publish(containerId ?? key);
+    try {
+      this.#publish(id);
+    } catch (error) {
+      // A task that is invalid, or one too many, must not take the workload's other parts with it.
+      if (!this.#isValid(join(id, this.#listTasks(id), undefined, undefined))) this.removeTask(key);
+      throw error;
+    }
   }
 
   removeTask(key: string): void {
@@ -134,10 +144,15 @@ export class LocalWorkloads {
   }
 
   /** Throws like {@link putTask}. */
-  putContainer(container: ContainerReport): void {
+  putContainer(report: ContainerReport): void {
+    const container = putOverlaysFirst(report);
     const { id } = container;
-    const alone = { containerId: id, names: nameContainer(container), tasks: NONE, container };
-    this.#check(alone, () => this.removeContainer(id));
+    try {
+      this.#sink.check({ containerId: id, names: nameContainer(container), tasks: NONE, container });
+    } catch (error) {
+      this.removeContainer(id);
+      throw error;
+    }
     this.#inherited.containers.delete(id);
     this.#containers.set(id, container);
     this.#publish(this.#adopters.get(id) ?? id);
@@ -175,14 +190,8 @@ export class LocalWorkloads {
     this.#adopters = new Map([...leases].flatMap(([id, { dockerId }]) => (dockerId ? [[dockerId, id] as const] : [])));
   }
 
-  /** An invalid part must not take the container's other parts with it. */
-  #check(part: WorkloadRecord, withdraw: () => void): void {
-    try {
-      this.#sink.check(part);
-    } catch (error) {
-      withdraw();
-      throw error;
-    }
+  #isValid(record: WorkloadRecord | undefined): record is WorkloadRecord {
+    return record !== undefined && catchNetError(() => void this.#sink.check(record)) === undefined;
   }
 
   #republish(id: string): NetError | undefined {
@@ -194,16 +203,20 @@ export class LocalWorkloads {
     const lease = this.#leases.get(id);
     const isAdopted = (this.#adopters.get(id) ?? id) !== id;
     const container = isAdopted ? undefined : this.#containers.get(lease?.dockerId ?? id);
-    const record = join(id, tasks, container, lease);
     try {
-      if (record === undefined) this.#sink.remove(id);
-      else this.#sink.put(id, record);
+      this.#write(id, join(id, tasks, container, lease));
     } catch (error) {
-      // If the parts are too large together, the workload keeps its most important one.
-      const reduced = (container ?? lease) && join(id, tasks, tasks.length === 0 ? container : undefined, undefined);
-      if (reduced !== undefined) this.#sink.put(id, reduced);
+      // If the parts are too large together, the workload keeps the more important ones.
+      const reduced = [container, undefined].map((kept) => join(id, tasks, kept, undefined));
+      const valid = reduced.find((record) => this.#isValid(record));
+      this.#write(id, valid);
       throw error;
     }
+  }
+
+  #write(id: string, record: WorkloadRecord | undefined): void {
+    if (record === undefined) this.#sink.remove(id);
+    else this.#sink.put(id, record);
   }
 
   /** The first task names the workload. */
@@ -218,6 +231,13 @@ export class LocalWorkloads {
       .flatMap((key) => this.#tasks.get(key) ?? []);
     return tasks.sort((a, b) => Number(isRenamedPodmanTask(b)) - Number(isRenamedPodmanTask(a)));
   }
+}
+
+/** The first address represents a workload, so it should be one that other nodes can reach. */
+function putOverlaysFirst(container: ContainerReport): ContainerReport {
+  if (container.networks.length < 2) return container;
+  const networks = container.networks.toSorted((a, b) => Number(isOnOverlay(b)) - Number(isOnOverlay(a)));
+  return { ...container, networks };
 }
 
 /** Builds the fields in their canonical order, so that gossip need not retain an encoded copy. */
@@ -258,7 +278,8 @@ function readLease(record: WorkloadRecord): Lease | undefined {
     names,
     identity,
     isUnreported,
-    addresses: leased ?? NONE,
+    // The addresses must outlast Docker's report, if only the lease makes the container a workload.
+    addresses: isUnreported && !isUnknown ? listRecordAddresses(record) : (leased ?? NONE),
     hostPorts,
     dockerId,
     ...(isUnknown && { container }),

@@ -4,7 +4,9 @@ import { DCOS_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/netw
 import { register } from "../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft } from "../../cluster/allocation/registry.ts";
 import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
+import { PROTOCOL } from "../../cluster/membership/protocol.ts";
 import type { NodeBody } from "../../facts/fact.ts";
+import type { GossipedValue } from "../../facts/gossiped.ts";
 import { Publisher, type Statement } from "../../facts/publisher.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import { COMMON_VERSION, NEWEST_VERSION } from "../../gossip/codec.ts";
@@ -14,6 +16,8 @@ import type { Message, Packet, Via } from "../../gossip/message.ts";
 import { GossipNode } from "../../gossip/node.ts";
 import { DEFAULT_SETTINGS } from "../../gossip/settings.ts";
 import { startTransport, type Transport } from "../../gossip/transport.ts";
+import { isOfNewKind, parseEnvelopeName } from "../../history/migrations/container-facts.ts";
+import { toPreviousForm } from "../../history/previous-release/facts.ts";
 import { keyOfTask, type Task } from "../../inventory/task.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -41,6 +45,8 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** Whether the nodes claim addresses for their tasks' virtual IPs. */
   readonly hasClaims: boolean;
+  /** False if the guest is an older build, which expects a fact for each task and nodes without a protocol number. */
+  readonly readsRecords: boolean;
   /** The real agent's node. */
   readonly guest: Machine;
   readonly keys: KeyRing;
@@ -56,14 +62,16 @@ export class SimulatedCluster {
   readonly seed = `${machineOf(0).address}:${PORT}`;
   readonly #guest: string;
   readonly #node: GossipNode;
+  readonly #readsRecords: boolean;
   readonly #own: Publisher;
   #transport: Transport | undefined;
   #sentEntries = 0;
 
-  private constructor({ nodes, hasClaims, guest }: ClusterOptions) {
+  private constructor({ nodes, hasClaims, readsRecords, guest }: ClusterOptions) {
     const machines = Array.from({ length: nodes }, (_, index) => machineOf(index));
     const { id: name } = machineOf(0);
     this.#guest = guest.id;
+    this.#readsRecords = readsRecords;
     this.#node = new GossipNode({
       name,
       address: this.seed,
@@ -77,7 +85,8 @@ export class SimulatedCluster {
     for (const [index, { id, address }] of machines.entries()) {
       if (index > 0) this.#node.members.set(memberRecord(id, `${address}:${PORT}`, GENERATION, 0, "alive"), 0);
       const publisher = index === 0 ? this.#own : this.#createPublisher(id);
-      for (const statement of statementsOf(index, hasClaims)) publisher.put(statement);
+      for (const task of tasksOf(index)) putTask(publisher, task);
+      for (const statement of statementsOf(index, hasClaims, readsRecords)) publisher.put(statement);
       publisher.flush();
     }
   }
@@ -105,7 +114,7 @@ export class SimulatedCluster {
     const { members, replica, self } = this.#node;
     const first = Math.ceil(members.count / TASKS_PER_APP) * TASKS_PER_APP;
     const tasks = Array.from({ length: count / TASKS_PER_NODE }, (_, index) => tasksOf(first + index)).flat();
-    for (const task of tasks) this.#own.put(taskStatement(task));
+    for (const task of tasks) putTask(this.#own, task);
     this.#own.flush();
     this.#send({ type: "news", position: replica.held(self.name) });
     return tasks.at(-1)?.name ?? "";
@@ -114,7 +123,7 @@ export class SimulatedCluster {
   /** Changes a task's address and gossips the update to the guest. */
   moveTask(address: string): void {
     const before = this.#node.replica.held(this.#node.self.name);
-    this.#own.put(taskStatement({ ...taskOf(0, 0), addresses: [{ address, network: "dcos" }] }));
+    putTask(this.#own, { ...taskOf(0, 0), addresses: [{ address, network: "dcos" }] });
     this.#own.flush();
     const delta = this.#node.replica.delta(before, DEFAULT_SETTINGS.datagramBytes);
     if (delta !== undefined) this.#send({ type: "delta", delta });
@@ -126,7 +135,8 @@ export class SimulatedCluster {
     return new Publisher({
       owner,
       now: () => Date.now(),
-      write(values) {
+      write: (written) => {
+        const values = this.#readsRecords ? written : toTaskFacts(written);
         if (owner === self.name) return void replica.write(values);
         const entries = values.map((value, index) => ({ ...value, version: index + 1 }));
         const to = entries.length;
@@ -212,15 +222,15 @@ function assignmentsFor(nodes: readonly Machine[]): Statement[] {
   });
 }
 
-function* statementsOf(node: number, hasClaims: boolean): Generator<Statement> {
+function* statementsOf(node: number, hasClaims: boolean, hasProtocol: boolean): Generator<Statement> {
   for (const [index, task] of tasksOf(node).entries()) {
-    yield taskStatement(task);
     const app = appOf(node, index);
     const body = { name: `${task.name}.marathon`, address: `11.1.${app >> 8}.${app & 255}`, since: 1 };
     if (hasClaims) yield { kind: "vip", key: vipKey(body), body };
   }
   yield { kind: "status", key: "dcos", body: { overlay: "dcos", state: "ok" } };
-  yield { kind: "node", key: machineOf(node).id, body: nodeBody(machineOf(node), node === 0) };
+  const body = { ...nodeBody(machineOf(node), node === 0), ...(hasProtocol && { protocol: PROTOCOL }) };
+  yield { kind: "node", key: machineOf(node).id, body };
 }
 
 function nodeBody({ id, address }: Machine, isMaster: boolean): NodeBody {
@@ -250,6 +260,11 @@ function taskOf(node: number, index: number): Task {
   });
 }
 
-function taskStatement(body: Task): Statement {
-  return { kind: "task", key: keyOfTask(body), body };
+function putTask({ workloads }: Publisher, task: Task): void {
+  workloads.putTask(keyOfTask(task), task);
+}
+
+/** Returns the writes of a cluster that has only older builds, and so neither records nor their envelopes. */
+function toTaskFacts(values: readonly GossipedValue[]): GossipedValue[] {
+  return toPreviousForm(values).filter(({ key }) => !isOfNewKind(key) && parseEnvelopeName(key) === undefined);
 }

@@ -94,7 +94,9 @@ async function joinCluster(): Promise<number[]> {
   Bun.listen({ hostname: "0.0.0.0", port: BACKEND_PORT, socket: { data() {} } });
   const keys = { primary: deriveClusterKey(Buffer.from(SECRET), undefined), others: [] };
   const log = { debug() {}, info() {}, warn: console.error, error: console.error };
-  cluster = await SimulatedCluster.start({ nodes, hasClaims: runs === "vips", guest: GUEST, keys, log });
+  // The help lists the kinds of facts that a build knows.
+  const readsRecords = /\bworkload\b/.test(await Bun.$`${executable} facts --help`.text());
+  cluster = await SimulatedCluster.start({ nodes, hasClaims: runs === "vips", readsRecords, guest: GUEST, keys, log });
   mkdirSync(`${DIRECTORY}/state`, { recursive: true, mode: 0o700 });
   writeFileSync(`${DIRECTORY}/state/node-id`, `${GUEST.id}\n`);
   const startedAt = performance.now();

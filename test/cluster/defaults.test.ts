@@ -58,7 +58,7 @@ describeLab("a cluster without isolation, encryption or policy", function () {
   it("replicates no tunnel key and no policy facts", async () => {
     const facts = await lab.command(1, "facts", "--json");
     expect(facts).to.include("tunnelSources");
-    expect(facts).not.to.match(/"encryption":|"kind": ?"(?:attachment|host-ports)"/);
+    expect(facts).not.to.match(/"(?:encryption|leased|hostPorts)":/);
   });
 
   it("restores the VXLAN filter", async () => {

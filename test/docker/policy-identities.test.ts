@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
-import type { HostPortsFact } from "../../facts/fact.ts";
+import type { HostPorts } from "../../inventory/record.ts";
 import type { DenialsBody } from "../../policy/api/policy-audit.ts";
 import { Remedies } from "../support/diagnosis/remedies.ts";
 import { useClusterLab } from "../support/lab/cluster.ts";
@@ -185,7 +185,9 @@ atFullLevel(() => {
         await start("chosen", "--publish=80");
         const { address } = await lab.node(2);
         const chosen = await retry(async () => {
-          const facts: HostPortsFact[] = JSON.parse(await lab.command(1, "facts", "--kind", "host-ports", "--json"));
+          const facts: { body: Pick<HostPorts, "ranges"> }[] = JSON.parse(
+            await lab.command(1, "facts", "--kind", "host-ports", "--json"),
+          );
           const ranges = facts.flatMap(({ body }) => body.ranges);
           return ranges.find(({ host }) => host !== 8090 && host !== 8100)?.host ?? expect.fail("no chosen port");
         });

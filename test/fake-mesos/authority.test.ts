@@ -35,7 +35,7 @@ class Cluster {
     this.master.addFramework(FRAMEWORK);
     this.agent.frameworks = [FRAMEWORK];
     this.#start("host");
-    this.#start("peer").view.subscribe(({ tasks }) =>
+    this.#start("peer").view.subscribe(({ registrations: tasks }) =>
       this.removed.push(...tasks.removed.map(({ value }) => value.body.id)),
     );
     startTimer(this.clock, "heartbeat", 1000, () => this.emit([{ type: "HEARTBEAT" }]));
@@ -91,7 +91,9 @@ class Cluster {
   }
 
   tasks(node: string) {
-    return [...(this.#nodes.get(node)?.facts.view.snapshot().tasks.values() ?? [])].map(({ body }) => body);
+    return [...(this.#nodes.get(node)?.facts.view.snapshot().inventory.registrations.values() ?? [])].map(
+      ({ body }) => body,
+    );
   }
 
   /** Stops the host's sources but keeps its facts, like an older release whose Mesos agent does not respond. */

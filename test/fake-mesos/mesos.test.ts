@@ -34,14 +34,14 @@ function listen(mesos: FakeMesos, token: string) {
       new MesosMasterSource({ ...common, leader: createRedirectLeaderFinder(() => [mesos.master.url], caller) }),
       new MesosAgentSource({ ...common, base: mesos.agent.url, nodeAddress: "10.0.0.9", hasMasterStream: () => true }),
     ],
-    member: { id: "node", view, publisher, withdrawStale: () => {} },
+    member: { id: "node", view, publisher },
     clock: systemClock,
     log: { debug() {}, info() {}, warn() {}, error() {} },
     claim: () => {},
   });
   sources.start();
   const ids = (): string =>
-    [...view.snapshot().tasks.values()]
+    [...view.snapshot().inventory.registrations.values()]
       .map(({ body }) => body.id)
       .sort()
       .join();
@@ -62,7 +62,7 @@ describe("node with both Mesos agent and master sources", () => {
     const { view, sources, ids } = listen(mesos, "token=t");
     await until(() => ids() === "a", "the first task");
     const missing: string[] = [];
-    view.subscribe(({ tasks }) => missing.push(...tasks.removed.map(({ value }) => value.body.id)));
+    view.subscribe(({ registrations: tasks }) => missing.push(...tasks.removed.map(({ value }) => value.body.id)));
     mesos.launch("b", "9.0.1.3");
     await until(() => ids() === "a,b", "the second task");
     mesos.end("a");

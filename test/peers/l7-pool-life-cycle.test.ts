@@ -67,7 +67,8 @@ describePeer("layer 7: the life cycle of a pool", { programs: ["haproxy"] }, () 
 
   it("gets its virtual IP only after HAProxy listens, and keeps it through an agent restart", async () => {
     const readPorts = () =>
-      [...node.view.snapshot().tasks.values()].find(({ body }) => body.name === "fresh")?.body.ports.length ?? 0;
+      [...node.view.snapshot().inventory.registrations.values()].find(({ body }) => body.name === "fresh")?.body.ports
+        .length ?? 0;
     const seen: string[] = [];
     const cancel = node.view.subscribe(() => {
       const state = readPorts() === 0 ? "absent" : node.logged(/balancer started.*fresh/) ? "listening" : "early";

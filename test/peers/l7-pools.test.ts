@@ -128,7 +128,7 @@ for (const program of eachHaproxy()) {
     });
 
     it("have a virtual IP", () => {
-      const tasks = [...balancer.view.snapshot().tasks.values()].filter(
+      const tasks = [...balancer.view.snapshot().inventory.registrations.values()].filter(
         ({ body }) => body.framework.name === "dcos-net",
       );
       const vips = tasks.flatMap(({ body }) => body.ports.flatMap((each) => each.vips));

@@ -31,13 +31,17 @@ import { Journal } from "../../dcos/migrate/journal.ts";
 import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { type Fact, factName } from "../../facts/fact.ts";
 import { decodeSnapshot } from "../../gossip/snapshot.ts";
+import type { SavedLog } from "../../gossip/state.ts";
+import { isContainerFact, migrateLog } from "../../history/migrations/container-facts.ts";
 import { undoRollbacks } from "../../history/migrations/undo-rollback.ts";
+import { toPreviousForm } from "../../history/previous-release/facts.ts";
 import { listCapabilities } from "../../history/previous-release/peers.ts";
 import { linuxFiles as files } from "../../kernel/system/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { formatPrefix } from "../../lib/address.ts";
+import { readField } from "../../lib/formats/shape.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { Retries } from "../../lib/scheduling/retries.ts";
 import { readAllocated } from "../../overlay/allocated-file.ts";
@@ -77,13 +81,26 @@ function itReads(title: string, pattern: string, check: (path: string, recording
 
 /** Decodes a snapshot. The decoder ignores unknown fields, so each fact is compared with its stored JSON. */
 function readFacts(path: string): Fact[] {
-  const entries = decodeSnapshot(readFileSync(path), path).logs.flatMap((log) => log.entries);
+  const { logs } = decodeSnapshot(readFileSync(path), path);
+  for (const stored of logs) expectContainersKept(stored);
+  const entries = logs.flatMap((stored) => migrateLog(stored).entries);
   return entries.map(({ key, value = new Uint8Array() }) => {
     const fact = decodeFact(value);
     expect(decodeJson(encodeFact(fact))).to.deep.equal(decodeJson(value));
     expect(factName(fact)).to.equal(key);
     return fact;
   });
+}
+
+/** The migrated records must give back the content of every fact that they have replaced. */
+function expectContainersKept(stored: SavedLog): void {
+  const readContent = (value: Uint8Array | undefined): unknown => {
+    const fact = value && decodeJson(value);
+    return readField(fact, "wrapped") ?? readField(fact, "body");
+  };
+  const copies = new Map(toPreviousForm(migrateLog(stored).entries).map(({ key, value }) => [key, value]));
+  for (const { key, value } of stored.entries.filter((entry) => isContainerFact(entry.key)))
+    expect(readContent(copies.get(key)), key).to.deep.include(readContent(value));
 }
 
 /** Record kinds have no registry, because each feature reads only its own. */
@@ -100,7 +117,7 @@ async function loadRecordKinds(): Promise<RecordKind<unknown>[]> {
 
 describe("stored state of earlier releases", () => {
   itReads("the fact snapshots", "*/state/facts.snapshot", (path, { release }) => {
-    const kinds = ["node", "assignment", "status", "task", "vip"];
+    const kinds = ["node", "assignment", "status", "workload", "vip"];
     if (release !== "eb7dac5") kinds.push("drain", "certificate", "pool");
     expect(readFacts(path).map(({ kind }) => kind)).to.include.members(kinds);
   });
@@ -273,9 +290,9 @@ describe("stored state of earlier releases", () => {
 
   itReads("the snapshot tail", "crashed/facts.snapshot.tail", (tail) => {
     const path = tail.replace(/\.tail$/, "");
-    const entries = loadPreviousState(files, path, log)?.logs.flatMap((each) => each.entries) ?? [];
+    const entries = loadPreviousState(files, path, log)?.logs.flatMap((each) => migrateLog(each).entries) ?? [];
     const facts = entries.map(({ value = new Uint8Array() }) => decodeFact(value));
-    const isLatest = (fact: Fact): boolean => fact.kind === "task" && fact.body.name === "latest";
+    const isLatest = (fact: Fact): boolean => fact.kind === "workload" && fact.body.tasks[0]?.name === "latest";
     expect([readFacts(path), facts].map((all) => all.filter(isLatest).length)).to.deep.equal([0, 1]);
   });
 
@@ -284,7 +301,10 @@ describe("stored state of earlier releases", () => {
   });
 
   itReads("the probe results", "crashed/reachability.json", (path) => {
-    expect(v.parse(SAVED_RESULTS, readJson(path))).to.deep.equal(readJson(path));
+    // A workload has one check, whatever the kinds of its parts.
+    const stored = readJson(path);
+    const checks = stored.checks.map(({ kind: _, ...check }: { kind: string }) => check);
+    expect(v.parse(SAVED_RESULTS, stored)).to.deep.equal({ ...stored, checks });
   });
 
   itReads("the state of a host that inherited its defaults", "from-*/settings.json", async (path) => {

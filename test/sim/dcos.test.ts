@@ -206,10 +206,10 @@ describe("a cluster that is being migrated from DC/OS", () => {
 
   it("uses the tasks and the allocation of a host that was rolled back, and lets it migrate again", async () => {
     const task = sampleTask({ observer: "master", agent: { id: "S1", addresses: [AGENT] } });
-    master.member.publisher.put({ kind: "task", key: keyOfTask(task), body: task });
+    master.member.publisher.workloads.putTask(keyOfTask(task), task);
     master.member.publisher.flush();
     const counts = new Set<number>();
-    master.member.view.subscribe((_delta, { tasks }) => counts.add(tasks.size));
+    master.member.view.subscribe((_delta, { workloads }) => counts.add(workloads.size));
     const { host, member } = agent;
     member.stop(true);
     agent = master;

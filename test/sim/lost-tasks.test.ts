@@ -43,7 +43,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
       });
       for (const id of ids) {
         const body = { ...sampleTask({ id, name: id, agent: { id: "S1", addresses: [addressOf(agent)] } }), observer };
-        publisher.put({ kind: "task", key: keyOfTask(body), body });
+        publisher.workloads.putTask(keyOfTask(body), body);
       }
       const own = { name: host.name, role: "agent", addresses: [addressOf(host)] } as const;
       const body = { ...own, wish: defaultAllocationRequest("agent"), versions: {}, speaks: { agents: [] } };
@@ -54,7 +54,7 @@ describe("tasks on a failed node in a simulated cluster", () => {
     publishTasks(agent, "node", ["told-by-itself", "told-by-both"]);
     const others = world.hosts.filter((host) => host !== agent);
     const shown = (host: Host): number =>
-      [...(views.get(host)?.snapshot().tasks.values() ?? [])].filter(isReachable).length;
+      [...(views.get(host)?.snapshot().inventory.registrations.values() ?? [])].filter(isReachable).length;
     expect(world.runUntil(() => others.every((host) => shown(host) === 3), 30_000)).to.be.a("number");
     world.run(5000);
     target = agent;

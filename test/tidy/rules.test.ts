@@ -76,8 +76,8 @@ const CASES: readonly Case[] = [
   },
   {
     rule: "features read containers from the inventory",
-    bad: { "dns/a.ts": "view.snapshot().endpoints.values();\n" },
-    good: { "dns/a.ts": "view.snapshot().inventory.values();\n", "facts/a.ts": "snapshot.endpoints.values();\n" },
+    bad: { "dns/a.ts": "view.snapshot().workloads.values();\n" },
+    good: { "dns/a.ts": "view.snapshot().inventory.values();\n", "facts/a.ts": "snapshot.workloads.values();\n" },
   },
   {
     rule: "only the scheduler reads the rest state",

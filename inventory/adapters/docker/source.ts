@@ -27,7 +27,7 @@ const MAX_CONCURRENT_REQUESTS = 32;
 const LISTING_CONCURRENCY = 8;
 /** Interval between checks for a new Docker installation. */
 const INSTALLATION_POLL_MS = 5000;
-/** Events that cannot change a task or an report. */
+/** Events that cannot change a task or a report. */
 export const IRRELEVANT_EVENT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
 
 export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> {

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import type { Config } from "../../../agent/config/config.ts";
 import { SCHEMA } from "../../../cli/features.ts";
-import { factName, type TaskFact } from "../../../facts/fact.ts";
+import { factName, type WorkloadFact } from "../../../facts/fact.ts";
 import { linuxFiles } from "../../../kernel/system/file.ts";
 import { removeObsoleteBalancers } from "../../../l7lb/agent/resources.ts";
 import { RunningL7 } from "../../../l7lb/agent/start.ts";
@@ -43,7 +43,7 @@ export class Instance {
   readonly #foreignListeners = new Map<PortName, { stop(closeConnections: boolean): void }>();
   readonly #certificateNames = new Map<string, string>();
   #world: World = { apps: {}, pools: {}, certificates: {}, taken: [] };
-  #tasks: readonly TaskFact[] = [];
+  #tasks: readonly WorkloadFact[] = [];
   #version = 0;
   #running: RunningL7 | undefined;
 

@@ -1,7 +1,7 @@
-import type { Fact, TaskFact } from "../../../facts/fact.ts";
+import type { Fact, WorkloadFact } from "../../../facts/fact.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../inventory/identity.ts";
 import type { Task } from "../../../inventory/task.ts";
-import { endpointFact } from "../cluster/endpoints.ts";
+import { endpointFact, withContainer } from "../cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../cluster/facts.ts";
 import { composeTask } from "../services/tasks.ts";
 import { type SampleState, sampleState } from "./api-state.ts";
@@ -31,7 +31,7 @@ export function composeReplica(
   qualified: string,
   address: string,
   labels: Readonly<Record<string, string>> = {},
-): TaskFact {
+): WorkloadFact {
   const [service = "", project = ""] = qualified.split(".");
   const container = { name, address, agent: { id: node, addresses: [] } };
   return taskFact(node, composeTask(project, service, { VIP_0: "/front:80", ...labels }, container));
@@ -74,5 +74,5 @@ function composeFact(owner: string, name: string, address: string): Fact {
   const [project = "", service = ""] = name.split("-");
   const fact = endpointFact(owner, name, { overlay: "dcos", network: `${project}_default`, addresses: [address] });
   const identity = { labels: { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: service } };
-  return { ...fact, body: { ...fact.body, identity } };
+  return withContainer(fact, { identity });
 }

@@ -1,18 +1,31 @@
-import type { EndpointFact, LocalEndpointFact } from "../../../facts/fact.ts";
+import type { NamedContainer } from "../../../dns/short-names.ts";
+import type { WorkloadFact } from "../../../facts/fact.ts";
 import type { LocalOverlays } from "../../../inventory/adapters/overlays.ts";
-import type { ClusterNetwork, ContainerNetwork } from "../../../inventory/container.ts";
+import type { ClusterNetwork, ContainerNetwork, ContainerReport } from "../../../inventory/container.ts";
+import { workloadFact } from "./facts.ts";
 
 type NetworkFields = Partial<ClusterNetwork> & Pick<ClusterNetwork, "overlay" | "addresses">;
 
-/** Returns the fact of a container whose ID equals its name. */
-export function endpointFact(owner: string, name: string, ...networks: readonly NetworkFields[]): EndpointFact {
-  const body = { id: name, name, networks: networks.map((each) => ({ network: each.overlay, aliases: [], ...each })) };
-  return { kind: "endpoint", owner, key: `${owner}~${name}`, version: 1, observedAt: 1000, body };
+/** Returns the report of a container whose ID equals its name. */
+export function sampleContainer(name: string, ...networks: readonly NetworkFields[]): NamedContainer["body"] {
+  return { id: name, name, networks: networks.map((each) => ({ network: each.overlay, aliases: [], ...each })) };
 }
 
-/** Returns the fact of a container on a single-host network. Its ID equals its name. */
-export function localEndpointFact(owner: string, name: string, network: ContainerNetwork): LocalEndpointFact {
-  return { ...endpointFact(owner, name), kind: "local-endpoint", body: { id: name, name, networks: [network] } };
+/** Returns the record of a container whose ID equals its name. */
+export function endpointFact(owner: string, name: string, ...networks: readonly NetworkFields[]): WorkloadFact {
+  return workloadFact(owner, { container: sampleContainer(name, ...networks) });
+}
+
+/** Returns the record of a container on a single-host network. Its ID equals its name. */
+export function localEndpointFact(owner: string, name: string, network: ContainerNetwork): WorkloadFact {
+  return workloadFact(owner, { container: { id: name, name, networks: [network] } });
+}
+
+/** Returns the record that results if the runtime reports other fields for the container. */
+export function withContainer(fact: WorkloadFact, fields: Partial<ContainerReport>): WorkloadFact {
+  const { owner, version, observedAt, body } = fact;
+  const container = body.container && { ...body.container, ...fields };
+  return workloadFact(owner, { tasks: body.tasks, container }, version, observedAt);
 }
 
 /** Assigns addresses to overlays by text prefix. An overlay is closed if its name starts with `closed`. */

@@ -7,11 +7,16 @@ import type {
   NodeAuthority,
   NodeFact,
   StatusFact,
-  TaskFact,
   VipFact,
+  WorkloadFact,
 } from "../../../facts/fact.ts";
+import { factName } from "../../../facts/fact.ts";
 import { vipKey } from "../../../facts/vip-key.ts";
+import type { ContainerReport } from "../../../inventory/container.ts";
+import type { RecordPublisher } from "../../../inventory/local/reporter.ts";
+import { type Lease, LocalWorkloads } from "../../../inventory/local/workloads.ts";
 import { register } from "../../../inventory/merged/registrations.ts";
+import { keyOfRecord, type WorkloadRecord } from "../../../inventory/record.ts";
 import { keyOfTask, type Task } from "../../../inventory/task.ts";
 
 /** Returns a running `marathon` task on Mesos agent `S0`, with the given overrides. */
@@ -38,13 +43,73 @@ export function taskMap(tasks: readonly Task[]): Map<string, Task> {
   return new Map(tasks.map((task) => [keyOfTask(task), task]));
 }
 
-export function taskFact(owner: string, body: Task, version = 1, observedAt = 1000): TaskFact {
-  return { kind: "task", owner, key: keyOfTask(body), version, observedAt, body };
+export interface WorkloadParts {
+  readonly tasks?: readonly Task[];
+  readonly container?: ContainerReport | undefined;
+  /** By the workload's local ID. */
+  readonly leases?: Readonly<Record<string, Lease>>;
+}
+
+/** Returns the record that `owner` publishes for these parts of one workload. */
+export function workloadFact(owner: string, parts: WorkloadParts, version = 1, observedAt = 1000): WorkloadFact {
+  const records = new Map<string, WorkloadRecord>();
+  const workloads = new LocalWorkloads({
+    put: (id, record) => void records.set(id, record),
+    remove: (id) => void records.delete(id),
+    check() {},
+  });
+  for (const task of parts.tasks ?? []) workloads.putTask(keyOfTask(task), task);
+  if (parts.container !== undefined) workloads.putContainer(parts.container);
+  if (parts.leases !== undefined) workloads.setLeases(new Map(Object.entries(parts.leases)));
+  const [body] = records.values();
+  if (body === undefined || records.size > 1) throw new Error(`the parts make ${records.size} workloads`);
+  return { kind: "workload", owner, key: keyOfRecord(body, owner), version, observedAt, body };
+}
+
+/** Returns the record of a workload that has only this task. */
+export function taskFact(owner: string, task: Task, version = 1, observedAt = 1000): WorkloadFact {
+  return workloadFact(owner, { tasks: [task] }, version, observedAt);
+}
+
+/** Joins the records that have the tasks and the container of one workload, as their owner would. */
+export function joinFacts(...facts: readonly Fact[]): Fact[] {
+  const groups = Map.groupBy(facts, (fact) => `${fact.owner} ${factName(fact)}`);
+  return [...groups.values()].flatMap((group) => {
+    const records = group.filter((fact) => fact.kind === "workload");
+    const last = records.at(-1);
+    if (last === undefined || records.length === 1) return group;
+    const tasks = records.flatMap(({ body }) => body.tasks);
+    const container = records.findLast(({ body }) => body.container)?.body.container;
+    return workloadFact(last.owner, { tasks, container }, last.version, last.observedAt);
+  });
+}
+
+/** Returns a record's first task. */
+export function taskOf(fact: Fact): Task {
+  const task = fact.kind === "workload" ? fact.body.tasks[0] : undefined;
+  if (task === undefined) throw new Error(`${factName(fact)} has no task`);
+  return task;
 }
 
 /** Returns a task as the inventory registers it. */
-export function registeredTask(body: Task) {
-  return register(taskFact("n1", body));
+export function registeredTask(task: Task, owner = "n1") {
+  return register(taskFact(owner, task), task);
+}
+
+/** Publishes a task at once, as a source would. */
+export function publishTask(publisher: RecordPublisher, task: Task): void {
+  publisher.workloads.putTask(keyOfTask(task), task);
+  publisher.flush();
+}
+
+export function withdrawTask(publisher: RecordPublisher, task: Task): void {
+  publisher.workloads.removeTask(keyOfTask(task));
+  publisher.flush();
+}
+
+export function publishContainer(publisher: RecordPublisher, container: ContainerReport): void {
+  publisher.workloads.putContainer(container);
+  publisher.flush();
 }
 
 /** Returns the node fact of `owner`, with the given authority. */

@@ -4,6 +4,7 @@ import type { Fact, NodeBody } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { isReachable } from "../../../inventory/reachable.ts";
 import type { Task } from "../../../inventory/task.ts";
+import { findSubjectId } from "../../../inventory/workload.ts";
 import type { Echo } from "../../../kernel/sockets/echo.ts";
 import type { SynAnswer } from "../../../kernel/sockets/syn.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
@@ -133,10 +134,10 @@ export class ProbedCluster {
     });
   }
 
-  /** Returns the IDs of the unreachable tasks and endpoints. */
+  /** Returns the IDs of the unreachable workloads. */
   listUnreachable(): string[] {
-    const { tasks, endpoints } = this.view.snapshot();
-    return [...tasks.values(), ...endpoints.values()].flatMap((fact) => (isReachable(fact) ? [] : fact.body.id)).sort();
+    const unreachable = [...this.view.snapshot().inventory.values()].filter((workload) => !isReachable(workload));
+    return unreachable.map(findSubjectId).sort();
   }
 
   /** Advances the clock, and returns each distinct result of {@link listUnreachable} in order. */

@@ -2,18 +2,17 @@ import { Confinement } from "../../../dns/confinement.ts";
 import { RecordWaits } from "../../../dns/record-waits.ts";
 import { respond } from "../../../dns/respond.ts";
 import type { NameSources } from "../../../dns/sandbox/answer.ts";
-import { ShortNames } from "../../../dns/short-names.ts";
+import { type NamedContainer, ShortNames } from "../../../dns/short-names.ts";
 import type { Zones } from "../../../dns/zones.ts";
-import type { EndpointFact } from "../../../facts/fact.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { decoded, localZones } from "./messages.ts";
 
 export const CLUSTER_NAME = "shop.marathon.l4lb.thisdcos.directory";
 
-/** Returns the fact of a container on one network. */
-export function containerFact(owner: string, name: string, overlay: string, ...addresses: string[]): EndpointFact {
-  const body = { id: addresses[0], name, networks: [{ overlay, network: overlay, addresses, aliases: [] }] };
-  return { kind: "endpoint", owner, body } as unknown as EndpointFact;
+/** Returns a container on one network. */
+export function containerFact(owner: string, name: string, overlay: string, ...addresses: string[]): NamedContainer {
+  const body = { id: addresses[0] ?? name, name, networks: [{ overlay, network: overlay, addresses, aliases: [] }] };
+  return { owner, body };
 }
 
 /** Returns zones in which `CLUSTER_NAME` is 11.0.0.1. */
@@ -24,7 +23,7 @@ export function clusterZones(): Zones {
 }
 
 /** Returns the names of node `n1`: the containers on closed networks, and {@link clusterZones}. */
-export function nameSources(facts: readonly EndpointFact[]): NameSources & { readonly shortNames: ShortNames } {
+export function nameSources(facts: readonly NamedContainer[]): NameSources & { readonly shortNames: ShortNames } {
   const zones = clusterZones();
   const shortNames = new ShortNames(
     { self: "n1", isClosed: () => true },

@@ -11,7 +11,7 @@ import { type Prefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import type { IsolationOptions } from "../../../overlay/isolated.ts";
 import { IsolationServices } from "../../../services/isolation/agent/services.ts";
-import { nodeFact, sampleTask, taskFact } from "../cluster/facts.ts";
+import { nodeFact, sampleTask, taskFact, workloadFact } from "../cluster/facts.ts";
 import type { NamespaceLab } from "../kernel/namespace-lab.ts";
 import { LabState } from "../lab/state.ts";
 import { PROBE_MS, REPLY_MS, retry } from "../wait.ts";
@@ -167,8 +167,8 @@ export function reportContainer(
   overrides: Pick<ContainerReport, "otherNetworks"> = {},
 ): void {
   const body = { id: "client", name: "client", networks: [{ overlay, network: overlay, addresses, aliases: [] }] };
-  const head = { owner: "n1", key: "n1~client", version: ++tenants.get(lab).version, observedAt: 0 };
-  getView(lab).apply([{ type: "put", fact: { kind: "endpoint", ...head, body: { ...body, ...overrides } } }]);
+  const fact = workloadFact("n1", { container: { ...body, ...overrides } }, ++tenants.get(lab).version, 0);
+  getView(lab).apply([{ type: "put", fact }]);
 }
 
 /** Runs a pass on the nodes with other restrictions for the same overlays. */

@@ -106,13 +106,13 @@ export class TableCluster {
 
   start(node: number, ...tasks: readonly Task[]): void {
     for (const task of tasks) this.#tasks[node]?.set(keyOfTask(task), task);
-    for (const body of tasks) this.nodes[node]?.publisher.put({ kind: "task", key: keyOfTask(body), body });
+    for (const body of tasks) this.nodes[node]?.publisher.workloads.putTask(keyOfTask(body), body);
     this.#settle();
   }
 
   stop(node: number, ...tasks: readonly Task[]): void {
     for (const task of tasks) this.#tasks[node]?.delete(keyOfTask(task));
-    for (const task of tasks) this.nodes[node]?.publisher.remove({ kind: "task", key: keyOfTask(task) });
+    for (const task of tasks) this.nodes[node]?.publisher.workloads.removeTask(keyOfTask(task));
     this.#settle();
   }
 

@@ -163,7 +163,7 @@ export class PageCluster {
 
   end(index: number): void {
     const owner = `a${(index % this.#size.nodes) + 1}`;
-    this.view.apply([{ type: "remove", owner, name: `task/${keyOfTask(this.#task(index))}` }]);
+    this.view.apply([{ type: "remove", owner, name: `workload/${keyOfTask(this.#task(index))}` }]);
   }
 
   add(...tasks: readonly Task[]): void {

@@ -13,8 +13,8 @@ import type { LinkAddress } from "../../../kernel/kernel.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { SHORT_NAME_DOMAIN } from "../../../lib/host/container-records.ts";
-import { endpointFact, localEndpointFact } from "../../support/cluster/endpoints.ts";
-import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
+import { endpointFact, localEndpointFact, withContainer } from "../../support/cluster/endpoints.ts";
+import { joinFacts, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 import { localTaskFact, viewWith } from "../../support/cluster/inventory.ts";
 import { queryBytes } from "../../support/dns/messages.ts";
 import { summarize } from "../../support/dns/sandbox-names.ts";
@@ -47,12 +47,12 @@ function podman(node: string, name: string, address: string, network = "dcos"): 
   const id = parseIp(address).value.toString(16).padStart(12, "0");
   const fact = endpointFact(node, `cni.${id}`, { overlay: "dcos", network, addresses: [address], aliases: [id] });
   const task = { id: `${id}.0`, name, mode: "container", addresses: [{ address }], ports: [] } as const;
-  return [{ ...fact, body: { ...fact.body, name, runtime: "podman" } }, localTaskFact(node, "file", "podman", task)];
+  return joinFacts(withContainer(fact, { name, runtime: "podman" }), localTaskFact(node, "file", "podman", task));
 }
 
 function bridged(network: string, name: string, address: string): Fact {
   const fact = localEndpointFact("n1", `cni.${address}`, { network, addresses: [address], aliases: [] });
-  return { ...fact, body: { ...fact.body, name, runtime: "podman" } };
+  return withContainer(fact, { name, runtime: "podman" });
 }
 
 describe("names that depend on the client's address", () => {

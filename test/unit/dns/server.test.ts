@@ -8,7 +8,7 @@ import { ShortNames } from "../../../dns/short-names.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { SHORT_NAME_DOMAIN } from "../../../lib/host/container-records.ts";
-import { endpointFact } from "../../support/cluster/endpoints.ts";
+import { sampleContainer } from "../../support/cluster/endpoints.ts";
 import { decoded, localZones, queryBytes, taskWith } from "../../support/dns/messages.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
@@ -173,13 +173,13 @@ describe("the server", () => {
 
   it("holds a container's first query until the container is known, and answers within its networks", async () => {
     const endpoints = [
-      endpointFact("here", "web", { overlay: "shop", addresses: ["127.0.0.1"] }),
-      endpointFact("there", "db", { overlay: "shop", addresses: ["9.0.2.2"] }),
-      endpointFact("there", "mail", { overlay: "blog", addresses: ["9.1.2.2"] }),
+      { owner: "here", body: sampleContainer("web", { overlay: "shop", addresses: ["127.0.0.1"] }) },
+      { owner: "there", body: sampleContainer("db", { overlay: "shop", addresses: ["9.0.2.2"] }) },
+      { owner: "there", body: sampleContainer("mail", { overlay: "blog", addresses: ["9.1.2.2"] }) },
     ];
     const shortNames = new ShortNames(
       { self: "here", isClosed: () => true },
-      endpoints.map((fact) => [fact.key, fact]),
+      endpoints.map((fact) => [fact.body.id, fact]),
     );
     const clock = fakeClock();
     const layout = { ranges: [{ overlay: "shop", subnet: "9.0.0.0/16" }], gateways: [], hasPeers: true };
@@ -206,7 +206,10 @@ describe("the server", () => {
     const wait = createClientWait(options, () => undefined);
     server.setClientNames(known, (...words) => {
       const waited = wait(...words);
-      shortNames.set("late", endpointFact("there", "late", { overlay: "shop", addresses: ["9.0.2.3"] }));
+      shortNames.set("late", {
+        owner: "there",
+        body: sampleContainer("late", { overlay: "shop", addresses: ["9.0.2.3"] }),
+      });
       void clock.advance(100);
       return waited;
     });

@@ -1,11 +1,11 @@
 import { expect } from "chai";
 import { type DnsClient, ShortNames, toNamedContainer } from "../../../dns/short-names.ts";
-import { type EndpointFact, factName, type LocalEndpointFact } from "../../../facts/fact.ts";
+import { factName, type WorkloadFact } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
-import { endpointFact, localEndpointFact } from "../../support/cluster/endpoints.ts";
+import { endpointFact, localEndpointFact, withContainer } from "../../support/cluster/endpoints.ts";
 
 /** Only `dcos` is open. The table belongs to node n1. */
-function setUp(...facts: readonly (EndpointFact | LocalEndpointFact)[]) {
+function setUp(...facts: readonly WorkloadFact[]) {
   const view = new FactView();
   const put = (...added: typeof facts) => view.apply(added.map((fact) => ({ type: "put", fact })));
   const names = new ShortNames({ self: "n1", isClosed: (overlay) => overlay !== "dcos" });
@@ -139,7 +139,7 @@ describe("short names", () => {
 
   it("use the short ID as the reverse name if two containers on a node have the same name", () => {
     const podman = endpointFact("n2", "cni.ab12", { overlay: "shop", addresses: ["10.1.2.3"], aliases: ["ab12"] });
-    const { names } = setUp(db("n2", "shop", "10.1.2.2"), { ...podman, body: { ...podman.body, name: "shop-db" } });
+    const { names } = setUp(db("n2", "shop", "10.1.2.2"), withContainer(podman, { name: "shop-db" }));
     expect(names.reverse(on("shop"), "10.1.2.3")).to.equal("ab12.shop");
   });
 
@@ -169,7 +169,7 @@ describe("short names", () => {
   it("follow a rename", () => {
     const before = db("n2", "shop", "10.1.1.2");
     const { v4, put } = setUp(before);
-    put({ ...before, body: { ...before.body, name: "renamed" } });
+    put(withContainer(before, { name: "renamed" }));
     const found = ["shop-db", "renamed", "db"].map((name) => v4(on("shop"), name));
     expect(found).to.deep.equal([undefined, ["10.1.1.2"], ["10.1.1.2"]]);
   });

@@ -8,7 +8,7 @@ import { factName } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { parsePrefix } from "../../../lib/address.ts";
-import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
+import { sampleTask, taskFact, taskOf } from "../../support/cluster/facts.ts";
 
 const ZONE = "marathon.containerip.dcos.thisdcos.directory";
 
@@ -58,7 +58,7 @@ describe("the name of a task", () => {
 
   it("leaves the SRV records while the task is unreachable, but its instance name stays", () => {
     const { resolve } = setUp(put(1), put(2), probe(1, "silent"));
-    const [, instance] = generateRecords({ kind: "task", task: task(1).body }).filter(({ name }) =>
+    const [, instance] = generateRecords({ kind: "task", task: taskOf(task(1)) }).filter(({ name }) =>
       name.endsWith(ZONE),
     );
     expect(resolve(`_app._tcp.${ZONE}`)).to.have.length(1);

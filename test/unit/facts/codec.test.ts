@@ -3,8 +3,8 @@ import * as fc from "fast-check";
 import { decodeFact, encodeFact } from "../../../facts/codec.ts";
 import type { Fact } from "../../../facts/fact.ts";
 import { LIMIT } from "../../../facts/limit.ts";
-import type { Task } from "../../../inventory/task.ts";
 import { NetError } from "../../../lib/error.ts";
+import { sampleContainer } from "../../support/cluster/endpoints.ts";
 import {
   assignmentFact,
   certificateFact,
@@ -13,8 +13,11 @@ import {
   sampleTask,
   statusFact,
   taskFact,
+  taskOf,
   vipFact,
+  workloadFact,
 } from "../../support/cluster/facts.ts";
+import { addedLease, attachmentFact } from "../../support/cluster/inventory.ts";
 
 const SAMPLES: readonly Fact[] = [
   nodeFact("node-a", { agents: ["S0"], masterSince: 12, overlayEpoch: 3 }),
@@ -42,6 +45,17 @@ const SAMPLES: readonly Fact[] = [
       agentPorts: [31_000],
     }),
   ),
+  workloadFact("node-a", {
+    tasks: [sampleTask({ id: "0123456789ab.0", framework: { id: "file.node-a.podman", name: "podman" } })],
+    container: sampleContainer("cni.0123456789ab", { overlay: "dcos", addresses: ["9.0.1.6"], aliases: ["db"] }),
+    leases: {
+      "cni.0123456789ab": addedLease({
+        addresses: ["fd01:b::6"],
+        hostPorts: [{ addresses: ["fd01:b::6"], ranges: [{ protocol: "tcp", host: 8090, container: 80, count: 2 }] }],
+      }),
+    },
+  }),
+  attachmentFact("node-a", "job", "9.0.1.7"),
   vipFact("node-a", "app.marathon", "11.171.172.79"),
   vipFact("node-a", "api.hello-world.marathon", "fd01:c::1"),
   certificateFact("node-b", "shop.example"),
@@ -107,7 +121,7 @@ describe("encodeFact and decodeFact", () => {
       addresses: [{ address: "FD01:B:0::2" }],
       ports: [{ protocol: "tcp", container: 80, vips: ["/b:1", "/a:1", "/b:1"] }],
     });
-    const { body } = decodeFact(encodeFact(taskFact("node-a", loose)));
+    const body = taskOf(decodeFact(encodeFact(taskFact("node-a", loose))));
     expect(body).to.deep.include({ addresses: [{ address: "fd01:b::2" }] });
     expect(body).to.have.nested.property("ports[0].vips").that.deep.equals(["/a:1", "/b:1"]);
   });
@@ -117,34 +131,50 @@ describe("encodeFact and decodeFact", () => {
     expect(decodeFact(bytesOf({ ...fact, colour: "red", body: { ...fact.body, shape: "round" } }))).to.deep.equal(fact);
   });
 
-  it("both reject an oversized fact", () => {
-    const vips = Array.from({ length: LIMIT.vips }, (_, index) => `/${"x".repeat(900)}${index}:80`);
+  it("both reject an oversized workload", () => {
+    const vips = Array.from({ length: LIMIT.vips }, (_, index) => `/${"x".repeat(950)}${index}:80`);
     const fact = taskFact("node-a", sampleTask({ ports: [{ protocol: "tcp", container: 80, vips }] }));
+    expect(() => encodeFact(fact)).to.throw(NetError, /more than 59000/);
+    expect(refusal(bytesOf(fact))).to.match(/more than 59000/);
+  });
+
+  it("both reject an oversized fact of another kind", () => {
+    const agents = Array.from({ length: 40 }, (_, index) => `${"x".repeat(900)}${index}`);
+    const fact = nodeFact("node-a", { agents });
     expect(() => encodeFact(fact)).to.throw(NetError, /more than 32768/);
     expect(refusal(bytesOf(fact))).to.match(/more than 32768/);
   });
 
+  const TASK = ["body", "tasks", "0"];
   const REFUSED: readonly (readonly [string, readonly string[], unknown, RegExp])[] = [
-    ["an unknown kind", ["kind"], "pod", /kind: expected one of node, assignment, status, task, vip, drain/],
+    ["an unknown kind", ["kind"], "pod", /kind: expected one of node, assignment, status, workload, vip, drain/],
     ["an inherited property as kind", ["kind"], "constructor", /kind: expected one of/],
     ["an owner with a slash", ["owner"], "a/b", /owner: is "a\/b"; expected a node id/],
     ["a version of 0", ["version"], 0, /version: expected an integer from 1 to/],
     ["a version beyond what numbers count exactly", ["version"], 2 ** 53, /version: expected an integer from/],
     ["a fractional time", ["observedAt"], 1.5, /observedAt: expected an integer from/],
-    ["a missing task name", ["body", "name"], undefined, /body.name: is missing/],
-    ["an empty task id", ["body", "id"], "", /body.id: is empty/],
-    ["a name with a line break", ["body", "name"], "a\nb", /body.name: contains a control character/],
-    ["half a surrogate pair", ["body", "name"], "\ud800", /body.name: is not valid Unicode/],
-    ["an address that isn't one", ["body", "agent", "addresses"], ["10.0.0"], /addresses\[0\]: expected an IP address/],
+    ["a missing task name", [...TASK, "name"], undefined, /body.tasks\[0\].name: is missing/],
+    ["an empty task id", [...TASK, "id"], "", /body.tasks\[0\].id: is empty/],
+    ["a name with a line break", [...TASK, "name"], "a\nb", /body.tasks\[0\].name: contains a control character/],
+    ["half a surrogate pair", [...TASK, "name"], "\ud800", /body.tasks\[0\].name: is not valid Unicode/],
+    [
+      "an address that isn't one",
+      [...TASK, "agent", "addresses"],
+      ["10.0.0"],
+      /addresses\[0\]: expected an IP address/,
+    ],
     [
       "an address list that isn't one",
-      ["body", "addresses"],
+      [...TASK, "addresses"],
       { length: 1 },
       /addresses: expected a list, got an object/,
     ],
-    ["port 0", ["body", "agentPorts"], [0], /agentPorts\[0\]: expected an integer from 1 to 65535/],
-    ["a port without numbers", ["body", "ports"], [{ protocol: "tcp", vips: [] }], /ports\[0\]: has neither/],
-    ["an unknown protocol", ["body", "ports", "0", "protocol"], "icmp", /ports\[0\].protocol: expected one of tcp/],
+    ["port 0", [...TASK, "agentPorts"], [0], /agentPorts\[0\]: expected an integer from 1 to 65535/],
+    ["a port without numbers", [...TASK, "ports"], [{ protocol: "tcp", vips: [] }], /ports\[0\]: has neither/],
+    ["an unknown protocol", [...TASK, "ports", "0", "protocol"], "icmp", /ports\[0\].protocol: expected one of tcp/],
+    ["a record without a task or an ID", ["body", "tasks"], [], /needs a container ID, the key of a task, or one task/],
+    ["a container ID with a slash", ["body", "containerId"], "a/b", /containerId: .*expected a container ID/],
+    ["a leased address that isn't one", ["body", "leased"], ["ten"], /leased\[0\]: expected an IP address/],
     ["a key of another task", ["key"], "F-0000/app.2", /key: is "F-0000\/app.2", but the content belongs to/],
   ];
   for (const [title, path, value, expected] of REFUSED) {
@@ -209,7 +239,7 @@ describe("encodeFact and decodeFact", () => {
       taskFact("node-a", sampleTask({ id: "one" })),
       taskFact("node-a", sampleTask({ id: "two" })),
       taskFact("node-b", sampleTask({ id: "three", agent: { id: "S1", addresses: ["10.0.0.2"] } })),
-    ].map((fact) => decodeFact(encodeFact(fact)).body as Task);
+    ].map((fact) => taskOf(decodeFact(encodeFact(fact))));
     expect(second?.agent).to.equal(first?.agent);
     expect(second?.framework).to.equal(first?.framework);
     expect(other?.agent).to.deep.equal({ id: "S1", addresses: ["10.0.0.2"] });

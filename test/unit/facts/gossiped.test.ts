@@ -14,14 +14,14 @@ function viewAfter(owner: string, ...values: readonly (readonly [string, Uint8Ar
   const refused: string[] = [];
   for (const [key, value] of values)
     view.apply(changesFromGossip(owner, [{ key, value }], (error) => refused.push(error.message)));
-  return { size: view.snapshot().tasks.size, view, refused };
+  return { size: view.snapshot().inventory.registrations.size, view, refused };
 }
 
 describe("changesFromGossip", () => {
   it("accepts an owner that restarts at version 1", () => {
     const again = { ...FACT, version: 1, observedAt: 5 };
     const { view } = viewAfter("node-a", [NAME, encodeFact(FACT)], [NAME, encodeFact(again)]);
-    expect([...view.snapshot().tasks.values()]).to.deep.equal([again]);
+    expect([...view.snapshot().workloads.values()]).to.deep.equal([again]);
   });
 
   it("applies removals, including those of unknown facts", () => {
@@ -35,7 +35,7 @@ describe("changesFromGossip", () => {
     expect(forged.refused[0]).to.match(/names a different owner, node-a/);
     const misplaced = viewAfter("node-a", ["node/node-a", encodeFact(FACT)]);
     expect(misplaced.size).to.equal(0);
-    expect(misplaced.refused[0]).to.match(/the content belongs to the fact task\//);
+    expect(misplaced.refused[0]).to.match(/the content belongs to the fact workload\//);
   });
 
   it("removes a fact that becomes invalid and continues", () => {

@@ -10,7 +10,7 @@ describe("the table of fact kinds", () => {
   });
 
   it("lists the released kinds first, in their released order", () => {
-    expect(FACT_KINDS.slice(0, 8).join(" ")).to.equal("node assignment status task vip drain certificate pool");
+    expect(FACT_KINDS.slice(0, 8).join(" ")).to.equal("node assignment status workload vip drain certificate pool");
   });
 
   it("gives each kind its own field in snapshots", () => {

@@ -63,7 +63,7 @@ describe("Publisher", () => {
     expect(batches).to.have.length(1);
     const loose = sampleTask({ addresses: [{ address: "fd00:0::1" }] });
     for (let times = 0; times < 3; times++) {
-      publisher.put({ kind: "task", key: keyOfTask(loose), body: loose });
+      publisher.workloads.putTask(keyOfTask(loose), loose);
       publisher.flush();
     }
     expect(batches).to.have.length(2);
@@ -73,15 +73,16 @@ describe("Publisher", () => {
     const { view, publisher, batches } = loop();
     const canonical = sampleTask({ id: "canonical" });
     const loose = sampleTask({ id: "loose", addresses: [{ address: "fd00:0::1" }] });
-    for (const body of [canonical, loose]) publisher.put({ kind: "task", key: keyOfTask(body), body });
+    for (const body of [canonical, loose]) publisher.workloads.putTask(keyOfTask(body), body);
     publisher.flush();
-    const { tasks } = view.snapshot();
+    const { workloads, inventory } = view.snapshot();
+    const tasks = inventory.registrations;
     expect(tasks.get(keyOfTask(canonical))?.body).to.equal(canonical);
     expect(tasks.get(keyOfTask(loose))?.body.addresses).to.deep.equal([{ address: "fd00::1" }]);
     for (const { value } of batches.flat()) {
       if (value === undefined) throw new Error("a fact was taken back");
       const fact = decodeFact(value);
-      expect(tasks.get(fact.key)).to.deep.equal(fact);
+      expect(workloads.get(fact.key)).to.deep.equal(fact);
       expect(publisher.factForBytes(value)).to.equal(undefined);
     }
   });
@@ -129,8 +130,8 @@ describe("Publisher", () => {
     sink.replace([sampleTask(), sampleTask({ id: "good" })]);
     sink.replace([sampleTask({ name: "a\nb" }), sampleTask({ id: "good" })]);
     expect(problems).to.have.length(1);
-    expect(problems[0]).to.match(/body.name: contains a control character/);
-    expect([...view.snapshot().tasks.values()].map(({ body }) => body.id)).to.deep.equal(["good"]);
+    expect(problems[0]).to.match(/body.tasks\[0\].name: contains a control character/);
+    expect([...view.snapshot().inventory.registrations.values()].map(({ body }) => body.id)).to.deep.equal(["good"]);
   });
 
   it("merges arbitrary reports from two sources", async () => {
@@ -155,7 +156,7 @@ describe("Publisher", () => {
           const which = docker ? 0 : 1;
           expected[which] = report(sinks[which], whole, tasks[which], expected[which]);
           const all = new Map([...expected[0], ...expected[1]]);
-          const shown = new Map([...view.snapshot().tasks].map(([key, { body }]) => [key, body]));
+          const shown = new Map([...view.snapshot().inventory.registrations].map(([key, { body }]) => [key, body]));
           expect([...shown].sort()).to.deep.equal([...all].sort());
         }
       }),

@@ -38,7 +38,7 @@ function setUp(overrides: Partial<Task>, self = "n2") {
   view.apply([{ type: "put", fact }]);
   for (const number of [2, 1]) putNode(view, number);
   view.apply([{ type: "put", fact: assignmentFact("n1", self, 1) }]);
-  const task = () => view.snapshot().tasks.get(fact.key)?.body as Task;
+  const task = () => view.snapshot().inventory.registrations.get(fact.key)?.body as Task;
   const reach = (route: Route): string => {
     const { addresses, port } = selectReach(task(), task().ports[0], route);
     return addresses.map((address) => `${address}:${port}`).join(" ");
@@ -110,7 +110,7 @@ describe("the addresses of a port on another node", () => {
     }
     expect(view.getFact("n1", factName(fact))).to.equal(fact);
     view.apply([{ type: "remove", owner: "n1", name: factName(fact) }]);
-    expect(view.ownedBy("n1", "task")).to.deep.equal([]);
+    expect(view.ownedBy("n1", "workload")).to.deep.equal([]);
   });
 
   it("give an SRV record a target on the port's network", () => {
@@ -254,8 +254,8 @@ describe("the tasks of a node that has not listed its interfaces, in the view of
       { type: "put", fact: { ...older, body: { ...older.body, addresses: ["10.0.0.1"] } } },
       { type: "put", fact },
     ]);
-    const before = view.snapshot().tasks;
+    const before = view.snapshot().workloads;
     view.apply([{ type: "put", fact: assignmentFact("n1", "n2", 1) }]);
-    expect(view.snapshot().tasks === before).to.equal(true);
+    expect(view.snapshot().workloads === before).to.equal(true);
   });
 });

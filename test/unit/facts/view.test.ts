@@ -33,7 +33,7 @@ function viewOf(...changes: readonly FactChange[]): FactView {
 
 /** Returns the owner of the visible report, if the task is reachable. */
 function ownerOf(view: FactView, task: Task): string | undefined {
-  const fact = view.snapshot().tasks.get(keyOfTask(task));
+  const fact = view.snapshot().inventory.registrations.get(keyOfTask(task));
   return fact?.reachable === false ? undefined : fact?.owner;
 }
 
@@ -46,7 +46,7 @@ const AUTHORITATIVE_NODE = nodeFact("node-a", { agents: ["S0"] });
 describe("FactView with a task reported by its node and a master", () => {
   it("prefers the task's node if the timestamps are equal", () => {
     const view = viewOf(put(FROM_MASTER), put(OWN));
-    expect([...view.snapshot().tasks]).to.deep.equal([[keyOfTask(TASK), OWN]]);
+    expect([...view.snapshot().workloads]).to.deep.equal([[keyOfTask(TASK), OWN]]);
   });
 
   it("shows the later report regardless of owner and arrival order", () => {
@@ -74,7 +74,7 @@ describe("FactView with a task reported by its node and a master", () => {
     for (const node of [AUTHORITATIVE_NODE, nodeFact("node-a")]) {
       const view = viewOf(put(FROM_MASTER), put(OWN), put(node), judge("node-a", "unreachable"));
       expect(ownerOf(view, TASK)).to.equal(undefined);
-      expect(view.snapshot().tasks.get(keyOfTask(TASK))?.reachable).to.equal(false);
+      expect(view.snapshot().inventory.registrations.get(keyOfTask(TASK))?.reachable).to.equal(false);
       view.apply([judge("node-a", "alive")]);
       expect(ownerOf(view, TASK)).to.equal("node-a");
     }
@@ -143,7 +143,7 @@ describe("FactView with a task reported by its node and a master", () => {
 
 describe("FactView unreachable tasks", () => {
   const lostOwner = (view: FactView): string | undefined =>
-    ownerOf(view, TASK) === undefined ? view.snapshot().tasks.get(keyOfTask(TASK))?.owner : undefined;
+    ownerOf(view, TASK) === undefined ? view.snapshot().inventory.registrations.get(keyOfTask(TASK))?.owner : undefined;
 
   it("keep the last report until the node recovers or is forgotten", () => {
     const view = viewOf(put(OWN), put(AUTHORITATIVE_NODE));
@@ -177,7 +177,7 @@ describe("FactView with a Mesos task whose node has lost its agent", () => {
     const master = taskFact("master-1", sampleTask({ ...RUNNING, observer: "master", ...report }));
     const fact = viewOf(...own, put(master), ...changes)
       .snapshot()
-      .tasks.get(keyOfTask(TASK));
+      .inventory.registrations.get(keyOfTask(TASK));
     return fact && `${fact.owner} ${fact.body.state}${fact.reachable === false ? " unreachable" : ""}`;
   };
   const absent = judge("node-a", "unreachable");
@@ -208,7 +208,7 @@ describe("FactView with a Mesos task whose node has lost its agent", () => {
 describe("FactView", () => {
   it("shows two tasks when one task id is in two frameworks", () => {
     const other = sampleTask({ framework: { id: "F-0001", name: "marathon" } });
-    expect(viewOf(put(OWN), put(taskFact("node-a", other))).snapshot().tasks.size).to.equal(2);
+    expect(viewOf(put(OWN), put(taskFact("node-a", other))).snapshot().inventory.registrations.size).to.equal(2);
   });
 
   it("marks a node unreachable but keeps its node, assignment and status facts", () => {
@@ -269,14 +269,14 @@ describe("FactView", () => {
     ]);
     end();
     view.apply([remove(OWN)]);
-    expect(view.snapshot().tasks.size).to.equal(0);
+    expect(view.snapshot().inventory.registrations.size).to.equal(0);
   });
 
   it("delivers a delta to the other subscribers if one throws", async () => {
     const view = new FactView();
     const added: number[] = [];
     view.subscribe(() => expect.fail("broken"));
-    view.subscribe(({ tasks }) => added.push(tasks.added.length));
+    view.subscribe(({ workloads }) => added.push(workloads.added.length));
     expect(await collectUncaught(() => view.apply([put(OWN)]))).to.deep.equal(["broken"]);
     expect(added).to.deep.equal([1]);
   });
@@ -285,7 +285,7 @@ describe("FactView", () => {
     const view = viewOf(put(OWN));
     const before = view.snapshot();
     view.apply([remove(OWN)]);
-    expect([before.tasks.size, view.snapshot().tasks.size]).to.deep.equal([1, 0]);
+    expect([before.inventory.registrations.size, view.snapshot().inventory.registrations.size]).to.deep.equal([1, 0]);
   });
 });
 
@@ -328,7 +328,7 @@ const factChange: fc.Arbitrary<FactChange> = fc.oneof(
 /** Returns the subject of a change. Later changes to a subject override earlier ones. */
 function subjectOf(change: FactChange): string {
   if (change.type === "owner" || change.type === "host") return `${change.type} ${change.owner}`;
-  if (change.type === "probe") return `probe ${change.fact.key}`;
+  if (change.type === "probe") return `probe ${change.workload}`;
   return change.type === "put" ? `${change.fact.owner} ${factName(change.fact)}` : `${change.owner} ${change.name}`;
 }
 const verdict = fc.oneof(
@@ -338,7 +338,7 @@ const verdict = fc.oneof(
     .map((result): FactChange => ({ type: "host", ...result })),
   fc
     .record({ key: fc.constantFrom("F/t1", "G/t2"), isReachable: fc.constantFrom(true, false, undefined) })
-    .map(({ key, isReachable }): FactChange => ({ type: "probe", fact: { kind: "task", key }, isReachable })),
+    .map(({ key, isReachable }): FactChange => ({ type: "probe", workload: key, isReachable })),
 );
 
 function contentOf(snapshot: Snapshot): unknown {
@@ -425,7 +425,7 @@ describe("FactView with random updates", () => {
         const view = viewOf(...changes, ...OWNERS.map((name) => judge(name, "forgotten")));
         expect(contentOf(view.snapshot())).to.deep.equal(Array(KINDS.length).fill([]));
         view.apply([put(FROM_MASTER), put(assignmentFact("master-1", "node-a", 1))]);
-        expect([view.snapshot().tasks.size, view.snapshot().assignments.size]).to.deep.equal([1, 1]);
+        expect([view.snapshot().inventory.registrations.size, view.snapshot().assignments.size]).to.deep.equal([1, 1]);
       }),
     );
   });
@@ -442,6 +442,8 @@ describe("FactView with random updates", () => {
     const changed = taskFact("node-a", sampleTask({ id: "task.77", health: "unhealthy" }), 2);
     view.apply([put(watched(changed))]);
     expect([...reads]).to.deep.equal([changed.key]);
-    expect(deltas.map(({ tasks }) => tasks.changed.length)).to.deep.equal([1]);
+    expect(deltas.map((delta) => [delta.workloads.changed.length, delta.registrations.changed.length])).to.deep.equal([
+      [1, 1],
+    ]);
   });
 });

@@ -6,7 +6,7 @@ import { LIMIT } from "../../../facts/limit.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import { explainUnselectable, extractIdentity } from "../../../inventory/identity.ts";
 import { keyOfTask, type Task } from "../../../inventory/task.ts";
-import { sampleTask, taskFact } from "../../support/cluster/facts.ts";
+import { sampleTask, taskFact, taskOf } from "../../support/cluster/facts.ts";
 import { SEED } from "../../support/seed.ts";
 
 const numbered = (count: number, value = "x") => Array.from({ length: count }, (_, n) => [`l${n}`, value] as const);
@@ -22,7 +22,7 @@ function publish(...reports: readonly Task[]): Task | undefined {
   for (const task of reports) publisher.tasks.newSource().set(keyOfTask(task), task);
   publisher.tasks.publish(keyOfTask(sampleTask()));
   publisher.flush();
-  return written.find((fact) => fact.kind === "task")?.body;
+  return written.find((fact) => fact.kind === "workload")?.body.tasks[0];
 }
 
 describe("the identity of a task", () => {
@@ -74,13 +74,13 @@ describe("the identity of a task", () => {
       (labels, groups) => {
         const identity = extractIdentity(labels, groups);
         const fact = decodeFact(encodeFact(taskFact("a", sampleTask(identity && { identity }))));
-        expect(fact.kind === "task" && fact.body.identity).to.equal(identity);
+        expect(taskOf(fact).identity).to.equal(identity);
       },
     );
     await fc.assert(property, { seed: SEED });
   });
 
-  it("is replaced by a count if the task would otherwise be too large to publish", () => {
+  it("fits in the record of a task that nearly fills an ordinary fact", () => {
     const identity = extractIdentity(numbered(16, "x".repeat(120)));
     const ports = numbered(30).map((_, n) => ({
       protocol: "tcp" as const,
@@ -88,7 +88,7 @@ describe("the identity of a task", () => {
       name: "p".repeat(990),
       vips: [],
     }));
-    expect(publish(sampleTask({ ports, ...(identity && { identity }) }))?.identity).to.deep.equal({ omitted: 16 });
+    expect(publish(sampleTask({ ports, ...(identity && { identity }) }))?.identity).to.deep.equal(identity);
   });
 
   it("comes from the local Mesos agent even if the master's report is later", () => {

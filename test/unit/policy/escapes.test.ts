@@ -6,15 +6,14 @@ import { runSliced } from "../../../lib/scheduling/time-slice.ts";
 import { parsePolicy } from "../../../policy/document.ts";
 import { findEscapes, listExposures } from "../../../policy/escapes.ts";
 import { SubjectIndex } from "../../../policy/subject-index.ts";
-import { endpointFact, localEndpointFact } from "../../support/cluster/endpoints.ts";
+import { endpointFact, localEndpointFact, withContainer } from "../../support/cluster/endpoints.ts";
 import { overlaysFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 const ON_OVERLAY = endpointFact("a", "db", { overlay: "dcos", addresses: ["9.0.1.6"] });
 const ON_BOTH = {
-  ...ON_OVERLAY,
+  ...withContainer(ON_OVERLAY, { otherNetworks: [{ network: "bridge", hasGateway: false }] }),
   version: 2,
-  body: { ...ON_OVERLAY.body, otherNetworks: [{ network: "bridge", hasGateway: false }] },
 };
 
 function task(fields: Partial<Task>): Fact {

@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import * as fc from "fast-check";
-import { type EndpointFact, type Fact, factName } from "../../../facts/fact.ts";
+import { type Fact, factName } from "../../../facts/fact.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
 import type { Task } from "../../../inventory/task.ts";
 import { type SubjectDelta, SubjectIndex } from "../../../policy/subject-index.ts";
 import type { IndexedSubject } from "../../../policy/subjects.ts";
 import { endpointFact } from "../../support/cluster/endpoints.ts";
-import { nodeFact, overlaysFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
+import { joinFacts, nodeFact, overlaysFact, sampleTask, taskFact } from "../../support/cluster/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { SEED } from "../../support/seed.ts";
 
@@ -72,7 +72,7 @@ describe("subject index", () => {
     expect([...index.all()]).to.deep.equal([]);
   });
 
-  it("gives a Docker task's identity to the addresses that only its endpoint lists", () => {
+  it("gives a Docker task's identity to the addresses that only its container lists", () => {
     const { view, index } = follow();
     const id = "ab".repeat(32);
     const networks = [
@@ -80,9 +80,10 @@ describe("subject index", () => {
       { overlay: "closed", addresses: ["10.255.0.6"] },
     ];
     const framework = { id: "docker.b.shop", name: "shop" };
-    view.apply([put(endpointFact("b", id.slice(0, 12), ...networks))]);
+    const container = endpointFact("b", id.slice(0, 12), ...networks);
+    view.apply([put(container)]);
     expect(index.at("10.255.0.6")).to.include({ kind: "container", framework: "docker" });
-    view.apply([put(task("b", id, ["9.0.1.6"], 1, { framework, runtime: "docker" }))]);
+    view.apply(joinFacts(container, task("b", id, ["9.0.1.6"], 1, { framework, runtime: "docker" })).map(put));
     expect([...index.all()].map((each) => `${each.kind} ${each.framework}`)).to.deep.equal(["task shop", "task shop"]);
   });
 
@@ -99,7 +100,7 @@ describe("subject index", () => {
     const names = ["web", "alias"].map((name, n) =>
       task("b", `0123456789ab.${n}`, ["9.0.1.6"], n, { framework, name }),
     );
-    view.apply(names.map(put));
+    view.apply(joinFacts(...names).map(put));
     expect(index.at("9.0.1.6")?.name).to.equal("web");
   });
 
@@ -187,7 +188,7 @@ describe("subject index", () => {
     const fact = fc
       .tuple(owner, fc.constantFrom("x", "y"), addresses, fc.nat(3), fc.boolean())
       .map(([node, name, list, at, isTask]): Fact => {
-        const endpoint: EndpointFact = endpointFact(node, name, { overlay: "dcos", addresses: list });
+        const endpoint = endpointFact(node, name, { overlay: "dcos", addresses: list });
         return isTask
           ? task(node, `${node}${name}`, list, at, at % 2 ? { executor: "pod" } : {})
           : { ...endpoint, observedAt: at };

@@ -25,7 +25,7 @@ describe("GET /v1/facts", () => {
       "node/n2 of n2",
       "status/dcos of m1",
       "status/dcos of n2",
-      "task/F-0000/app.1 of n2",
+      "workload/F-0000/app.1 of n2",
     ]);
     expect(facts[4]).to.deep.equal(statusFact("n2", "dcos"));
   });

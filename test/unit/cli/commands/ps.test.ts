@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { WorkloadPage } from "../../../../agent/http/workloads.ts";
 import { runCommand } from "../../../support/agent/command-line.ts";
 import { useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { endpointFact } from "../../../support/cluster/endpoints.ts";
+import { endpointFact, withContainer } from "../../../support/cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 describe("dcos-net ps", () => {
@@ -46,7 +46,7 @@ describe("dcos-net ps", () => {
 
   it("marks a one-off container, and names the hosts whose workloads it omits", async () => {
     const fact = endpointFact("m1", "backup", { overlay: "dcos", addresses: ["9.0.0.9"] });
-    sample().learn({ ...fact, body: { ...fact.body, identity: { isOneOff: true } } });
+    sample().learn(withContainer(fact, { identity: { isOneOff: true } }));
     expect((await run("ps", "backup")).output).to.match(/backup +m1.example +one-off/);
     expect((await run("ps")).notes).not.to.include("omitted");
     sample().view.apply([{ type: "host", owner: "n2", state: "silent" }]);

@@ -56,7 +56,7 @@ describe("the standby subscription to Mesos", () => {
     });
     new TaskSources({
       sources: [new StandbySource({ name: "", create, isNeeded: () => isNeeded, clock })],
-      member: { id: "a", view: new FactView(), publisher, withdrawStale() {} },
+      member: { id: "a", view: new FactView(), publisher },
       clock,
       log: SILENT_LOG,
       claim: ({ masterSince }) => {

@@ -22,7 +22,7 @@ function visibleTasks(host: string, silent: readonly string[] = [], early?: read
   view.apply(facts.map((fact) => ({ type: "put", fact })));
   const reachability = assessReachability(view.snapshot(), node.key, silent, early && new Set(early));
   view.setCutOff((task) => isCutOff(reachability, task));
-  return [...view.snapshot().tasks.values()]
+  return [...view.snapshot().inventory.registrations.values()]
     .filter(isReachable)
     .map(({ body }) => body.id)
     .sort();

@@ -49,11 +49,11 @@ describe("ClusterMember", () => {
     const state = before.gossip.state();
     before.stop(false);
     const after = await start(state);
-    const { nodes, tasks } = after.view.snapshot();
+    const { nodes, inventory } = after.view.snapshot();
     after.stop(false);
     expect(lines).to.deep.equal([]);
     expect([...nodes.keys()]).to.deep.equal(["n1"]);
-    expect([...tasks.values()].map(({ body }) => body)).to.deep.equal([sampleTask()]);
+    expect([...inventory.registrations.values()].map(({ body }) => body)).to.deep.equal([sampleTask()]);
   });
 
   it("trusts a saved view without other nodes only if it has no seeds", async () => {
@@ -76,7 +76,7 @@ describe("ClusterMember", () => {
       const messages: Message[] = log === undefined ? [] : [{ type: "delta", delta }];
       member.gossip.receive("datagram", ADDRESS, { sender, messages, reads: 1 });
       member.flush();
-      return member.view.snapshot().tasks.size;
+      return member.view.snapshot().inventory.registrations.size;
     }
 
     const peer = (generation: number, incarnation = 0) => memberRecord("n2", ADDRESS, generation, incarnation, "alive");
@@ -93,7 +93,10 @@ describe("ClusterMember", () => {
     it("saves the peer's facts only once the first sync has ended", async () => {
       const [early, late] = [await start(member.stateToSave(false)), await start(member.stateToSave(true))];
       for (const each of [early, late]) each.stop(false);
-      const describe = ({ savedView, view }: ClusterMember) => [savedView, view.snapshot().tasks.size];
+      const describe = ({ savedView, view }: ClusterMember) => [
+        savedView,
+        view.snapshot().inventory.registrations.size,
+      ];
       expect([early, late].map(describe)).to.deep.equal([
         ["own", 0],
         ["cluster", 1],
@@ -104,7 +107,7 @@ describe("ClusterMember", () => {
     it("never shows the tasks of the peer's previous boot", () => {
       leave();
       const counts: number[] = [];
-      member.view.subscribe((_, { tasks }) => counts.push(tasks.size));
+      member.view.subscribe((_, { workloads }) => counts.push(workloads.size));
       receive(peer(2));
       expect(member.view.snapshot().nodes.get("n2")?.liveness).to.equal("alive");
       receive(peer(3));

@@ -6,15 +6,22 @@ import type { ContainerReport } from "../../../../inventory/container.ts";
 import { TaskSources } from "../../../../inventory/local/sources.ts";
 import type { Task } from "../../../../inventory/task.ts";
 import { SILENT_LOG as log } from "../../../support/cluster/definition.ts";
-import { endpointFact } from "../../../support/cluster/endpoints.ts";
-import { nodeFact, sampleTask, taskFact, vipFact } from "../../../support/cluster/facts.ts";
+import { sampleContainer } from "../../../support/cluster/endpoints.ts";
+import {
+  nodeFact,
+  publishContainer,
+  publishTask,
+  sampleTask,
+  taskFact,
+  vipFact,
+} from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
 const HERE = { id: "S0", addresses: ["10.0.0.1"] };
 const ELSEWHERE = { id: "S1", addresses: ["10.0.0.2"] };
 const CONTAINER = sampleTask({ id: "container", agent: HERE, runtime: "docker", observer: "node" });
 const MESOS_TASK = sampleTask({ id: "mesos", agent: HERE, observer: "node", at: 1 });
-const endpoint = (name: string) => endpointFact("n1", name, { overlay: "dcos", addresses: ["9.0.1.2"] }).body;
+const endpoint = (name: string) => sampleContainer(name, { overlay: "dcos", addresses: ["9.0.1.2"] });
 const fromMaster = (id: string, agent = HERE): Task => sampleTask({ id, agent, observer: "master", at: 1 });
 
 /** Saves `tasks` in the boot `savedBootId`, and starts again in the boot "second" with a source that is still silent. */
@@ -24,8 +31,8 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
   const body = { ...nodeFact("n1").body, addresses: HERE.addresses, ...(savedBootId && { bootId: savedBootId }) };
   before.publisher.publish("node", body);
   before.publisher.put(vipFact("n1", "web.shop", "11.0.0.1"));
-  for (const task of tasks) before.publisher.publish("task", task);
-  for (const name of ["db", "web"]) before.publisher.publish("endpoint", endpoint(name));
+  for (const task of tasks) publishTask(before.publisher, task);
+  for (const name of ["db", "web"]) publishContainer(before.publisher, endpoint(name));
   before.publisher.flush();
 
   const saved = { ...before.state(), savedAt: 5000 };
@@ -44,7 +51,8 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
   let sources = createSources();
   sources.start();
   return {
-    names: () => [...member.view.snapshot().endpoints.values()].map((fact) => fact.body.name).sort(),
+    names: () =>
+      [...member.view.snapshot().workloads.values()].flatMap(({ body }) => body.container?.name ?? []).sort(),
     report: (put: readonly ContainerReport[], removed: readonly string[] = []) =>
       sink?.changeContainers?.({ put, removed }),
     problem: () => sources.reports()[0]?.problem,
@@ -55,7 +63,7 @@ function restart(savedBootId: string | undefined, tasks: readonly Task[], report
     },
     view: member.view,
     previousBoot,
-    visible: () => [...member.view.snapshot().tasks.values()].map((fact) => fact.body.id).sort(),
+    visible: () => [...member.view.snapshot().inventory.registrations.values()].map((fact) => fact.body.id).sort(),
     respond: (found: readonly Task[]) => sink?.replace(found),
   };
 }
@@ -99,7 +107,7 @@ describe("saved tasks", () => {
   });
 });
 
-describe("saved endpoints", () => {
+describe("saved containers", () => {
   it("stay after an agent restart until their source responds", () => {
     const { names, report, respond } = restart("second", []);
     report([endpoint("db")]);
@@ -127,7 +135,7 @@ describe("saved endpoints", () => {
 
   it("are replaced by a problem while the container's names are invalid", () => {
     const { names, report, problem } = restart("first", []);
-    const invalid = endpointFact("n1", "db", { overlay: "dcos", addresses: ["9.0.1.2"], aliases: ["a\nb"] }).body;
+    const invalid = sampleContainer("db", { overlay: "dcos", addresses: ["9.0.1.2"], aliases: ["a\nb"] });
     report([invalid, endpoint("web")]);
     expect(names()).to.deep.equal(["web"]);
     expect(problem()).to.match(/^cannot publish the names of container db: .*aliases.*control character/);

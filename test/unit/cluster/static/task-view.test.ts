@@ -21,7 +21,7 @@ describe("a standalone task view", () => {
     const directory = mkdtempSync(join(tmpdir(), "dcos-net-task-view-"));
     writeFileSync(join(directory, "a.json"), '{"tasks": [{"name": "shop"}]}');
     const { view, stop } = createTaskView({ ...options, directory });
-    const names = async () => [...view.snapshot().tasks.values()].map(({ body }) => body.name).sort();
+    const names = async () => [...view.snapshot().inventory.registrations.values()].map(({ body }) => body.name).sort();
     try {
       await eventually(HANG_MS, names, (found) => found.join() === "shop");
       writeFileSync(join(directory, "b.json"), '{"tasks": [{"name": "till"}]}');

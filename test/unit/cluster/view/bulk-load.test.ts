@@ -6,7 +6,7 @@ import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
 function addTasks(view: FactView, count: number, owner = "n1"): void {
-  const first = view.snapshot().tasks.size;
+  const first = view.snapshot().inventory.registrations.size;
   const tasks = Array.from({ length: count }, (_, index) => sampleTask({ id: `t${first + index}` }));
   view.apply(tasks.map((task) => ({ type: "put", fact: taskFact(owner, task) })));
 }

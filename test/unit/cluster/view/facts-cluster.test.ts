@@ -15,7 +15,7 @@ import type { Fact } from "../../../../facts/fact.ts";
 import { FactView } from "../../../../facts/view.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../../lib/address.ts";
 import { computeDesiredState } from "../../../../overlay/table.ts";
-import { nodeFact } from "../../../support/cluster/facts.ts";
+import { nodeFact, workloadFact } from "../../../support/cluster/facts.ts";
 import { network, node } from "../allocation/fixture.ts";
 
 const TUNNEL = { vni: 1024, port: 64_000 };
@@ -150,15 +150,8 @@ describe("a flat network", () => {
   function createView(addresses: readonly string[], holders: readonly string[] = []): FactView {
     const flat = { name: "flat", subnet: "172.20.0.0/24", prefix: 26, gateway: "172.20.0.1", static: addresses };
     const networks = [{ overlay: "flat", network: "flat", addresses: [ADDRESS], aliases: [] }];
-    const endpoints = holders.map(
-      (owner): Fact => ({
-        kind: "endpoint",
-        owner,
-        key: `${owner}~c`,
-        version: 1,
-        observedAt: 1,
-        body: { id: "c", name: "c", networks },
-      }),
+    const endpoints = holders.map((owner) =>
+      workloadFact(owner, { container: { id: "c", name: "c", networks } }, 1, 1),
     );
     const view = new FactView();
     const all = [...facts(1, parseOverlayNetwork({ ...DCOS_NETWORK, overlays: [flat] })), ...endpoints];

@@ -15,19 +15,20 @@ function facts(previousState?: LocalFacts): LocalFacts {
 function publish({ publisher }: LocalFacts, ...ids: readonly string[]): void {
   for (const id of ids) {
     const body = sampleTask({ id });
-    publisher.put({ kind: "task", key: keyOfTask(body), body });
+    publisher.workloads.putTask(keyOfTask(body), body);
   }
   publisher.flush();
 }
 
-const tasksOf = ({ view }: LocalFacts) => [...view.snapshot().tasks.values()].map(({ body }) => body.id).sort();
+const tasksOf = ({ view }: LocalFacts) =>
+  [...view.snapshot().inventory.registrations.values()].map(({ body }) => body.id).sort();
 
 describe("LocalFacts", () => {
   it("applies writes and withdrawals to the view immediately", () => {
     const own = facts();
     publish(own, "a", "b");
     expect(tasksOf(own)).to.deep.equal(["a", "b"]);
-    own.publisher.remove({ kind: "task", key: keyOfTask(sampleTask({ id: "a" })) });
+    own.publisher.workloads.removeTask(keyOfTask(sampleTask({ id: "a" })));
     own.publisher.flush();
     expect(tasksOf(own)).to.deep.equal(["b"]);
   });
@@ -41,7 +42,7 @@ describe("LocalFacts", () => {
     publish(after, "b", "d");
     after.withdrawStale(["node"]);
     expect(tasksOf(after)).to.deep.equal(["a", "b", "c", "d"]);
-    after.withdrawStale(["task"]);
+    after.withdrawStale(["workload"]);
     expect(tasksOf(after)).to.deep.equal(["b", "d"]);
     expect(tasksOf(facts(after))).to.deep.equal(["b", "d"]);
   });

@@ -9,7 +9,7 @@ async function deltasOf(tasks: number, readerMs: number): Promise<number[]> {
   const [clock, view] = [fakeClock(), new FactView()];
   const sizes: number[] = [];
   view.subscribe((delta) => {
-    sizes.push(delta.tasks.added.length);
+    sizes.push(delta.workloads.added.length);
     clock.spend(readerMs);
   });
   const paced = new PacedView(view, clock, () => {});

@@ -160,7 +160,8 @@ class World {
   constructor(kinds: readonly Kinds[]) {
     this.#nodes = kinds.map((each, index) => startNode(this.#clock, index, each));
     this.#remember();
-    for (const { id, view } of this.#nodes) view.subscribe(({ tasks }) => this.#check(id, tasks.removed));
+    for (const { id, view } of this.#nodes)
+      view.subscribe(({ registrations: tasks }) => this.#check(id, tasks.removed));
     for (const observer of this.#observers) this.#observe(observer, 0);
   }
 
@@ -198,7 +199,7 @@ class World {
       this.#linesOf(
         view
           .snapshot()
-          .tasks.values()
+          .inventory.registrations.values()
           .map(({ body }) => body),
       ),
     );
@@ -317,11 +318,11 @@ describe("task updates from multiple sources", () => {
     const listReports = () => [...third.view.taskReports(keyOfTask(task))];
     for (const node of [master, joining]) node.observers[0]?.take(keyed([task]), 2000, []);
     deliver(master, third);
-    expect(third.view.snapshot().tasks.size).to.equal(1);
+    expect(third.view.snapshot().inventory.registrations.size).to.equal(1);
     master.observers[0]?.take(keyed([]), 4000, [{ ...taskRef(task), at: 3000 }]);
     deliver(master, third);
     deliver(joining, third);
-    expect(third.view.snapshot().tasks.size).to.equal(0);
+    expect(third.view.snapshot().inventory.registrations.size).to.equal(0);
 
     joining.observers[0]?.take(keyed([]), 5000, []);
     await clock.advance(20_000);
@@ -355,10 +356,10 @@ describe("task updates from multiple sources", () => {
     // The task starts at 12.51 s, and its executor truncates timestamps to whole seconds.
     const task = keyed([sampleTask({ agent: agentOf(0), at: 12_000_000 })]);
     master?.take(task, 12_520_000, []);
-    expect(view.snapshot().tasks.size).to.equal(1);
+    expect(view.snapshot().inventory.registrations.size).to.equal(1);
     own?.take(nothing, 12_500_000, []);
     own?.take(task, 12_540_000, []);
-    expect(view.snapshot().tasks.size, "once its agent has it").to.equal(1);
+    expect(view.snapshot().inventory.registrations.size, "once its agent has it").to.equal(1);
     void sources.stop();
   });
 
@@ -376,7 +377,8 @@ describe("task updates from multiple sources", () => {
       restarted.start();
       return restarted;
     };
-    const names = (): string[] => [...view.snapshot().tasks.values()].map(({ body }) => body.id).sort();
+    const names = (): string[] =>
+      [...view.snapshot().inventory.registrations.values()].map(({ body }) => body.id).sort();
     const before = begin(first);
     report(first, ["a", "b"], 2);
     await before.stop();
@@ -397,8 +399,8 @@ describe("task updates from multiple sources", () => {
     };
     const shown: string[] = [];
     const state = (): string => {
-      const { tasks, nodes } = view.snapshot();
-      return `${tasks.size} of ${[...nodes.values()].flatMap(({ fact }) => fact.body.speaks.agents)}`;
+      const { workloads, nodes } = view.snapshot();
+      return `${workloads.size} of ${[...nodes.values()].flatMap(({ fact }) => fact.body.speaks.agents)}`;
     };
     // Simulate DNS and virtual IP updates that use a full time slice per batch.
     const unsubscribe = view.subscribe(() => clock.spend(10));

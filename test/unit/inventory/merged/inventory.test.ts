@@ -2,10 +2,22 @@ import { expect } from "chai";
 import * as fc from "fast-check";
 import { type Fact, factName } from "../../../../facts/fact.ts";
 import type { FactChange } from "../../../../facts/view.ts";
+import type { ContainerReport } from "../../../../inventory/container.ts";
 import { matchWorkloads } from "../../../../inventory/find.ts";
+import type { Lease } from "../../../../inventory/local/workloads.ts";
 import { formatInstance, formatService, type Inventory } from "../../../../inventory/workload.ts";
-import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { withContainer } from "../../../support/cluster/endpoints.ts";
 import {
+  assignmentFact,
+  joinFacts,
+  nodeFact,
+  sampleTask,
+  taskFact,
+  taskOf,
+  workloadFact,
+} from "../../../support/cluster/facts.ts";
+import {
+  addedLease,
   attachmentFact,
   composeFact,
   containerFact,
@@ -36,29 +48,32 @@ function record(current: Map<string, Fact>, fact: Fact, isPut: boolean): FactCha
 
 const MESOS = taskFact("n1", sampleTask());
 const COMPOSE = composeFact("n1", "hello", "db", FIRST, SHORT_ID);
-const LABELED = localTaskFact("n1", "docker", "docker", {
-  id: ID,
-  name: "hello-db-1",
-  identity: COMPOSE.body.identity ?? {},
-});
+const labeled = (name: string) =>
+  localTaskFact("n1", "docker", "docker", { id: ID, name, identity: COMPOSE.body.container?.identity ?? {} });
+const LABELED = labeled("hello-db-1");
 const MESOS_CONTAINER = containerFact("n1", "mesos-1", FIRST, {
   runtime: "mesos",
   networks: [{ overlay: "dcos", network: "dcos", addresses: [FIRST, SECOND], aliases: [] }],
 });
+/** Returns the record of `MESOS` with further parts. */
+const extendMesos = (lease: Partial<Lease>, container?: ContainerReport) =>
+  workloadFact("n1", {
+    tasks: MESOS.body.tasks,
+    container,
+    leases: { [MESOS.key]: addedLease({ dockerId: container?.id, ...lease }) },
+  });
 const PODMAN = [
   containerFact("n1", "shop_db", FIRST, { id: `cni.${SHORT_ID}`, runtime: "podman" }),
   ...["shop_db", "db"].map((name, index) =>
     localTaskFact("n1", "file", "podman", { id: `${SHORT_ID}.${index}`, name }),
   ),
 ];
-const HOST_PORTS: Fact = {
-  kind: "host-ports",
-  owner: "n1",
-  key: `n1~${FIRST}`,
-  version: 1,
-  observedAt: 1000,
-  body: { address: FIRST, ranges: [{ protocol: "tcp", host: 8080, container: 80, count: 2 }] },
-};
+const RANGES = [{ protocol: "tcp", host: 8080, container: 80, count: 2 }] as const;
+const WITH_HOST_PORTS = extendMesos({ hostPorts: [{ addresses: [FIRST], ranges: RANGES }] });
+const TWO_NETWORKS = [
+  { network: "back", addresses: ["10.91.0.2"], aliases: [] },
+  { overlay: "dcos", network: "dcos", addresses: [FIRST], aliases: [] },
+];
 
 describe("the inventory", () => {
   const cases: [string, Fact[], string][] = [
@@ -83,11 +98,7 @@ describe("the inventory", () => {
     ["a Docker container without labels", [containerFact("n1", "web", FIRST)], `docker web.docker web@host1 ${FIRST}`],
     ["a Compose container", [COMPOSE], `docker db.hello hello-db-1@host1 ${FIRST}`],
     ["a Compose container with a task", [COMPOSE, LABELED], `docker db.hello hello-db-1@host1 ${FIRST}`],
-    [
-      "a container that a label names",
-      [COMPOSE, { ...LABELED, body: { ...LABELED.body, name: "my api" } }],
-      `docker my api.hello hello-db-1@host1 ${FIRST}`,
-    ],
+    ["a container that a label names", [COMPOSE, labeled("my api")], `docker my api.hello hello-db-1@host1 ${FIRST}`],
     ["a Podman container with an alias", PODMAN, `podman shop_db.podman shop_db@host1 ${FIRST}`],
     [
       "a nerdctl container",
@@ -96,18 +107,18 @@ describe("the inventory", () => {
     ],
     [
       "a container on an overlay and a local network",
-      [containerFact("n2", "web", FIRST), localContainerFact("n2", "web", "10.91.0.2")],
+      [containerFact("n2", "web", FIRST, { networks: TWO_NETWORKS })],
       `docker web.docker web@host2 ${FIRST} 10.91.0.2`,
     ],
     ["a container of an unknown runtime", [attachmentFact("n1", "job", FIRST)], `cni job.cni job@host1 ${FIRST}`],
     [
       "a Mesos task with an address that only its lease shows",
-      [MESOS, attachmentFact("n1", "uuid", FIRST, SECOND)],
+      [extendMesos({ addresses: [FIRST, SECOND] })],
       `mesos app.marathon app.1@host1 ${FIRST} ${SECOND}`,
     ],
     [
       "a Mesos task with an address that only Docker reports",
-      [MESOS, MESOS_CONTAINER],
+      [extendMesos({}, MESOS_CONTAINER.body.container)],
       `mesos app.marathon app.1@host1 ${FIRST} ${SECOND}`,
     ],
   ];
@@ -128,9 +139,9 @@ describe("the inventory", () => {
   }
 
   it("keeps the names of released selectors", () => {
-    const expected = { framework: "docker", name: "hello-db-1" };
-    expect(inventoryOf(COMPOSE).at(FIRST)?.legacy).to.include({ ...expected, kind: "container" });
-    expect(inventoryOf(COMPOSE, LABELED).at(FIRST)?.legacy).to.include({ ...expected, kind: "task" });
+    const selector = { framework: "docker", name: "hello-db-1" };
+    expect(inventoryOf(COMPOSE).at(FIRST)).to.deep.include({ selector, kind: "container" });
+    expect(inventoryOf(COMPOSE, LABELED).at(FIRST)).to.deep.include({ selector, kind: "task" });
   });
 
   it("gives a Mesos task's container no identity before Mesos reports the task", () => {
@@ -157,15 +168,14 @@ describe("the inventory", () => {
   });
 
   it("adds published ports to the declared ones", () => {
-    expect(inventoryOf(MESOS, HOST_PORTS).at(FIRST)?.ports).to.deep.equal([
+    expect(inventoryOf(WITH_HOST_PORTS).at(FIRST)?.ports).to.deep.equal([
       { protocol: "tcp", host: 8080, container: 80, name: "http", vips: ["/app:80"] },
       { protocol: "tcp", host: 8081, container: 81, vips: [] },
     ]);
   });
 
   it("finds a Mesos task by the name and the ID of its Docker container", () => {
-    const body = { ...MESOS_CONTAINER.body, id: SHORT_ID };
-    const inventory = inventoryOf(MESOS, { ...MESOS_CONTAINER, key: `n1~${SHORT_ID}`, body });
+    const inventory = inventoryOf(extendMesos({}, withContainer(MESOS_CONTAINER, { id: SHORT_ID }).body.container));
     for (const word of ["mesos-1", SHORT_ID, SHORT_ID.slice(0, 6), ID])
       expect(
         matchWorkloads(inventory, word).map(({ id }) => id),
@@ -176,7 +186,7 @@ describe("the inventory", () => {
   it("takes the instance of a renamed Docker task from a report without networks", () => {
     const task = localTaskFact("n1", "docker", "docker", { id: ID, name: "api", mode: "host" });
     const fact = localContainerFact("n1", "api-blue", FIRST, SHORT_ID);
-    const inventory = inventoryOf(task, { ...fact, body: { ...fact.body, networks: [] } });
+    const inventory = inventoryOf(task, withContainer(fact, { networks: [] }));
     expect(summarize(inventory)).to.deep.equal(["docker api.docker api-blue@host1"]);
   });
 
@@ -194,7 +204,7 @@ describe("the inventory", () => {
   it("reports only the changed workload", () => {
     const view = viewWith(MESOS, containerFact("n2", "web", "9.0.2.2"));
     const before = view.snapshot().inventory;
-    view.apply([{ type: "put", fact: { ...MESOS, body: { ...MESOS.body, health: "healthy" } } }]);
+    view.apply([{ type: "put", fact: taskFact("n1", sampleTask({ health: "healthy" })) }]);
     expect([...view.snapshot().inventory.since(before)]).to.deep.equal([MESOS.key]);
   });
 
@@ -236,9 +246,13 @@ describe("the inventory", () => {
   it("equals a new inventory after any changes, and reports every workload that differs", async () => {
     const moved = nodeFact("n2");
     const facts = [
-      ...cases.flatMap(([, each]) => each),
-      HOST_PORTS,
-      { ...HOST_PORTS, key: `n1~${SECOND}`, body: { ...HOST_PORTS.body, address: SECOND } } as Fact,
+      ...cases.flatMap(([, each]) => [...each, ...joinFacts(...each)]),
+      MESOS_CONTAINER,
+      WITH_HOST_PORTS,
+      extendMesos({ addresses: [SECOND], hostPorts: [{ addresses: [SECOND], ranges: RANGES }] }),
+      taskFact("n2", sampleTask({ observer: "master", at: 2_000_000 })),
+      workloadFact("n1", { leases: { [MESOS.key]: addedLease({ addresses: [SECOND] }) } }),
+      { ...taskFact("n2", taskOf(LABELED)), observedAt: 2000 },
       attachmentFact("n1", "uuid", SECOND),
       { ...moved, body: { ...moved.body, addresses: ["10.0.0.9"] } },
     ];
@@ -266,7 +280,7 @@ describe("the inventory", () => {
 
   it("is not kept alive by a workload with host ports", async () => {
     const kept = Array.from({ length: 40 }, () => {
-      const { inventory } = viewWith(MESOS, HOST_PORTS).snapshot();
+      const { inventory } = viewWith(WITH_HOST_PORTS).snapshot();
       return { workload: inventory.at(FIRST), inventory: new WeakRef(inventory) };
     });
     // A weak reference holds its target until the current task ends.

@@ -143,7 +143,7 @@ describe("LabelTable", () => {
     node.put("shop", 1, labels, { health: "unhealthy" });
     node.put("shop", 2, labels);
     node.put("shop", 3, labels);
-    const [, second] = [...node.view.snapshot().tasks.keys()].sort();
+    const [, second] = [...node.view.snapshot().inventory.registrations.keys()].sort();
     node.view.apply([
       { type: "put", fact: nodeFact("n1") },
       { type: "put", fact: drainFact("n1", "task", second ?? "") },

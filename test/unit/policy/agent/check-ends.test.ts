@@ -5,13 +5,13 @@ import { type Directory, findClients, listOtherServices } from "../../../../poli
 import { POLICY_STATE } from "../../../../policy/api/policies.ts";
 import { listSelectingPolicies } from "../../../../policy/api/selecting.ts";
 import { parsePolicy } from "../../../../policy/document.ts";
-import { endpointFact } from "../../../support/cluster/endpoints.ts";
+import { endpointFact, withContainer } from "../../../support/cluster/endpoints.ts";
 import { overlaysFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { SAMPLE_POLICY_STATE } from "../../../support/policy/state.ts";
 
 function compose(id: string, group: string, service: string, address: string): Fact {
   const fact = endpointFact("b", id, { overlay: "dcos", addresses: [address] });
-  return { ...fact, body: { ...fact.body, name: `${group}-${service}-1`, group, service } };
+  return withContainer(fact, { name: `${group}-${service}-1`, group, service });
 }
 
 function task(name: string, framework: string, address: string): Fact {

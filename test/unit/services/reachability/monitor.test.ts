@@ -311,6 +311,9 @@ describe("a node whose host still answers", () => {
     cluster.judge("n2", "left");
     cluster.sent.length = 0;
     await cluster.watch(10_000);
-    expect([cluster.view.snapshot().tasks.size, cluster.sent.filter(toHost(2))]).to.deep.equal([0, []]);
+    expect([cluster.view.snapshot().inventory.registrations.size, cluster.sent.filter(toHost(2))]).to.deep.equal([
+      0,
+      [],
+    ]);
   });
 });

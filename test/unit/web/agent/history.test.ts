@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { FactView } from "../../../../facts/view.ts";
 import { History } from "../../../../web/agent/history.ts";
-import { endpointFact } from "../../../support/cluster/endpoints.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { endpointFact, withContainer } from "../../../support/cluster/endpoints.ts";
+import { drainFact, joinFacts, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 const MINUTE = 60_000;
 const START = 1_800_000_000_000;
@@ -37,7 +37,7 @@ describe("the change history", () => {
     view.apply([{ type: "put", fact: taskFact("n1", task) }]);
     view.apply([{ type: "put", fact: taskFact("n1", { ...task, health: "unhealthy" }, 2) }]);
     view.apply([{ type: "put", fact: taskFact("n1", { ...task, health: "healthy" }, 3) }]);
-    view.apply([{ type: "remove", owner: "n1", name: "task/F-0000/app.1" }]);
+    view.apply([{ type: "remove", owner: "n1", name: "workload/F-0000/app.1" }]);
     const changes = ["ended", "healthy again", "unhealthy", "started"];
     expect(reported()).to.deep.equal(changes.map((change) => `app.marathon ${change} n1.example`));
   });
@@ -46,9 +46,9 @@ describe("the change history", () => {
     const id = "ab".repeat(32);
     const short = id.slice(0, 12);
     const task = taskFact("n1", sampleTask({ id, name: "web", framework: { id: "docker.n1.docker", name: "docker" } }));
-    const [web, db] = [endpointFact("n1", short), endpointFact("n1", "db")];
-    for (const fact of [{ ...web, body: { ...web.body, name: "web" } }, task, db]) view.apply([{ type: "put", fact }]);
-    for (const { kind, key } of [task, web, db]) view.apply([{ type: "remove", owner: "n1", name: `${kind}/${key}` }]);
+    const [web, db] = [withContainer(endpointFact("n1", short), { name: "web" }), endpointFact("n1", "db")];
+    for (const fact of [web, ...joinFacts(web, task), db, web]) view.apply([{ type: "put", fact }]);
+    for (const { kind, key } of [web, db]) view.apply([{ type: "remove", owner: "n1", name: `${kind}/${key}` }]);
     const changes = ["db.docker ended", "web.docker ended", "db.docker started", "web.docker started"];
     expect(reported()).to.deep.equal(changes.map((change) => `${change} n1.example`));
     expect(history.endedWorkloads().map(({ key }) => key)).to.deep.equal([db.key, task.key]);
@@ -122,7 +122,7 @@ describe("the change history", () => {
     for (let minute = 0; minute < 150; minute++) {
       for (let index = 0; index < 20; index++) {
         view.apply([{ type: "put", fact: taskFact("n1", sampleTask({ id: `${minute}.${index}` })) }]);
-        view.apply([{ type: "remove", owner: "n1", name: `task/F-0000/${minute}.${index}` }]);
+        view.apply([{ type: "remove", owner: "n1", name: `workload/F-0000/${minute}.${index}` }]);
       }
       if (minute === 140) view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
       now += MINUTE;

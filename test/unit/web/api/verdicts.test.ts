@@ -45,7 +45,7 @@ describe("the states in the web UI", () => {
   });
 
   it("judges tasks by findings that the list omits", async () => {
-    const [task] = cluster.state.facts().tasks.values();
+    const [task] = cluster.state.facts().inventory.registrations.values();
     const omitted = finding("not-listening", { subjects: subjectsOf("task", task?.body.id ?? "") });
     const state: ApiState = { ...stateWith([]), findings: (extent) => (extent === "all" ? [omitted] : []) };
     expect((await listImpairedTasks(state)).join()).to.match(/^\w+ failing not-listening object$/);

@@ -17,7 +17,7 @@ const step = fc.oneof(
 type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
 
 function changeOf(each: Step, version: number): FactChange {
-  if ("gone" in each) return { type: "remove", owner: each.owner, name: `task/F-0000/${each.gone}` };
+  if ("gone" in each) return { type: "remove", owner: each.owner, name: `workload/F-0000/${each.gone}` };
   if ("node" in each) return { type: "owner", owner: each.node, liveness: each.liveness };
   if ("subnet" in each) return { type: "put", fact: assignmentFact("n1", "n1", version, each.subnet) };
   if ("container" in each) {

@@ -7,7 +7,7 @@ import { servicesView } from "../../../../web/api/services.ts";
 import { workloadView } from "../../../../web/api/workload.ts";
 import { workloadsView } from "../../../../web/api/workloads.ts";
 import { ROOT } from "../../../support/agent/api-state.ts";
-import { endpointFact } from "../../../support/cluster/endpoints.ts";
+import { endpointFact, withContainer } from "../../../support/cluster/endpoints.ts";
 import { PageCluster } from "../../../support/web/page-cluster.ts";
 
 const ID = "0123456789ab";
@@ -30,7 +30,7 @@ describe("an unlabeled container in the web UI", () => {
     initial = await count();
     const fact = endpointFact("a1", ID, { overlay: "dcos", addresses: ["9.0.1.200", "fd01::9"], aliases: ["db"] });
     const identity = { labels: { [COMPOSE_PROJECT]: "hello", [COMPOSE_SERVICE]: "db" } };
-    cluster.view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, name: "hello-db-1", identity } } }]);
+    cluster.view.apply([{ type: "put", fact: withContainer(fact, { name: "hello-db-1", identity }) }]);
   });
   after(() => cluster.stop());
 

@@ -6,8 +6,9 @@ import { formatTrafficParty } from "../../../../../diagnosis/traffic/format.ts";
 import { FactView } from "../../../../../facts/view.ts";
 import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
 import { composeReplica } from "../../../../support/agent/sample-workloads.ts";
-import { endpointFact } from "../../../../support/cluster/endpoints.ts";
-import { nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
+import { endpointFact, sampleContainer } from "../../../../support/cluster/endpoints.ts";
+import { nodeFact, sampleTask, taskFact, workloadFact } from "../../../../support/cluster/facts.ts";
+import { addedLease } from "../../../../support/cluster/inventory.ts";
 import { finish } from "../../../../support/diagnosis/traffic-pairs.ts";
 
 function setUp() {
@@ -26,7 +27,7 @@ function setUp() {
   const start = (owner: string, name: string, overrides: Partial<Task> = {}): (() => void) => {
     const task = sampleTask({ id: name, name, ...overrides });
     view.apply([{ type: "put", fact: taskFact(owner, task) }]);
-    return () => void view.apply([{ type: "remove", owner, name: `task/${keyOfTask(task)}` }]);
+    return () => void view.apply([{ type: "remove", owner, name: `workload/${keyOfTask(task)}` }]);
   };
   const nameServer = (destination: string, port = 80): string[] => {
     const edge = { protocol: "tcp", client: "10.0.0.1", destination, port, backend: destination } as const;
@@ -91,11 +92,11 @@ describe("naming traffic", () => {
   it("finds an unlabeled container by a published port of its node", () => {
     const { view, nameServer } = setUp();
     const node = nodeFact("b");
-    const body = { address: "9.0.2.2", ranges: [{ protocol: "tcp", host: 8080, container: 80, count: 2 }] } as const;
+    const ranges = [{ protocol: "tcp", host: 8080, container: 80, count: 2 }] as const;
+    const container = sampleContainer("db", { overlay: "dcos", addresses: ["9.0.2.2"] });
     const facts = [
       { ...node, version: 2, body: { ...node.body, addresses: ["10.0.0.2"] } },
-      endpointFact("b", "db", { overlay: "dcos", addresses: ["9.0.2.2"] }),
-      { kind: "host-ports", owner: "b", key: "b~9.0.2.2", version: 1, observedAt: 1000, body } as const,
+      workloadFact("b", { container, leases: { db: addedLease({ hostPorts: [{ addresses: ["9.0.2.2"], ranges }] }) } }),
     ];
     view.apply(facts.map((fact) => ({ type: "put", fact })));
     expect([8081, 8082].flatMap((port) => nameServer("10.0.0.2", port))).to.deep.equal([

@@ -5,7 +5,7 @@ import { FactView } from "../../../../../facts/view.ts";
 import { matchServices } from "../../../../../inventory/find.ts";
 import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../../../inventory/identity.ts";
 import type { Inventory } from "../../../../../inventory/workload.ts";
-import { endpointFact } from "../../../../support/cluster/endpoints.ts";
+import { endpointFact, withContainer } from "../../../../support/cluster/endpoints.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 import { samplePair } from "../../../../support/diagnosis/traffic-pairs.ts";
 
@@ -22,7 +22,7 @@ const CONTAINERS = [
 function createInventory(): Inventory {
   const facts = CONTAINERS.map(([owner, name, labels]) => {
     const fact = endpointFact(owner, name);
-    return { ...fact, body: { ...fact.body, identity: { labels } } };
+    return withContainer(fact, { identity: { labels } });
   });
   const view = new FactView();
   view.apply([nodeFact("a1"), nodeFact("a2"), ...facts].map((fact) => ({ type: "put", fact })));

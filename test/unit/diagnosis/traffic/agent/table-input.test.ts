@@ -17,7 +17,7 @@ describe("the task counts of the traffic counters", () => {
           const fact = taskFact("n1", sampleTask({ id, mode: isHost ? "host" : "container", ports }));
           view.apply([isPut ? { type: "put", fact } : { type: "remove", owner: "n1", name: factName(fact) }]);
         }
-        const tasks = [...view.snapshot().tasks.values()].map(({ body }) => body);
+        const tasks = [...view.snapshot().inventory.registrations.values()].map(({ body }) => body);
         expect({ ...counts }).to.deep.equal({
           host: tasks.filter(({ mode }) => mode === "host").length,
           withVips: tasks.filter(({ ports }) => ports[0]?.vips.length === 1).length,

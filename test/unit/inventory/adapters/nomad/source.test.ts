@@ -1,6 +1,9 @@
 import { expect } from "chai";
 import { generateRecords } from "../../../../../dns/naming.ts";
 import { canonicalizeFact, decodeFact } from "../../../../../facts/codec.ts";
+import { factName } from "../../../../../facts/fact.ts";
+import { ContainerFacts, parseEnvelopeName } from "../../../../../history/migrations/container-facts.ts";
+import { toPreviousForm } from "../../../../../history/previous-release/facts.ts";
 import type { ContainerInspection } from "../../../../../inventory/adapters/docker/container.ts";
 import { DockerSource } from "../../../../../inventory/adapters/docker/source.ts";
 import { DEFAULT_NOMAD_ADDRESS, type NomadSettings } from "../../../../../inventory/adapters/nomad/api.ts";
@@ -13,7 +16,7 @@ import type { Files } from "../../../../../lib/storage/files.ts";
 import { listSubjects } from "../../../../../policy/subjects.ts";
 import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { FakeOverlays } from "../../../../support/cluster/endpoints.ts";
-import { taskFact } from "../../../../support/cluster/facts.ts";
+import { taskFact, workloadFact } from "../../../../support/cluster/facts.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
 import { viewWith } from "../../../../support/cluster/inventory.ts";
 import {
@@ -131,10 +134,16 @@ describe("the Nomad source", () => {
   it("sends an allocation in the form that older nodes select with the framework cni, and reads it back", async () => {
     deploy();
     await start([RECORD]);
-    const encoded = tasksOf().map((task) => canonicalizeFact(taskFact("n1", task)));
-    for (const { fact, bytes } of encoded) expect(decodeFact(bytes)).to.deep.equal(fact);
-    expect(encoded.map(({ fact }) => fact.body)).to.deep.equal(tasksOf());
-    const sent = encoded.map(({ bytes }) => JSON.parse(new TextDecoder().decode(bytes)));
+    const { fact, bytes } = canonicalizeFact(workloadFact("n1", { tasks: tasksOf() }));
+    expect(decodeFact(bytes)).to.deep.equal(fact);
+    expect(fact.kind === "workload" && fact.body.tasks).to.have.deep.members(tasksOf());
+    const copies = toPreviousForm([{ key: factName(fact), value: bytes }]).filter(
+      ({ key, value }) => value !== undefined && parseEnvelopeName(key) === undefined,
+    );
+    const joined = new ContainerFacts("n1");
+    joined.apply(copies);
+    expect([...joined.facts]).to.deep.equal([fact]);
+    const sent = copies.map(({ value }) => JSON.parse(new TextDecoder().decode(value)));
     sent.sort((a, b) => (`${a.key}@` < `${b.key}@` ? -1 : 1));
     expect(sent.map(({ body }) => `${body.framework.name} ${body.at}`)).to.deep.equal(["cni 1", "shop 1", "shop 1"]);
   });

@@ -14,7 +14,7 @@ import {
 import type { SourceSink } from "../../../../../inventory/adapters/source.ts";
 import { formatService } from "../../../../../inventory/workload.ts";
 import { FakeDisk } from "../../../../fake-kernel/files.ts";
-import { FakeOverlays } from "../../../../support/cluster/endpoints.ts";
+import { FakeOverlays, sampleContainer } from "../../../../support/cluster/endpoints.ts";
 import { taskFact } from "../../../../support/cluster/facts.ts";
 import { RecordingSink } from "../../../../support/cluster/facts-sink.ts";
 import { containerFact, localTaskFact, viewWith } from "../../../../support/cluster/inventory.ts";
@@ -114,7 +114,8 @@ class Host implements PodmanEngine {
 
   async attach(address = ADDRESS): Promise<this> {
     const tasks = ["web", "www"].map((name, index) => ({ id: `${SHORT_ID}.${index}`, name, addresses: [address] }));
-    const { body } = containerFact("n1", "web", address, { id: `cni.${SHORT_ID}`, runtime: "podman" });
+    const web = sampleContainer("web", { overlay: "dcos", addresses: [address] });
+    const body = { ...web, id: `cni.${SHORT_ID}`, runtime: "podman" };
     this.#inputs.get("cni")?.changeContainers?.({ put: [body], removed: [] });
     this.#inputs.get("file")?.replace(parseTaskDefinitions({ framework: "podman", tasks }, "podman", AGENT).tasks);
     await this.clock.advance(20);
@@ -183,7 +184,7 @@ describe("the Podman source", () => {
     it(`reports one workload for the labels ${Object.keys(labels).join(", ")}`, async () => {
       const host = await new Host(labels).attach();
       const summaries = host.workloads.map((each) => [
-        ...[each.runtime, each.instance, formatService(each), `${each.legacy?.name}.${each.legacy?.framework}`],
+        ...[each.runtime, each.instance, formatService(each), `${each.selector?.name}.${each.selector?.framework}`],
         ...[each.labels["tier"], each.tasks.map(({ body }) => body.name)],
       ]);
       expect(summaries).to.deep.equal([["podman", "web", service, selector, "front", tasks]]);

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { LocalFacts } from "../../../../../cluster/view/local-facts.ts";
-import { keyOfTask, type Task } from "../../../../../inventory/task.ts";
+import type { Task } from "../../../../../inventory/task.ts";
 import type { NftTimedElement } from "../../../../../kernel/nft/elements.ts";
 import { ipBytes, parseIp } from "../../../../../lib/address.ts";
 import { toHex } from "../../../../../lib/formats/bytes.ts";
@@ -12,7 +12,7 @@ import { PartyResolver } from "../../../../../policy/denials/parties.ts";
 import { parsePolicy } from "../../../../../policy/document.ts";
 import { SubjectIndex } from "../../../../../policy/subject-index.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../../../../policy/table/denial-sets.ts";
-import { overlaysFact, sampleTask } from "../../../../support/cluster/facts.ts";
+import { overlaysFact, publishTask, sampleTask, withdrawTask } from "../../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../../support/fake-clock.ts";
 
 const [WEB, DB, NODE] = ["9.0.1.2", "9.0.1.3", "10.0.0.1"];
@@ -37,7 +37,7 @@ function start() {
     task("web", WEB),
     task("db", DB, { ports: [{ protocol: "tcp", container: 5432, host: 31_000, vips: [] }] }),
   ])
-    facts.publisher.publish("task", each);
+    publishTask(facts.publisher, each);
   const kernel = new Map<string, { packets: number; at: number }>();
   const log = new DenialLog();
   const readSet = async (name: string): Promise<NftTimedElement[]> =>
@@ -105,8 +105,8 @@ describe("the denial collector", () => {
     const { clock, collector, send, facts, rows } = start();
     send(WEB, DB, 80);
     await clock.advance(1000);
-    facts.publisher.withdraw("task", keyOfTask(task("web", WEB)));
-    facts.publisher.publish("task", task("job", WEB));
+    withdrawTask(facts.publisher, task("web", WEB));
+    publishTask(facts.publisher, task("job", WEB));
     await clock.advance(1000);
     send(WEB, DB, 81);
     await collector.collect();
