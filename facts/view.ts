@@ -238,10 +238,7 @@ export class FactView {
     return named && this.#find({ owner, kind: named.kind, key: named.key });
   }
 
-  /**
-   * Returns one owner's facts of a kind, including facts that the merge rule hides. This method scans all facts of that
-   * owner.
-   */
+  /** Returns one owner's facts of a kind, including those that the merge rule hides. Scans all of its facts. */
   ownedBy<K extends FactKind>(owner: string, kind: K): FactOf<K>[] {
     return [...this.#owned.at(owner)].filter((fact): fact is FactOf<K> => fact.kind === kind);
   }

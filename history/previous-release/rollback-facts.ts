@@ -47,7 +47,7 @@ export async function convertSnapshot(files: Files, { state_dir: dir, cluster_se
   if (state === undefined || own === undefined || hasAnnounced(own) || !state.logs.some(hasRecords)) return;
   const converted = replaceEntries(own, [...own.entries, ...switchForm(own.entries, true)]);
   const peers = state.logs.filter((log) => log !== own);
-  // Without its peers' logs, that release waits for them. With logs that it cannot read, it would remove their backends.
+  // Without its peers' logs, that release waits for them. With unreadable logs, it would remove their backends.
   await saveSnapshot(files, path, { ...state, logs: [converted, ...(peers.some(hasRecords) ? [] : peers)] });
   files.remove(tailPath(path));
 }

@@ -114,6 +114,12 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
 
   await addChange("drain task web", "--force");
   for (const command of ["drain ls", "facts"]) await addCommand(command);
+  // The parts of a workload keep their shapes under their own kinds.
+  for (const kind of ["task", "host-ports"]) {
+    const printed = await awaitOutput(labs, 1, `facts --kind ${kind} --json`, `"kind": "${kind}"`);
+    for (const [name, json] of Object.entries({ facts: printed, "GET /v1/facts": await get(`/v1/facts?kind=${kind}`) }))
+      shapes[name] = [...new Set([...(shapes[name] ?? []), ...describeShape(JSON.parse(json))])].sort();
+  }
   add("GET /v1/drains", await get("/v1/drains"));
   for (const command of ["drain task web --off", "pool delete edge"]) await addChange(command);
 

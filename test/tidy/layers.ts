@@ -142,9 +142,11 @@ const CONTAINER_TABLES = new RegExp(
   ].join("|"),
 );
 
+const FACT_READERS = /^(?:facts\/|cluster\/|inventory\/merged\/|agent\/http\/facts\.ts$)/;
+
 export function checkInventoryReaders(files: readonly SourceFile[]): string[] {
   return files
-    .filter((file) => isShipped(file) && !/^(?:facts|cluster)\//.test(file.path))
+    .filter((file) => isShipped(file) && !FACT_READERS.test(file.path))
     .filter(({ text }) => CONTAINER_TABLES.test(withoutComments(text)))
     .map(({ path }) => path);
 }

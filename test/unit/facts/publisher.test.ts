@@ -130,7 +130,7 @@ describe("Publisher", () => {
     sink.replace([sampleTask(), sampleTask({ id: "good" })]);
     sink.replace([sampleTask({ name: "a\nb" }), sampleTask({ id: "good" })]);
     expect(problems).to.have.length(1);
-    expect(problems[0]).to.match(/body.tasks\[0\].name: contains a control character/);
+    expect(problems[0]).to.match(/body.names.service: contains a control character/);
     expect([...view.snapshot().inventory.registrations.values()].map(({ body }) => body.id)).to.deep.equal(["good"]);
   });
 

@@ -91,7 +91,7 @@ describe("event streams", () => {
     const [second] = await next(reader);
     const { generation } = sample.state.facts();
     expect(second?.body["generation"]).to.equal(generation);
-    expect(second?.body["changed"]).to.deep.equal({ ...(first?.body["changed"] as object), task: generation });
+    expect(second?.body["changed"]).to.deep.equal({ ...(first?.body["changed"] as object), workload: generation });
   });
 
   it("send only the latest event to a slow client", async () => {

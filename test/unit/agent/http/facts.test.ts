@@ -34,7 +34,13 @@ describe("GET /v1/facts", () => {
     const owners = (query: string) => sample()(query).facts.map(({ owner }) => owner);
     expect(owners("kind=status")).to.deep.equal(["m1", "n2"]);
     expect(owners("kind=status&owner=n2")).to.deep.equal(["n2"]);
-    expect(() => sample()("kind=nodes")).to.throw("must be one of node, assignment, status, task");
+    expect(() => sample()("kind=nodes")).to.throw("must be one of node, assignment, status, workload");
+  });
+
+  it("lists the parts of the workloads under their own kinds", () => {
+    const { facts } = sample()("kind=task");
+    expect(facts).to.deep.equal([{ ...taskFact("n2", sampleTask()), kind: "task", body: sampleTask() }]);
+    expect(sample()("kind=endpoint").total).to.equal(0);
   });
 
   it("paginates with a stable generation while the view is unchanged", () => {

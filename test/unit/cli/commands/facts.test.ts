@@ -35,6 +35,6 @@ describe("dcos-net facts", () => {
   it("rejects an unknown kind as a usage error", async () => {
     const { status, notes } = await run("--kind", "nodes");
     expect(status).to.equal(2);
-    expect(notes).to.include("Allowed choices are node, assignment, status, task");
+    expect(notes).to.include("Allowed choices are node, assignment, status, workload");
   });
 });

@@ -5,7 +5,7 @@ import type { CompileOptions } from "../../../../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
 import { DocumentTable } from "../../../../l7lb/edge-lb/table.ts";
 import type { Binding } from "../../../../lib/net/bindings.ts";
-import { sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { registeredTask, sampleTask, taskFact, taskOf } from "../../../support/cluster/facts.ts";
 import { type PoolParts, samplePool } from "../../../support/l7lb/l7-pool-documents.ts";
 
 const task = (id: string, more: Partial<Task> = {}) => taskFact("n1", sampleTask({ id, name: "shop", ...more }));
@@ -53,8 +53,9 @@ describe("DocumentTable", () => {
   });
 
   it("keeps the tasks of unreachable nodes only if no other task is left", () => {
-    const [a, b] = [task("a"), task("b", { addresses: [{ address: "9.0.2.6" }] })];
-    const table = createTable({}, {}, [a, b]);
+    const facts = [task("a"), task("b", { addresses: [{ address: "9.0.2.6" }] })] as const;
+    const [a, b] = [registeredTask(taskOf(facts[0])), registeredTask(taskOf(facts[1]))];
+    const table = createTable({}, {}, [...facts]);
     const none = { added: [], changed: [], removed: [] };
     const change = (changes: object) =>
       table.change({ registrations: none, drains: none, nodes: none, ...changes } as never);

@@ -9,7 +9,7 @@ import { packDenials, unpackDenials } from "../../../../policy/denials/packed.ts
 import { mergeReplicas } from "../../../../policy/denials/replicas.ts";
 import type { Policy } from "../../../../policy/model.ts";
 import { composeReplica } from "../../../support/agent/sample-workloads.ts";
-import { nodeFact } from "../../../support/cluster/facts.ts";
+import { nodeFact, taskOf } from "../../../support/cluster/facts.ts";
 import { denial, party } from "../../../support/policy/denials.ts";
 
 function container(name: string, qualified: string, framework = "docker") {
@@ -35,7 +35,7 @@ describe("the task filter for denials", () => {
   }
 
   it("selects one service by any name of a workload, although others have its container name or its label", () => {
-    for (const word of ["db.shop", "shop", SHOP.body.id, SHOP.body.id.slice(0, 12), "app@n2.example"])
+    for (const word of ["db.shop", "shop", taskOf(SHOP).id, taskOf(SHOP).id.slice(0, 12), "app@n2.example"])
       expect(listClients(word), word).to.deep.equal(["db.shop"]);
   });
 

@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { FactView } from "../../../../facts/view.ts";
+import { keyOfTask } from "../../../../inventory/task.ts";
 import { History } from "../../../../web/agent/history.ts";
 import { endpointFact, withContainer } from "../../../support/cluster/endpoints.ts";
-import { drainFact, joinFacts, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainFact, joinFacts, nodeFact, sampleTask, taskFact, taskOf } from "../../../support/cluster/facts.ts";
 
 const MINUTE = 60_000;
 const START = 1_800_000_000_000;
@@ -47,11 +48,11 @@ describe("the change history", () => {
     const short = id.slice(0, 12);
     const task = taskFact("n1", sampleTask({ id, name: "web", framework: { id: "docker.n1.docker", name: "docker" } }));
     const [web, db] = [withContainer(endpointFact("n1", short), { name: "web" }), endpointFact("n1", "db")];
-    for (const fact of [web, ...joinFacts(web, task), db, web]) view.apply([{ type: "put", fact }]);
+    for (const fact of [web, ...joinFacts(web, task), db]) view.apply([{ type: "put", fact }]);
     for (const { kind, key } of [web, db]) view.apply([{ type: "remove", owner: "n1", name: `${kind}/${key}` }]);
     const changes = ["db.docker ended", "web.docker ended", "db.docker started", "web.docker started"];
     expect(reported()).to.deep.equal(changes.map((change) => `${change} n1.example`));
-    expect(history.endedWorkloads().map(({ key }) => key)).to.deep.equal([db.key, task.key]);
+    expect(history.endedWorkloads().map(({ key }) => key)).to.deep.equal([db.key, keyOfTask(taskOf(task))]);
   });
 
   it("distinguishes ended tasks from unreachable ones", () => {

@@ -1,7 +1,10 @@
 import { expect } from "chai";
+import type { Fact } from "../../../../../facts/fact.ts";
 import { keyOfTask } from "../../../../../inventory/task.ts";
 import { API_ID, API_TASK, composeReplica, useSampleWorkloads } from "../../../../support/agent/sample-workloads.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
+import { drainFact, nodeFact, sampleTask, taskFact, taskOf, workloadFact } from "../../../../support/cluster/facts.ts";
+
+const taskKeyOf = (fact: Fact): string => keyOfTask(taskOf(fact));
 
 describe("dcos-net drain task", () => {
   const { sample, run } = useSampleWorkloads();
@@ -30,7 +33,7 @@ describe("dcos-net drain task", () => {
   it("cancels the drain of a task that has ended, and shows a drain in `ps`", async () => {
     const ending = taskFact("n2", { ...API_TASK, id: "ab".repeat(32) });
     sample().learn(ending);
-    expect((await run("drain", "task", ending.key, "--force")).status).to.equal(0);
+    expect((await run("drain", "task", taskKeyOf(ending), "--force")).status).to.equal(0);
     sample().withdraw(ending);
     expect((await run("drain", "task", "docker.n2.docker/abababababab", "--off")).status).to.equal(0);
     expect(listDrained()).to.deep.equal([]);
@@ -54,7 +57,7 @@ describe("dcos-net drain task", () => {
   it("drains a Podman container under all of its aliases", async () => {
     const framework = { id: "file.m1.podman", name: "podman" };
     const tasks = ["cache", "redis"].map((name, index) => sampleTask({ id: `0123456789ab.${index}`, name, framework }));
-    sample().learn(...tasks.map((task) => taskFact("m1", task)));
+    sample().learn(workloadFact("m1", { tasks }));
     await run("drain", "task", "cache", "--force");
     expect(listDrained()).to.have.members(tasks.map(keyOfTask));
     await run("drain", "task", "0123456789ab.0", "--off");
@@ -82,12 +85,18 @@ describe("dcos-net drain task", () => {
         "service web.shop (site@m1.example, site@n2.example) is drained, and no connections remain",
       );
       expect(notes).to.match(/skipped.*shop-web-1@m1.example, shop-web-2@n2.example/);
-      expect(listDrained()).to.have.members([FIRST.key, SECOND.key]);
+      expect(listDrained()).to.have.members([taskKeyOf(FIRST), taskKeyOf(SECOND)]);
       expect((await run("drain", "ls")).output).to.match(/web\.shop +site@m1\.example\n.*web\.shop +site@n2\.example/);
       const { target, id, drains, remaining } = JSON.parse(
         (await run("drain", "task", "web.shop", "--off", "--json")).output,
       );
-      expect([target, id, drains.length, remaining, listDrained()]).to.deep.equal(["task", FIRST.key, 2, [], []]);
+      expect([target, id, drains.length, remaining, listDrained()]).to.deep.equal([
+        "task",
+        taskKeyOf(FIRST),
+        2,
+        [],
+        [],
+      ]);
     });
 
     it("selects one replica by its instance, and refuses a name that several have", async () => {
@@ -98,7 +107,7 @@ describe("dcos-net drain task", () => {
       );
       expect(listDrained()).to.deep.equal([]);
       await run("drain", "task", "site@n2.example", "--force");
-      expect(listDrained()).to.deep.equal([SECOND.key]);
+      expect(listDrained()).to.deep.equal([taskKeyOf(SECOND)]);
     });
 
     for (const stopped of [[SECOND], [FIRST, SECOND]])
@@ -107,14 +116,14 @@ describe("dcos-net drain task", () => {
         await run("drain", "task", "web.shop", "--force");
         for (const fact of stopped) sample().withdraw(fact);
         expect((await run("drain", "task", "web.shop", "--off")).status).to.equal(0);
-        expect(listDrained()).to.deep.equal([OTHER.key]);
+        expect(listDrained()).to.deep.equal([taskKeyOf(OTHER)]);
       });
 
     it("fails if another node keeps a replica drained", async () => {
-      sample().learn(drainFact("n2", "task", SECOND.key));
+      sample().learn(drainFact("n2", "task", taskKeyOf(SECOND)));
       await run("drain", "task", "site@m1.example", "--force");
       const { status, output } = await run("drain", "task", "web.shop", "--off");
-      expect([status, listDrained()]).to.deep.equal([1, [SECOND.key]]);
+      expect([status, listDrained()]).to.deep.equal([1, [taskKeyOf(SECOND)]]);
       expect(output).to.include("site@n2.example stays drained until you also cancel the drain on n2");
     });
   });
