@@ -1,5 +1,6 @@
 import type { GossipReport } from "../../cluster/source.ts";
 import { KINDS, type TableName } from "../../facts/fact.ts";
+import { countParts } from "../../history/previous-release/facts.ts";
 import { countUnreachable, isReachable } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { TrieMap } from "../../lib/collections/trie.ts";
@@ -70,7 +71,8 @@ export const FACT_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_facts", "kind", "Number of facts in the cluster view.", ({ state }) => {
     const snapshot = state.facts();
     const countOmitted = (table: TableName): number => (table === "workloads" ? countUnreachable(snapshot[table]) : 0);
-    return KINDS.map(({ kind, table }) => [kind, snapshot[table].size - countOmitted(table)]);
+    const counts = KINDS.map(({ kind, table }): [string, number] => [kind, snapshot[table].size - countOmitted(table)]);
+    return [...counts, ...countParts(snapshot.workloads)];
   }),
   counter(
     "dcos_net_facts_changes_total",

@@ -1,4 +1,5 @@
 import { KINDS, type TableName } from "../../facts/fact.ts";
+import { PART_KINDS } from "../../history/previous-release/facts.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { HttpError, internalErrorResponse, toErrorResponse } from "./http-error.ts";
@@ -337,7 +338,8 @@ class ChangedKinds {
       // Tables are immutable, so comparing references detects changes.
       if (this.#tables.get(table) === snapshot[table]) continue;
       this.#tables.set(table, snapshot[table]);
-      this.#generationByKind[kind] = snapshot.generation;
+      for (const name of [kind, ...(kind === "workload" ? PART_KINDS : [])])
+        this.#generationByKind[name] = snapshot.generation;
     }
     return `"status":200,"body":${JSON.stringify({ generation: snapshot.generation, changed: this.#generationByKind })}`;
   }

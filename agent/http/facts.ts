@@ -2,7 +2,8 @@ import { FACT_KINDS, type Fact, KIND_BY_NAME, KINDS } from "../../facts/fact.ts"
 import type { Snapshot } from "../../facts/view.ts";
 import { isPartKind, PART_KINDS, type PartFact, splitRecord } from "../../history/previous-release/facts.ts";
 import { isReachable } from "../../inventory/reachable.ts";
-import { memoByObject, paginate, readPage } from "./page.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
+import { paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -22,7 +23,7 @@ export const LISTED_KINDS = [...FACT_KINDS, ...PART_KINDS];
  * Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one.
  * Unreachable workloads are omitted.
  */
-const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
+const indexByName = memoWeak((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
     for (const [key, entry] of snapshot[table])
@@ -30,12 +31,12 @@ const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact>
   }
   return sortByName(facts);
 });
-const indexParts = memoByObject(({ workloads }: Snapshot): ReadonlyMap<string, ListedFact> => {
+const indexParts = memoWeak(({ workloads }: Snapshot): ReadonlyMap<string, ListedFact> => {
   const parts = workloads.values().filter(isReachable).flatMap(splitRecord);
   return sortByName(parts.map((part) => [`${part.kind}/${part.key}`, part]));
 });
 const sortByName = <F>(facts: Iterable<[string, F]>) => new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
-const namesOf = memoByObject((facts: ReadonlyMap<string, ListedFact>): readonly string[] => [...facts.keys()]);
+const namesOf = memoWeak((facts: ReadonlyMap<string, ListedFact>): readonly string[] => [...facts.keys()]);
 
 /** Returns a page of facts, sorted by kind and key. Supports the filters `kind` and `owner` (a node ID). */
 export function buildFactPage(state: ApiState, query: URLSearchParams, hasWriteAccess = false): FactPage {

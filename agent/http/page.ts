@@ -58,9 +58,3 @@ export function paginate<T>(
   }
   return { entries, total, next: hasMore ? last : undefined };
 }
-
-/** Memoizes a function of an immutable object. */
-export function memoByObject<K extends object, V>(compute: (key: K) => V): (key: K) => V {
-  const cache = new WeakMap<K, V>();
-  return (key) => cache.getOrInsertComputed(key, compute);
-}

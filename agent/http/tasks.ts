@@ -2,7 +2,8 @@ import type { Snapshot } from "../../facts/view.ts";
 import { type Flagged, isReachable } from "../../inventory/reachable.ts";
 import { discoveryName, type RegisteredTask, type Task } from "../../inventory/task.ts";
 import { formatService, type Inventory } from "../../inventory/workload.ts";
-import { memoByObject, paginate, readPage } from "./page.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
+import { paginate, readPage } from "./page.ts";
 import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
@@ -27,7 +28,7 @@ export interface TaskPage {
 
 const QUERY_KEYS = ["framework", "name", "node", "all", "limit", "after"] as const;
 
-const sortedKeys = memoByObject((tasks: Inventory["registrations"]): readonly string[] => [...tasks.keys()].sort());
+const sortedKeys = memoWeak((tasks: Inventory["registrations"]): readonly string[] => [...tasks.keys()].sort());
 
 /**
  * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID, name or group),

@@ -1,4 +1,4 @@
-import { memoByObject, paginate, readPage } from "../../agent/http/page.ts";
+import { paginate, readPage } from "../../agent/http/page.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
@@ -6,7 +6,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import type { ContainerLink } from "../../inventory/container.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import type { Inventory } from "../../inventory/workload.ts";
-import { memoLast } from "../../lib/collections/memo.ts";
+import { memoLast, memoWeak } from "../../lib/collections/memo.ts";
 import { NetError } from "../../lib/error.ts";
 import {
   isSingleHost,
@@ -45,7 +45,7 @@ export interface ShortNamePage {
 }
 
 /** All network members by page key, sorted. */
-const indexByKey = memoByObject((inventory: Inventory) =>
+const indexByKey = memoWeak((inventory: Inventory) =>
   memoLast((self: string): ReadonlyMap<string, NetworkMember> => {
     const members = inventory.containers().flatMap((workload) => {
       const container = toNamedContainer(workload, self);

@@ -5,8 +5,10 @@ import type { FactChange } from "../../facts/view.ts";
 import { findAllocationId } from "../../inventory/adapters/nomad/ids.ts";
 import { isOnOverlay, UNKNOWN_RUNTIME } from "../../inventory/container.ts";
 import { LIMIT } from "../../inventory/limit.ts";
+import { isReachable } from "../../inventory/reachable.ts";
 import { kindOf, listRecordAddresses } from "../../inventory/record.ts";
 import { keyOfTask, type Task } from "../../inventory/task.ts";
+import { TrieMap } from "../../lib/collections/trie.ts";
 import { tryOr } from "../../lib/error.ts";
 import {
   ContainerFacts,
@@ -128,6 +130,17 @@ function encodePart(part: PartFact): GossipedValue {
     key: `task/${part.key}`,
     value: Buffer.from(JSON.stringify({ ...part, body: disguise(part.body as Task) })),
   };
+}
+
+const PART_COUNTERS = PART_KINDS.map((kind) => {
+  const count = (fact: WorkloadFact) =>
+    isReachable(fact) ? splitRecord(fact).filter((part) => part.kind === kind).length : 0;
+  return [kind, TrieMap.createReducer(count, (a, b) => a + b, 0)] as const;
+});
+
+/** Returns the series of the metric `dcos_net_facts` that dashboards of that release can have. */
+export function countParts(workloads: TrieMap<WorkloadFact>): [string, number][] {
+  return PART_COUNTERS.map(([kind, count]) => [kind, count(workloads)]);
 }
 
 export function isPartKind(kind: string | undefined): kind is PartFact["kind"] {

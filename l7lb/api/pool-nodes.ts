@@ -1,8 +1,8 @@
-import { memoByObject } from "../../agent/http/page.ts";
 import type { PoolBody } from "../../facts/kinds/pool.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { localFrameworkId } from "../../inventory/adapters/agent.ts";
 import { taskKey } from "../../inventory/task.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { isPlacedOn, type Placement, type PoolNode, readPlacement } from "../edge-lb/placement.ts";
 
@@ -41,7 +41,7 @@ export function findPublishedPorts({ inventory, nodes }: Snapshot, node: string,
   return task?.body.ports.flatMap(({ container }) => container ?? []);
 }
 
-const parsePlacement = memoByObject(({ document = "{}" }: StoredDefinition): Placement | ShapeError => {
+const parsePlacement = memoWeak(({ document = "{}" }: StoredDefinition): Placement | ShapeError => {
   try {
     return readPlacement(JSON.parse(document));
   } catch (error) {

@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { PART_KINDS } from "../../history/previous-release/facts.ts";
 import { collectJoinShapes, collectLabShapes, type Shapes } from "../released/output.ts";
 import { Recording } from "../released/recording.ts";
 import { listSeries, startSeriesLab } from "../released/series.ts";
@@ -9,9 +8,6 @@ import { describeLab, Labs } from "../support/lab/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { type BareHosts, bareHosts } from "../support/machine/bare-hosts.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
-
-/** The kinds of facts that the kind `workload` has replaced. */
-const PART_KIND = new RegExp(`(?<=^dcos_net_facts\\{kind=")(?:${PART_KINDS.join("|")})(?=")`);
 
 function itKeepsShapes(file: string, current: () => Shapes): void {
   for (const recording of Recording.containing(file)) {
@@ -50,8 +46,7 @@ describeLab("metric series and canary checks", function () {
     it(`keep every label value of release ${recording.release}`, () =>
       retry(async () => {
         const current = await listSeries(lab);
-        const recorded = recording.json<string[]>("series.json").map((each) => each.replace(PART_KIND, "workload"));
-        expect(recorded.filter((each) => !current.includes(each))).to.deep.equal([]);
+        expect(recording.json<string[]>("series.json").filter((each) => !current.includes(each))).to.deep.equal([]);
       }));
   }
 });

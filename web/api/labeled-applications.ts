@@ -1,4 +1,3 @@
-import { memoByObject } from "../../agent/http/page.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import type { Inventory } from "../../inventory/workload.ts";
 import { listTaskPorts } from "../../l7lb/marathon-lb/application.ts";
@@ -7,6 +6,7 @@ import { addDefaultGroup, usesHostnameLabel } from "../../l7lb/marathon-lb/hostn
 import { readPort } from "../../l7lb/marathon-lb/port.ts";
 import { listGroups, selectsGroups } from "../../l7lb/marathon-lb/service.ts";
 import { resolveBalancedApplication } from "../../l7lb/marathon-lb/unit.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import type { Balancers } from "./balancers.ts";
 import { type Assessment, assessAs } from "./verdicts.ts";
 
@@ -21,22 +21,20 @@ export interface LabeledApplication {
 const isLabeled = ({ body }: RegisteredTask): boolean => body.l7 !== undefined && body.state === "running";
 
 /** Reads only facts, so the result includes the applications that no load balancer reports. */
-export const listLabeledApplications = memoByObject(
-  (tasks: Inventory["registrations"]): readonly LabeledApplication[] => {
-    const applications = new Map<string, LabeledApplication & { tasks: [RegisteredTask, ...RegisteredTask[]] }>();
-    for (const task of tasks.select(isLabeled)) {
-      const { name: id, claimant } = resolveBalancedApplication(task);
-      const { group } = claimant;
-      const known = applications.get(`${group}\n${id}`);
-      if (known === undefined) applications.set(`${group}\n${id}`, { group, id, tasks: [task] });
-      else known.tasks.push(task);
-    }
-    return [...applications.values()];
-  },
-);
+export const listLabeledApplications = memoWeak((tasks: Inventory["registrations"]): readonly LabeledApplication[] => {
+  const applications = new Map<string, LabeledApplication & { tasks: [RegisteredTask, ...RegisteredTask[]] }>();
+  for (const task of tasks.select(isLabeled)) {
+    const { name: id, claimant } = resolveBalancedApplication(task);
+    const { group } = claimant;
+    const known = applications.get(`${group}\n${id}`);
+    if (known === undefined) applications.set(`${group}\n${id}`, { group, id, tasks: [task] });
+    else known.tasks.push(task);
+  }
+  return [...applications.values()];
+});
 
 /** Lists the hostnames that a task's labels request. */
-export const listRequestedHosts = memoByObject(({ body }: RegisteredTask): readonly string[] => {
+export const listRequestedHosts = memoWeak(({ body }: RegisteredTask): readonly string[] => {
   const names = listTaskPorts(body).map((port) => port?.name);
   const plans = [...planPorts(body.l7?.values ?? {}, names, Math.max(1, names.length), () => undefined)];
   return [...new Set(plans.flatMap(({ labels, index }) => readPort(labels, index, () => {}).hosts))];

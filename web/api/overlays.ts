@@ -1,8 +1,8 @@
-import { memoByObject } from "../../agent/http/page.ts";
 import { listOverlayAssignments, type OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
 import type { AssignmentFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { type Prefix, parsePrefix } from "../../lib/address.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import { compareText } from "../../lib/text/compare.ts";
 
 /** An overlay and its per-node assignments. */
@@ -15,7 +15,7 @@ export interface Overlay {
   readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayEntry }[];
 }
 
-export const listOverlays = memoByObject((assignments: Snapshot["assignments"]): readonly Overlay[] => {
+export const listOverlays = memoWeak((assignments: Snapshot["assignments"]): readonly Overlay[] => {
   const parts = new Map<string, Overlay["parts"][number][]>();
   for (const fact of assignments.values())
     for (const overlay of listOverlayAssignments(fact.body)) {

@@ -1,10 +1,10 @@
 import type { Finding, Subject } from "../../agent/health/finding.ts";
-import { memoByObject } from "../../agent/http/page.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { formatService } from "../../inventory/workload.ts";
 import { tryParseIp } from "../../lib/address.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import { VIP_ZONE } from "../../lib/dcos/names.ts";
 import { buildLink, findingKey, linkPolicy } from "./link.ts";
 import type { Link, Problem } from "./shape.ts";
@@ -13,7 +13,7 @@ import { getWorkloadIndex } from "./workload-index.ts";
 const MAX_LINKS = 5;
 
 /** Task IDs are unique only within a framework. */
-export const indexTasksById = memoByObject(
+export const indexTasksById = memoWeak(
   (tasks: Snapshot["inventory"]["registrations"]): ReadonlyMap<string, readonly RegisteredTask[]> =>
     Map.groupBy(tasks.values(), ({ body }) => body.id),
 );

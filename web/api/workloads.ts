@@ -1,4 +1,3 @@
-import { memoByObject } from "../../agent/http/page.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { DrainFact } from "../../facts/fact.ts";
@@ -6,6 +5,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import { matchWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
 import type { Workload } from "../../inventory/workload.ts";
+import { memoWeak } from "../../lib/collections/memo.ts";
 import { toCoverage } from "./gaps.ts";
 import { readSelection } from "./policies.ts";
 import type { WorkloadRow, WorkloadsView } from "./shape.ts";
@@ -100,7 +100,7 @@ export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: 
 }
 
 /** Indexes drains by target: `node/<id>` or `task/<key>`. */
-const drainsByTarget = memoByObject(
+const drainsByTarget = memoWeak(
   (drains: Snapshot["drains"]): ReadonlyMap<string, DrainFact> => new Map([...drains.values()].map((d) => [d.key, d])),
 );
 

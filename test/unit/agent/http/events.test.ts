@@ -8,6 +8,7 @@ import { routes } from "../../../../agent/http/routes.ts";
 import { startApi } from "../../../../agent/http/server.ts";
 import { RequestCounter } from "../../../../agent/http/traffic.ts";
 import { FEATURES } from "../../../../cli/features.ts";
+import { PART_KINDS } from "../../../../history/previous-release/facts.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
@@ -91,7 +92,8 @@ describe("event streams", () => {
     const [second] = await next(reader);
     const { generation } = sample.state.facts();
     expect(second?.body["generation"]).to.equal(generation);
-    expect(second?.body["changed"]).to.deep.equal({ ...(first?.body["changed"] as object), workload: generation });
+    const changed = Object.fromEntries(["workload", ...PART_KINDS].map((kind) => [kind, generation]));
+    expect(second?.body["changed"]).to.deep.equal({ ...(first?.body["changed"] as object), ...changed });
   });
 
   it("send only the latest event to a slow client", async () => {

@@ -54,6 +54,7 @@ describe("GET /metrics", () => {
       ['dcos_net_gossip_dropped_packets_total{reason="foreign"}', 3],
       ["dcos_net_gossip_settled", 1],
       ['dcos_net_facts{kind="workload"}', 1],
+      ['dcos_net_facts{kind="task"}', 1],
       ['dcos_net_facts_refused_total{reason="limit"}', 10],
       ['dcos_net_tasks{state="running"}', 1],
       ['dcos_net_tasks{state="killing"}', 0],

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import * as fc from "fast-check";
-import { memoByObject, paginate, readPage } from "../../../../agent/http/page.ts";
+import { paginate, readPage } from "../../../../agent/http/page.ts";
+import { memoWeak } from "../../../../lib/collections/memo.ts";
 
 describe("pagination", () => {
   it("defaults to 100 entries and accepts limits from 1 to 1000", () => {
@@ -46,7 +47,7 @@ describe("pagination", () => {
 describe("memoization by object", () => {
   it("computes the value once per object", () => {
     let computed = 0;
-    const size = memoByObject((list: readonly string[]) => {
+    const size = memoWeak((list: readonly string[]) => {
       computed += 1;
       return list.length;
     });
