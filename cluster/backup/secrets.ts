@@ -1,4 +1,4 @@
-import { hasRawText } from "../../facts/pool-raw-text.ts";
+import { hasRawText } from "../definition/pool-raw-text.ts";
 import { readString } from "../../lib/formats/lenient-json.ts";
 import { poolKind } from "../definition/kinds/pool.ts";
 import type { ClusterBackup } from "./format.ts";

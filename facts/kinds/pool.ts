@@ -2,7 +2,7 @@ import { list, matching, maybe, object, text } from "../../lib/formats/shape.ts"
 import { natural } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
-import { hideRawText } from "../pool-raw-text.ts";
+import { hideRawText } from "../../cluster/definition/pool-raw-text.ts";
 
 /**
  * A layer 7 pool definition. Key: the pool name. The latest write wins. Pools are stored in the cluster

@@ -1,7 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import { readNodeL7 } from "../../cluster/view/node-l7.ts";
-import { hasRawText } from "../../facts/pool-raw-text.ts";
+import { hasRawText } from "../../cluster/definition/pool-raw-text.ts";
 import type { ViewDelta } from "../../facts/view.ts";
 import { dcosFragment } from "../../lib/dcos/label.ts";
 import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos/names.ts";

@@ -3,7 +3,7 @@ import { validateBody } from "../../agent/http/body.ts";
 import type { Caller } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
-import { hasHiddenText, hideRawText } from "../../facts/pool-raw-text.ts";
+import { hasHiddenText, hideRawText } from "../../cluster/definition/pool-raw-text.ts";
 import { NetError } from "../../lib/error.ts";
 import { jsonObject, strictObject } from "../../lib/formats/schema.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";

@@ -1,4 +1,4 @@
-import { hideRawText } from "../../../facts/pool-raw-text.ts";
+import { hideRawText } from "../pool-raw-text.ts";
 import { memoWeak } from "../../../lib/collections/memo.ts";
 import { readString } from "../../../lib/formats/lenient-json.ts";
 import { asRecord } from "../../../lib/formats/object.ts";

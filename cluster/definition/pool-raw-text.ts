@@ -1,4 +1,4 @@
-import { tryOr } from "../lib/error.ts";
+import { tryOr } from "../../lib/error.ts";
 
 // Raw HAProxy configuration can hold a credential in any form, so it is hidden by field and not by content.
 
