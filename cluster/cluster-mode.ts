@@ -2,6 +2,7 @@ import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
 import { SnapshotTail } from "../gossip/snapshot-tail.ts";
 import { listCapabilities } from "../history/previous-release/peers.ts";
+import { publishDrainFacts } from "../history/previous-release/records.ts";
 import type { ContainerInspection } from "../inventory/adapters/docker/container.ts";
 import type { FindLocalPorts } from "../inventory/adapters/docker/ports.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -147,7 +148,7 @@ export class ClusterMode implements ClusterSource {
     this.facts = member;
     this.rpc = options.rpc;
     this.#initialSync = new InitialSync(this.#clock);
-    this.drains = new Drains({ definition: options.definition, facts: member, now: () => this.#clock.now(), log });
+    this.drains = new Drains({ definition: options.definition, facts: member, now: () => this.#clock.now() });
     const { addresses, id, name, allocationRequest } = prepared;
     const underlay = formatAddresses(addresses);
     this.#self = { id, name, role: config.role, addresses: underlay, startedAt: this.#clock.now() };
@@ -220,7 +221,7 @@ export class ClusterMode implements ClusterSource {
       ...times,
     });
     this.#replicator = new Replicator({ ...options, ...times, isMembershipSettled: () => this.isSettled });
-    this.pools = new PoolDocuments({ definition: this.definition, facts: member, now: () => this.#clock.now(), log });
+    this.pools = new PoolDocuments(definition, () => this.#clock.now());
     this.#unsubscribe = member.view.subscribe((delta) => {
       this.#isStale ||= affectsOverlay(delta, this.#currentCluster?.cluster);
     });
@@ -230,6 +231,7 @@ export class ClusterMode implements ClusterSource {
         this.#ownFacts.publishStatuses(),
       ),
       startTimer(this.#clock, "host", [HOST_POLL_MS, WATCHFUL_REST_MS], () => this.#host.poll()),
+      publishDrainFacts(member, this.#clock, log),
       options.seedWatch.watch(member),
       options.nat.watch(member.view),
       rpc.handle(PROBE_CALLER, ({ endpoint }, caller) => probeCaller(this, caller, endpoint)),
@@ -417,7 +419,6 @@ export class ClusterMode implements ClusterSource {
     await this.#options.peers.stop();
     await this.#snapshots.stop();
     this.drains.stop();
-    this.pools.stop();
     this.#replicator.stop();
     await this.definition.stop();
     this.facts.stop(leaving);

@@ -1,17 +1,35 @@
 import type { RegisteredTask } from "../inventory/task.ts";
 import type { Changes } from "../lib/collections/delta.ts";
-import type { DrainFact } from "./fact.ts";
 import type { NodeView, Snapshot } from "./view.ts";
+
+/** Stops new connections to a node or task. A drain is no fact: cluster/view/drains.ts copies it into the view. */
+export interface Drain {
+  /** The ID of the node that received the request. */
+  readonly owner: string;
+  /** `node/<id>` or `task/<key>`. */
+  readonly key: string;
+  readonly body: DrainBody;
+}
+
+export interface DrainBody {
+  /** The type of object that `id` identifies. For a task, `id` is its `keyOfTask`. */
+  readonly target: "node" | "task";
+  readonly id: string;
+  /** Unix time in milliseconds. */
+  readonly since: number;
+  /** `SERVICE.GROUP` of a task. A drain outlives its task, and a stopped container returns with the same key. */
+  readonly service?: string;
+}
 
 /** Tracks drained nodes and tasks across the cluster. */
 export class DrainIndex {
-  /** Drain start times by target (`node/<id>` or `task/<key>`), then by fact owner. */
+  /** Drain start times by target (`node/<id>` or `task/<key>`), then by owner. */
   readonly #targets = new Map<string, Map<string, number>>();
   /** Node addresses by node ID. */
   readonly #addresses = new Map<string, readonly string[]>();
 
   /** Applies changes. Returns true if any task may be affected. */
-  change(drains: Changes<DrainFact>, nodes: Changes<NodeView>): boolean {
+  change(drains: Changes<Drain>, nodes: Changes<NodeView>): boolean {
     for (const { value } of drains.removed) this.#drop(value);
     for (const { before, after } of drains.changed) {
       this.#drop(before);
@@ -41,13 +59,13 @@ export class DrainIndex {
     return owners && Math.min(...owners.values());
   }
 
-  put(owner: string, { target, id, since }: DrainFact["body"]): void {
+  put(owner: string, { target, id, since }: DrainBody): void {
     const key = `${target}/${id}`;
     const owners = this.#targets.get(key) ?? new Map<string, number>();
     this.#targets.set(key, owners.set(owner, since));
   }
 
-  #drop({ owner, key }: DrainFact): void {
+  #drop({ owner, key }: Drain): void {
     const owners = this.#targets.get(key);
     owners?.delete(owner);
     if (owners?.size === 0) this.#targets.delete(key);
@@ -61,7 +79,7 @@ export class DrainIndex {
   }
 }
 
-export function indexDrains(drains: Iterable<readonly [string, DrainFact]>, nodes: Snapshot["nodes"]): DrainIndex {
+export function indexDrains(drains: Iterable<readonly [string, Drain]>, nodes: Snapshot["nodes"]): DrainIndex {
   const asAdded = <T>(entries: Iterable<readonly [string, T]>) => ({
     added: Array.from(entries, ([key, value]) => ({ key, value })),
     changed: [],

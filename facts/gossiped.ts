@@ -1,3 +1,4 @@
+import { isObjectFact } from "../history/previous-release/peers.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { decodeFact } from "./codec.ts";
 import { type Fact, factName } from "./fact.ts";
@@ -22,7 +23,8 @@ export function changesFromGossip(
 ): FactChange[] {
   return values.map(({ key, value }) => {
     try {
-      if (value !== undefined) return { type: "put", fact: known(value) ?? decodeOwnedFact(owner, key, value) };
+      if (value !== undefined && !isObjectFact(key))
+        return { type: "put", fact: known(value) ?? decodeOwnedFact(owner, key, value) };
     } catch (error) {
       onRefused(rejectedFactError(owner, key, error));
     }

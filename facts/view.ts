@@ -9,6 +9,7 @@ import type { Bindings } from "../lib/net/bindings.ts";
 import { type SubscriberOwner, Subscribers } from "../lib/scheduling/subscribers.ts";
 import { AuthorityIndex } from "./authority.ts";
 import { chooseTask } from "./choose.ts";
+import type { Drain } from "./drained.ts";
 import {
   type EndpointFact,
   type Fact,
@@ -49,6 +50,7 @@ export interface NodeView {
 /** The entry type of each table. */
 interface Entries extends Omit<FactsByTable, "nodes"> {
   readonly nodes: NodeView;
+  readonly drains: Drain;
 }
 
 /** A fact that describes a container, and can therefore be unreachable. */
@@ -90,6 +92,7 @@ export type FactChange =
    * endpoints are hidden.
    */
   | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "left" | "forgotten" }
+  | { readonly type: "drain"; readonly drain: Drain; readonly isRemoved?: boolean }
   /** The result of the probes of a node's host. Without a result, a host serves as long as its agent is current. */
   | { readonly type: "host"; readonly owner: string; readonly state: HostState | undefined }
   /** The result of the probes of one container. Without a result, the state of its host applies. */
@@ -124,8 +127,11 @@ export class FactView {
   readonly #readers = new Subscribers<Parameters<ViewReader>>();
   readonly #nodes: Table<NodeFact, NodeView>;
   readonly #tasks: Table<TaskFact, TaskFact>;
+  readonly #drains = createTable<Drain>();
   readonly #byKind = new Map<string, AnyTable>();
-  readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
+  readonly #tables: { readonly name: keyof Entries; readonly table: Pick<AnyTable, "settle" | "shown"> }[] = [
+    { name: "drains", table: this.#drains },
+  ];
   readonly #context = this.#createChoiceContext();
   readonly #noChanges: object;
   #snapshot: Snapshot;
@@ -440,6 +446,12 @@ export class FactView {
       case "owner":
         this.#setLiveness(change.owner, change.liveness);
         break;
+      case "drain": {
+        const { owner, key } = change.drain;
+        if (change.isRemoved) this.#drains.drop(`${owner}/${key}`, owner);
+        else this.#drains.put(`${owner}/${key}`, change.drain);
+        break;
+      }
       case "host":
         this.#setHostState(change.owner, change.state);
         break;
@@ -555,7 +567,7 @@ export class FactView {
 }
 
 /** Creates a table that exposes facts unchanged. By default, it selects each key's only fact. */
-function createTable<F extends Fact>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
+function createTable<F extends Fact | Drain>(choose = ([fact]: Iterable<F>): F | undefined => fact): Table<F, F> {
   return new Table<F, F>({ choose, same: Object.is, factOf: (fact) => fact });
 }
 

@@ -1,8 +1,7 @@
 import * as v from "valibot";
 import { type ChangeSource, nodeName, requireSynced } from "../../cluster/change-support.ts";
-import { listConflicts } from "../../cluster/definition/changes/history.ts";
+import { listConflicts, OBJECT_TYPES } from "../../cluster/definition/changes/objects.ts";
 import type { Receipt } from "../../cluster/definition/changes/operator-change.ts";
-import { SUBJECTS } from "../../cluster/definition/changes/subjects.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/formats/schema.ts";
 import { validateBody } from "../http/body.ts";
@@ -10,7 +9,7 @@ import type { ConflictEntry } from "./state.ts";
 
 const text = v.pipe(v.string(), v.maxLength(512));
 const acceptRequest = strictObject({
-  type: v.picklist(Object.keys(SUBJECTS)),
+  type: v.picklist(OBJECT_TYPES),
   name: text,
   force: v.optional(v.boolean(), false),
 });

@@ -1,6 +1,7 @@
 import type { MasterControl } from "../../cluster/allocation/operations.ts";
 import type { StatusOf } from "../../cluster/allocation/state-json.ts";
 import type { OperatorChanges } from "../../cluster/definition/changes/changes.ts";
+import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import type { PoolDocuments } from "../../cluster/definition/pool-documents.ts";
 import type { Rpc } from "../../cluster/rpc/rpc.ts";
 import type { ServingSource } from "../../cluster/serving.ts";
@@ -8,7 +9,6 @@ import type { ClusterSource, OwnNode } from "../../cluster/source.ts";
 import type { SourceReport } from "../../cluster/tasks/sources.ts";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
 import type { Drains } from "../../cluster/view/drains.ts";
-import type { PoolBody } from "../../facts/kinds/pool.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { PendingRetry } from "../../lib/scheduling/retries.ts";
 import type { Config } from "../config/config.ts";
@@ -41,7 +41,7 @@ export interface ApiState extends Pick<ClusterSource, "members" | "master" | "go
   /** Returns the overlay status that a node has published. */
   readonly statusOf: StatusOf;
   /** The latest version of each pool, including deleted pools, by name. */
-  readonly pools: () => ReadonlyMap<string, Omit<PoolBody, "name">>;
+  readonly pools: () => ReadonlyMap<string, StoredPool>;
   /**
    * Stores a JSON pool definition with the IDs of its selected nodes, or deletes the pool if `document` is undefined.
    * Rejects with a NetError.

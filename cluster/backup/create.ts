@@ -4,15 +4,13 @@ import { adopt } from "../allocation/adopt.ts";
 import { buildRegistry, createDraft } from "../allocation/registry.ts";
 import { allocationsFromView } from "../allocation/remembered.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
-import { changeKind } from "../definition/kinds/change.ts";
 import { composeKind } from "../definition/kinds/compose.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { drainKind } from "../definition/kinds/drain.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { appointmentKind, roleKind } from "../definition/kinds/leadership.ts";
-import { recordsFromPoolFacts } from "../definition/pool-documents.ts";
-import type { DefinitionRecord } from "../definition/record.ts";
-import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
+import { type DefinitionRecord, withChanges } from "../definition/record.ts";
+import type { DefinitionReader } from "../definition/record-set.ts";
 import {
   allocationsFromDefinition,
   heldAllocations,
@@ -24,10 +22,9 @@ import type { ClusterBackup } from "./format.ts";
 /**
  * Record kinds that are left out of a backup's `definition` section. Allocations have their own section. The other
  * listed kinds describe running hosts, and would make a rebuilt cluster wait for masters and keys that no longer exist.
- * The history of changes would make it report conflicts with itself.
  */
 const OMITTED_KINDS: ReadonlySet<string> = new Set(
-  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, drainKind, composeKind, changeKind].map(
+  [allocationKind, activeNetworkKind, appointmentKind, roleKind, contactKind, drainKind, composeKind].map(
     ({ name }) => name,
   ),
 );
@@ -45,10 +42,8 @@ export function createBackup(definition: DefinitionReader, view: Snapshot): Clus
   const current = currentAllocations(definition, view);
   if (current === undefined) return undefined;
   const { tunnel, ...allocations } = current;
-  const records = RecordSet.from([
-    ...definition.records(),
-    ...recordsFromPoolFacts(view.pools.values(), definition),
-  ]).records();
+  // With version vectors, a rebuilt cluster would report conflicts with itself.
+  const records = definition.records().map((record) => withChanges(record, []));
   const sortKey = ({ kind, key }: DefinitionRecord): string => `${kind}/${key}`;
   return {
     allocations,

@@ -1,5 +1,7 @@
 import { FactView, type Snapshot } from "../../facts/view.ts";
-import { asNetError, NetError } from "../../lib/error.ts";
+import { loadSnapshot } from "../../gossip/snapshot.ts";
+import { addPoolFacts } from "../../history/migrations/object-facts.ts";
+import { asNetError, NetError, tryOr } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import type { Services } from "../../lib/services.ts";
 import { replaceDurably } from "../../lib/storage/durable.ts";
@@ -40,6 +42,7 @@ export function loadSavedBackup(files: Files, stateDir: string): ClusterBackup {
   }
   const view =
     activeNetwork(records) === undefined ? loadSavedView(files, stateDir) : loadOptionalView(files, stateDir);
+  addPoolFacts(records, tryOr(() => loadSnapshot(files, snapshotPath(stateDir)), undefined) ?? { logs: [] });
   const backup = createBackup(records, view);
   if (backup === undefined) throw missingStateError(snapshotPath(stateDir), "the snapshot has no assignments");
   return backup;

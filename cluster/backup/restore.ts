@@ -1,4 +1,5 @@
 import type { Snapshot } from "../../facts/view.ts";
+import { upgradeRecords } from "../../history/migrations/records.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { adopt } from "../allocation/adopt.ts";
@@ -10,9 +11,15 @@ import { serializeRecord } from "../allocation/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { overlayKind, VTEP_KEY, vtepKind } from "../definition/kinds/overlay.ts";
 import { policyKind } from "../definition/kinds/policy.ts";
+import { poolKind } from "../definition/kinds/pool.ts";
 import { settingKind } from "../definition/kinds/setting.ts";
-import { listSupersededPolicies } from "../definition/policy-documents.ts";
-import { anonymousRecord, type DefinitionRecord, encodeRecord } from "../definition/record.ts";
+import {
+  anonymousRecord,
+  type DefinitionRecord,
+  encodeRecord,
+  listChanges,
+  withChanges,
+} from "../definition/record.ts";
 import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
 import { belongsInBackup, currentAllocations } from "./create.ts";
 import { omitWeakerEncryption } from "./encryption.ts";
@@ -63,17 +70,16 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   const { kept, skipped: weaker } = omitWeakerEncryption(savedRecords(backup), definition);
   const skipped: Skipped[] = [...weaker];
   // Later changes must also exceed the backup's versions, or a second restore would undo them.
-  const version = backup.definition.reduce((max, saved) => Math.max(max, saved.version), merged.maxVersion) + 1;
+  const version = kept.reduce((max, saved) => Math.max(max, saved.version), merged.maxVersion) + 1;
   for (const saved of kept) {
-    const record = isRebuilt ? { ...saved, version } : saved;
-    const stored = merged.find(record.kind, record.key)?.record;
-    if (stored !== undefined && Bun.deepEquals(stored.value, record.value)) continue;
+    const stored = merged.find(saved.kind, saved.key)?.record;
+    if (stored !== undefined && Bun.deepEquals(stored.value, saved.value)) continue;
+    // A cluster has no default policies or pools, so the later version wins even in a rebuilt one.
+    const overrides = isRebuilt && saved.kind !== policyKind.name && saved.kind !== poolKind.name;
+    const record = withChanges(overrides ? { ...saved, version } : saved, listChanges(stored));
     if (merged.add(encodeRecord(record))) records.push(record);
-    else if (record.kind !== policyKind.name)
-      skipped.push({ object: `${record.kind} ${record.key}`, reason: SUPERSEDED });
+    else skipped.push(...describeSuperseded(record));
   }
-  // A policy record holds all policies as one node last wrote them, and another node's record can override them.
-  skipped.push(...listSupersededPolicies(RecordSet.from(kept), merged).map(describeSkippedPolicy));
   const restoredRecords = records.length;
   const draft = current
     ? applyOverlays(current, definition, merged)
@@ -92,8 +98,10 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   return { records, allocations, summary: { nodes, records: restoredRecords, skipped } };
 }
 
-function describeSkippedPolicy([name, document]: readonly [string, string]): Skipped {
-  return { object: `policy ${name}`, reason: SUPERSEDED, document: JSON.parse(document) };
+function describeSuperseded({ kind, key, value }: DefinitionRecord): Skipped[] {
+  const skipped = { object: `${kind} ${key}`, reason: SUPERSEDED };
+  if (kind !== policyKind.name) return [skipped];
+  return typeof value === "string" ? [{ ...skipped, document: JSON.parse(value) }] : [];
 }
 
 /** Returns the backup's records, and derives records for the overlays and the tunnel if the backup has none. */
@@ -104,7 +112,7 @@ function savedRecords({ allocations, tunnel, definition }: ClusterBackup): Defin
     anonymousRecord(vtepKind, VTEP_KEY, vtep),
     ...[...overlays].map(([name, spec]) => anonymousRecord(overlayKind, name, { spec })),
     ...Object.entries(tunnelSettings).map(([key, value]) => anonymousRecord(settingKind, key, { value })),
-    ...definition.filter(belongsInBackup),
+    ...upgradeRecords(definition).filter(belongsInBackup),
   ]).records();
 }
 

@@ -1,3 +1,4 @@
+import type { RecordConverter } from "../../history/previous-release/records.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { validate, validateJson } from "../../lib/formats/schema.ts";
@@ -5,14 +6,17 @@ import type { Log } from "../../lib/log.ts";
 import { Subscribers } from "../../lib/scheduling/subscribers.ts";
 import { outdatedError } from "../membership/protocol.ts";
 import { OperatorChanges } from "./changes/changes.ts";
+import { policyKind } from "./kinds/policy.ts";
 import type { Peers } from "./peers.ts";
 import {
   compareRanks,
   type DefinitionRecord,
   type EncodedRecord,
   encodeRecord,
+  listChanges,
   type RecordKind,
   recordSchema,
+  withChanges,
 } from "./record.ts";
 import type { DefinitionReader, RecordSet } from "./record-set.ts";
 import { DefinitionStorage, type StorageOptions } from "./storage.ts";
@@ -82,6 +86,7 @@ export class ClusterDefinition implements DefinitionReader {
   readonly self: string;
   readonly storage: DefinitionStorage;
   readonly changes: OperatorChanges;
+  converter: RecordConverter | undefined;
   readonly #records: RecordSet;
   readonly #log: Log;
   /** A record reaches every node, so an uncaught exception could degrade every agent in the cluster. */
@@ -106,6 +111,10 @@ export class ClusterDefinition implements DefinitionReader {
     return this.#syncState;
   }
 
+  get maxVersion(): number {
+    return this.#records.maxVersion;
+  }
+
   get<T>(kind: RecordKind<T>, key: string): T | undefined {
     return this.#records.get(kind, key);
   }
@@ -120,6 +129,10 @@ export class ClusterDefinition implements DefinitionReader {
 
   records(): DefinitionRecord[] {
     return this.#records.records();
+  }
+
+  recordsOf(kind: { readonly name: string }): readonly DefinitionRecord[] {
+    return this.#records.recordsOf(kind);
   }
 
   /**
@@ -156,7 +169,8 @@ export class ClusterDefinition implements DefinitionReader {
     const added: EncodedRecord[] = [];
     let isFull = false;
     for (const entry of records.map(encodeRecord)) {
-      if (!this.#fits(entry, MERGE_HEADROOM)) isFull = true;
+      // The policies have their own limit, and must not arrive in part.
+      if (entry.record.kind !== policyKind.name && !this.#fits(entry, MERGE_HEADROOM)) isFull = true;
       else if (this.#records.add(entry)) added.push(entry);
     }
     if (added.length > 0) this.#announce(added, sender);
@@ -239,12 +253,12 @@ export class ClusterDefinition implements DefinitionReader {
 
   #write(fields: Omit<DefinitionRecord, "author">): void {
     const tried = describeWrite(fields.kind, fields.key);
+    const stored = this.record({ name: fields.kind }, fields.key);
     // The round trip through JSON gives this node exactly the value that its peers receive.
-    const json = JSON.stringify({ ...fields, author: this.self });
+    const json = JSON.stringify(withChanges({ ...fields, author: this.self }, listChanges(stored)));
     const entry = encodeRecord(
       validateJson(recordSchema, json, (reason) => new NetError("invalid", { tried, said: reason })),
     );
-    const stored = this.#records.find(fields.kind, fields.key)?.record;
     if (stored !== undefined && compareRanks(fields.rank, stored.rank) < 0) {
       throw new NetError("conflict", { tried, said: `a record from node ${stored.author} takes precedence` });
     }

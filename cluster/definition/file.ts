@@ -1,8 +1,9 @@
 import * as v from "valibot";
+import { upgradeRecords } from "../../history/migrations/records.ts";
 import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { formatCount } from "../../lib/text/count.ts";
-import { encodeRecord, hashText, recordSchema } from "./record.ts";
+import { hashText, recordSchema } from "./record.ts";
 import { type DefinitionReader, RecordSet } from "./record-set.ts";
 
 // The file has a JSON header line and then one line per record: the record's hash, a space and its JSON text. Damage
@@ -39,7 +40,7 @@ export function readDefinition(files: Files, stateDir: string): DefinitionReader
 /** Returns every intact record of the file. Throws a NetError only if the file system fails. */
 export function loadDefinitionFile(files: Files, stateDir: string): DefinitionFile {
   const path = definitionPath(stateDir);
-  const records = new RecordSet();
+  let records = new RecordSet();
   const damaged = (damage: string): DefinitionFile => ({ records, hasSynced: false, damage });
   if ((files.stat(path)?.size ?? 0) > MAX_FILE_BYTES) return damaged("the file is too large");
   const content = files.read(path, MAX_FILE_BYTES);
@@ -47,15 +48,15 @@ export function loadDefinitionFile(files: Files, stateDir: string): DefinitionFi
   const [firstLine = "", ...lines] = new TextDecoder().decode(content).split("\n");
   const format = parseLine(formatSchema, firstLine)?.format ?? FORMAT;
   if (format > FORMAT) return damaged(`a newer release wrote the file in format ${format}`);
-  for (const line of lines) {
+  const stored = [...new Set(lines)].flatMap((line) => {
     const json = line.slice(line.indexOf(" ") + 1);
-    const record = line.startsWith(hashText(json)) ? parseLine(recordSchema, json) : undefined;
-    if (record !== undefined) records.add(encodeRecord(record));
-  }
+    return (line.startsWith(hashText(json)) ? parseLine(recordSchema, json) : undefined) ?? [];
+  });
+  records = RecordSet.from(upgradeRecords(stored));
   const header = parseLine(headerSchema, firstLine);
   if (header === undefined) return damaged("the file header is corrupt");
-  if (header.records === records.size) return { records, hasSynced: header.hasSynced };
-  return damaged(`the file is corrupt: ${records.size} of ${formatCount(header.records, "record")} could be read`);
+  if (header.records === stored.length) return { records, hasSynced: header.hasSynced };
+  return damaged(`the file is corrupt: ${stored.length} of ${formatCount(header.records, "record")} could be read`);
 }
 
 export function formatDefinitionFile({ records, hasSynced }: DefinitionFile): string {

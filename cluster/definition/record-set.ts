@@ -4,8 +4,8 @@ import {
   type EncodedRecord,
   encodeRecord,
   hashText,
+  mergeRecords,
   type RecordKind,
-  supersedes,
 } from "./record.ts";
 
 /** Records are grouped by the first byte of their ID, so that two nodes can locate their differences. */
@@ -20,6 +20,8 @@ export interface DefinitionReader {
   record(kind: { readonly name: string }, key: string): DefinitionRecord | undefined;
   /** Returns the records of all kinds, including tombstones. */
   records(): DefinitionRecord[];
+  /** Returns the records of one kind, including tombstones. Returns the same array until one of them changes. */
+  recordsOf(kind: { readonly name: string }): readonly DefinitionRecord[];
 }
 
 interface Entry extends EncodedRecord {
@@ -31,6 +33,7 @@ export class RecordSet implements DefinitionReader {
   readonly #byKind = new Map<string, Map<string, Entry>>();
   readonly #byId = new Map<string, Entry>();
   readonly #lists = new Map<string, ReadonlyMap<string, unknown>>();
+  readonly #recordLists = new Map<string, readonly DefinitionRecord[]>();
   readonly #bucketDigests = new BigUint64Array(BUCKET_COUNT);
   readonly #unreadable = new Set<DefinitionRecord>();
   #digest: string | undefined;
@@ -97,6 +100,12 @@ export class RecordSet implements DefinitionReader {
     return this.entries().map(({ record }) => record);
   }
 
+  recordsOf({ name }: { readonly name: string }): readonly DefinitionRecord[] {
+    return this.#recordLists.getOrInsertComputed(name, () =>
+      Array.from(this.#byKind.get(name)?.values() ?? [], ({ record }) => record),
+    );
+  }
+
   entries(): EncodedRecord[] {
     return [...this.#byId.values()];
   }
@@ -121,10 +130,11 @@ export class RecordSet implements DefinitionReader {
       .map(({ id, hash }) => [id, hash]);
   }
 
-  /** Adds a record if it supersedes the stored record of its key. Returns true if the set changed. */
-  add(entry: EncodedRecord): boolean {
-    const previous = this.find(entry.record.kind, entry.record.key);
-    if (previous !== undefined && !supersedes(entry, previous)) return false;
+  /** Merges a record with the stored record of its key. Returns true if the set changed. */
+  add(received: EncodedRecord): boolean {
+    const previous = this.find(received.record.kind, received.record.key);
+    const entry = previous === undefined ? received : mergeRecords(previous, received);
+    if (entry === previous) return false;
     this.#replaced?.getOrInsert(entry.id, previous);
     if (previous !== undefined) this.#remove(previous);
     this.#insert(entry);
@@ -165,6 +175,7 @@ export class RecordSet implements DefinitionReader {
     this.#bytes += entry.bytes;
     this.#toggleDigest(entry);
     this.#lists.delete(kind);
+    this.#recordLists.delete(kind);
   }
 
   #remove(entry: Entry): void {
@@ -175,6 +186,7 @@ export class RecordSet implements DefinitionReader {
     this.#bytes -= entry.bytes;
     this.#toggleDigest(entry);
     this.#lists.delete(kind);
+    this.#recordLists.delete(kind);
   }
 
   #toggleDigest({ id, hash }: EncodedRecord): void {

@@ -1,4 +1,5 @@
 import type { FactView } from "../../facts/view.ts";
+import { convertRecords } from "../../history/previous-release/records.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { sameItems } from "../../lib/collections/memo.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -47,7 +48,7 @@ export interface ReplicatorOptions extends Pick<Services, "log" | "clock" | "ran
 export class Replicator implements Replication {
   readonly exchanges = { succeeded: 0, failed: 0 };
   readonly #options: ReplicatorOptions;
-  readonly #stopServing: Cancel;
+  readonly #cancels: readonly Cancel[];
   readonly #startedAt: number;
   #peers: Peers = { live: new Map(), unidentified: [], unreachable: [], outdated: [] };
   #peerInputs: readonly unknown[] = [];
@@ -67,8 +68,10 @@ export class Replicator implements Replication {
   constructor(options: ReplicatorOptions) {
     this.#options = options;
     this.#startedAt = options.clock.monotonic();
-    this.#stopServing = serveExchanges(options.definition, options.rpc, (caller) => this.#noteMatch(caller));
-    options.definition.attach(this);
+    const { definition, rpc, member } = options;
+    const onMatch = (caller: string): void => this.#noteMatch(caller);
+    this.#cancels = [serveExchanges(definition, rpc, onMatch), convertRecords(definition, rpc, member.view, onMatch)];
+    definition.attach(this);
     this.#scheduleRound(0);
   }
 
@@ -133,7 +136,7 @@ export class Replicator implements Replication {
   stop(): void {
     this.#isStopped = true;
     this.#nextRound?.cancel();
-    this.#stopServing();
+    for (const cancel of this.#cancels) cancel();
   }
 
   #refreshPeers(): void {

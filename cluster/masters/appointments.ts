@@ -6,6 +6,7 @@ import type { Files } from "../../lib/storage/files.ts";
 import { StateFile } from "../../lib/storage/state-file.ts";
 import { readStoredEpoch } from "../allocation/file-store.ts";
 import { type EngineName, engineOf, restoreMarkerPath, storePath } from "../allocation/open-store.ts";
+import type { OperatorChange } from "../definition/changes/operator-change.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import {
   APPOINTMENT_KEY,
@@ -102,14 +103,17 @@ export class Appointments {
   }
 
   /** Makes this node a master of `store`. All other masters switch to that store, or step down if it is a file. */
-  async appointSelf(store: string): Promise<void> {
+  async appointSelf(store: string, change?: OperatorChange): Promise<void> {
     const { definition, member } = this.#context;
     const epoch = this.highestEpoch() + EPOCH_GAP;
     const redacted = redactPasswords(store);
     if (redacted !== store) await this.#saveUrl(epoch, store);
     const appointment = { epoch, store: redacted, master: member.id, configuredStore: this.#configuredStore() };
-    definition.put(appointmentKind, APPOINTMENT_KEY, appointment);
-    this.storeRole("master");
+    const write = (): void => {
+      definition.put(appointmentKind, APPOINTMENT_KEY, appointment);
+      this.storeRole("master");
+    };
+    return change === undefined ? write() : change.storeRecords(write);
   }
 
   /** Honors changes that an operator made while the agent was stopped: an edit of `overlay_store`, or a restore. */

@@ -1,13 +1,13 @@
 import { gunzipSync, gzipSync } from "node:zlib";
 import * as v from "valibot";
+import { upgradeRecords } from "../../history/migrations/records.ts";
 import { messageOf } from "../../lib/error.ts";
 import { validate } from "../../lib/formats/schema.ts";
 import type { EntryWrite, TermLog } from "../allocation/store.ts";
 import { parseStored, STORED_FORMAT, unreadableDataError } from "../allocation/stored.ts";
-import { computeBasis, type Proposal } from "../definition/changes/engine.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
-import { type DefinitionRecord, encodeRecord, recordSchema, supersedes } from "../definition/record.ts";
+import { type DefinitionRecord, encodeRecord, isCovered, recordSchema, supersedes } from "../definition/record.ts";
 
 const MAX_DECODED_BYTES = 16 << 20;
 
@@ -57,19 +57,19 @@ export class ChangeLog {
     return this.#enqueue(() => this.#log.write([]));
   }
 
-  /** Stores and merges a change, or resolves to false if its basis is outdated. A repeated call is harmless. */
-  append({ records, basis }: Proposal): Promise<boolean> {
+  /** Stores and merges a change, or resolves to false if it is outdated. A repeated call is harmless. */
+  append(records: readonly DefinitionRecord[]): Promise<boolean> {
     return this.#enqueue(async () => {
       const isRepeated = records.map(encodeRecord).every(({ id, record }) => Bun.deepEquals(this.#find(id), record));
       if (isRepeated) return true;
-      if (computeBasis(this.#definition, records) !== basis) return false;
+      if (!records.every((record) => this.#replacesAllChanges(record))) return false;
       const number = this.#last + 1;
       this.#index(number, records);
       this.#outdated.delete(number);
       const cleanups = [...this.#outdated].map((each) => this.#compact(each));
       this.#outdated.clear();
       await this.#log
-        .write([{ name: String(number), data: encodeLogEntry(records) }, ...cleanups])
+        .write([{ name: String(number), data: this.#encode(records) }, ...cleanups])
         .catch((error: unknown) => {
           this.#failure = error;
           throw error;
@@ -77,6 +77,16 @@ export class ChangeLog {
       this.#definition.merge(records);
       return true;
     });
+  }
+
+  #replacesAllChanges({ kind, key, changes }: DefinitionRecord): boolean {
+    const known = this.#definition.record({ name: kind }, key)?.changes ?? [];
+    if (changes === undefined || Bun.deepEquals(changes, known)) return true;
+    return known.every((change) => isCovered(change, changes)) && !changes.some((change) => isCovered(change, known));
+  }
+
+  #encode(records: readonly DefinitionRecord[]): Uint8Array {
+    return encodeLogEntry(this.#definition.converter?.toLogEntry(records) ?? records);
   }
 
   #find(id: string): DefinitionRecord | undefined {
@@ -102,7 +112,7 @@ export class ChangeLog {
   #compact(number: number): EntryWrite {
     const records = [...(this.#entries.get(number)?.values() ?? [])];
     if (records.length === 0) this.#entries.delete(number);
-    return { name: String(number), data: records.length === 0 ? undefined : encodeLogEntry(records) };
+    return { name: String(number), data: records.length === 0 ? undefined : this.#encode(records) };
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -123,8 +133,9 @@ export class ChangeLog {
       return { number: Number(name), records: decodeLogEntry(data, source) };
     });
     // Write access to the engine must not suffice to admit a node.
-    this.#definition.merge(entries.flatMap(({ records }) => records).filter(({ kind }) => kind !== identityKind.name));
-    for (const { number, records } of entries) this.#index(number, records);
+    const admitted = entries.flatMap(({ records }) => records).filter(({ kind }) => kind !== identityKind.name);
+    this.#definition.merge(upgradeRecords(admitted, this.#definition));
+    for (const { number, records } of entries) this.#index(number, upgradeRecords(records));
     this.#isLoaded = true;
   }
 }

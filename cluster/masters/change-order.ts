@@ -4,8 +4,9 @@ import { asNetError, NetError } from "../../lib/error.ts";
 import { pollUntil, sleep } from "../../lib/scheduling/poll.ts";
 import { withTimeLimit } from "../../lib/scheduling/time-limit.ts";
 import type { EngineName } from "../allocation/open-store.ts";
-import type { ChangeEngine, EngineRequest, Proposal } from "../definition/changes/engine.ts";
+import type { ChangeEngine, EngineRequest } from "../definition/changes/operator-change.ts";
 import { exchange } from "../definition/exchange.ts";
+import type { DefinitionRecord } from "../definition/record.ts";
 import { defineMethod } from "../rpc/rpc.ts";
 import { findEngine } from "./appointments.ts";
 import { type ChangeLog, decodeLogEntry, encodeLogEntry } from "./change-log.ts";
@@ -25,12 +26,9 @@ type Verdict = v.InferOutput<typeof verdict>["verdict"];
 
 const VERIFY = defineMethod({ name: "changes.verify", request: v.object({}), response: verdict });
 
-const PROPOSE = defineMethod({
-  name: "changes.propose",
-  request: v.object({
-    entry: v.pipe(v.string(), v.maxLength((MAX_ENTRY_BYTES / 3) * 4)),
-    basis: v.pipe(v.string(), v.maxLength(64)),
-  }),
+export const PROPOSE = defineMethod({
+  name: "changes.append",
+  request: v.object({ entry: v.pipe(v.string(), v.maxLength((MAX_ENTRY_BYTES / 3) * 4)) }),
   response: verdict,
 });
 
@@ -56,9 +54,9 @@ export class ChangeOrder {
     this.#leader = leader;
     this.#cancels = [
       rpc.handle(VERIFY, () => this.#serve((log) => log.verify().then(() => true))),
-      rpc.handle(PROPOSE, ({ entry, basis }) => {
+      rpc.handle(PROPOSE, ({ entry }) => {
         const records = decodeLogEntry(Buffer.from(entry, "base64"), "the proposed change");
-        return this.#serve((log) => log.append({ records, basis }));
+        return this.#serve((log) => log.append(records));
       }),
     ];
     definition.changes.attachEngine(() => this.#findEngine());
@@ -81,7 +79,7 @@ export class ChangeOrder {
     return {
       name,
       sync: (request) => this.#sync(name, request),
-      propose: (request, proposal) => this.#propose(name, request, proposal),
+      propose: (request, records) => this.#propose(name, request, records),
     };
   }
 
@@ -96,18 +94,18 @@ export class ChangeOrder {
     if (outcome.verdict !== "accepted") throw await this.#explainNoLeader(engine, request, outcome.failure);
   }
 
-  async #propose(engine: EngineName, request: EngineRequest, { records, basis }: Proposal): Promise<boolean> {
+  async #propose(engine: EngineName, request: EngineRequest, records: readonly DefinitionRecord[]): Promise<boolean> {
+    const { definition, rpc } = this.#context;
     const { tried } = request;
     const entry = encodeLogEntry(records);
     if (entry.length > MAX_ENTRY_BYTES) {
       const said = `the change is too large for ${engine}`;
       throw new NetError("exhausted", { tried, said, remedy: "nothing was changed; make several smaller changes" });
     }
-    const proposal = { entry: entry.toBase64(), basis };
-    const { verdict, failure } = await this.#askLeader(
-      request,
-      async (leader) => (await this.#context.rpc.call(leader, PROPOSE, proposal)).verdict,
-    );
+    const { verdict, failure } = await this.#askLeader(request, async (leader) => {
+      const converted = definition.converter?.propose(leader, records);
+      return (await (converted ?? rpc.call(leader, PROPOSE, { entry: entry.toBase64() }))).verdict;
+    });
     if (verdict === "accepted") return true;
     if (failure === undefined && verdict === "outdated") return false;
     if (failure === undefined) throw await this.#explainNoLeader(engine, request);

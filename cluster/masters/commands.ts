@@ -7,6 +7,7 @@ import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import { aliveError, type OverlayLeader } from "../allocation/leader.ts";
 import { validateStore } from "../allocation/open-store.ts";
 import type { MasterOperations, StoreStatus } from "../allocation/operations.ts";
+import type { OperatorChange } from "../definition/changes/operator-change.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { roleKind } from "../definition/kinds/leadership.ts";
 import { REMOVAL_NOTICE } from "../trust/commands.ts";
@@ -99,8 +100,9 @@ export class MasterCommands implements MasterOperations {
       });
     }
     definition.requireWritable(tried);
-    definition.put(roleKind, node, { role: "agent" } as const);
-    await definition.replicate();
+    const change = this.#openChange(tried);
+    await change.storeRecords(() => definition.put(roleKind, node, { role: "agent" } as const));
+    await change.confirm();
     await this.#waitFor(tried, "the node has not stepped down", () => !this.#masterIds().includes(node));
     if (leader === node) await this.#awaitLeader(tried);
     return this.status();
@@ -141,8 +143,9 @@ export class MasterCommands implements MasterOperations {
     if (store === "file") return this.#takeOver(store, tried);
     await prepareEngine(this.#context, store, store);
     if (this.#appointments.localStore() !== store) return this.#takeOver(store, tried);
-    this.#appointments.storeRole("master");
-    await definition.replicate();
+    const change = this.#openChange(tried);
+    await change.storeRecords(() => this.#appointments.storeRole("master"));
+    await change.confirm();
     await this.#candidacy.reconcile();
     await this.#awaitLeader(tried);
     return this.#localStatus();
@@ -181,8 +184,9 @@ export class MasterCommands implements MasterOperations {
       const remedy = "run the command on a node that has a subnet";
       throw new NetError("unavailable", { tried, said: "the node has not received the cluster's allocations", remedy });
     }
-    await this.#appointments.appointSelf(store);
-    await definition.replicate();
+    const change = this.#openChange(tried);
+    await this.#appointments.appointSelf(store, change);
+    await change.confirm();
     await this.#awaitLeader(tried);
     const winner = this.#appointments.current();
     if (winner?.store !== redactPasswords(store) || this.#appointments.role() !== "master") {
@@ -259,6 +263,11 @@ export class MasterCommands implements MasterOperations {
     const subnets = [...record.subnets.values()].flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat()).map(formatPrefix);
     log.warn("node renumbered", { node, subnets });
     return { subnets };
+  }
+
+  /** These commands recover a cluster that has lost its majority, its leader or its engine, so they need none of them. */
+  #openChange(tried: string): OperatorChange {
+    return this.#context.definition.changes.open({ tried, force: true, bypassesEngine: true });
   }
 
   #localStatus(): StoreStatus & { masters: string[] } {

@@ -14,7 +14,7 @@ import { serializeNetwork } from "../allocation/stored.ts";
 import type { NodeRequest } from "../allocation/types.ts";
 import { disableDcosOverlays } from "../dcos/disabled-overlay.ts";
 import type { AllocationFollower } from "../dcos/follower.ts";
-import { type History, listHistories } from "../definition/changes/history.ts";
+import { listContested } from "../definition/changes/objects.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { isDcosOverlay } from "../definition/kinds/dcos.ts";
 import { underlayAddresses } from "../view/facts-cluster.ts";
@@ -59,14 +59,6 @@ export class Leadership {
     this.#options = options;
     const follower = options.dcos?.follower;
     const listReleased = memoLast((_stored: unknown) => listReleasedBlocks(definition));
-    const listContested = memoLast(
-      (histories: ReadonlyMap<string, History>) =>
-        new Set(
-          [...histories.values()].flatMap(({ subject, key, open }) =>
-            subject === "network" && open.length > 1 ? key : [],
-          ),
-        ),
-    );
     this.#following = follower?.watch(() => this.leader(), onChange);
     this.#campaign = new Campaign({
       store,
@@ -78,7 +70,7 @@ export class Leadership {
       released: () => listReleased(definition.list(allocationKind)),
       containers: (node, overlay) => member.view.snapshot().statuses.get(`${node}/${overlay}`)?.body.containers,
       existing: { get: (id) => heldAllocation(definition, id), values: () => heldAllocations(definition) },
-      contested: () => listContested(listHistories(definition)),
+      contested: () => new Set(listContested(definition, "network")),
       nodes: () => {
         this.#registered.clear();
         this.#following?.request();

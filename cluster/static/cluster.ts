@@ -101,9 +101,9 @@ export class StaticCluster implements ClusterSource {
     this.rpc = new RpcDispatcher(this.facts.id);
     // A separate directory keeps local records out of a gossip cluster that the node belonged to or joins later.
     this.definition = new ClusterDefinition({ self: name, stateDir: `${stateDir}/static`, files, clock, log });
-    this.drains = new Drains({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
+    this.drains = new Drains({ definition: this.definition, facts: this.facts, now: () => clock.now() });
     this.#ownFacts = new OwnFacts(this.facts, info, new ContainerCounter(files, config.data_dir));
-    this.pools = new PoolDocuments({ definition: this.definition, facts: this.facts, now: () => clock.now(), log });
+    this.pools = new PoolDocuments(this.definition, () => clock.now());
     this.taskLinks = new TaskLinks({ member: this.facts, stateDir, files, log, clock });
     this.#sources = createTaskSources({
       config,
@@ -219,7 +219,6 @@ export class StaticCluster implements ClusterSource {
     await this.#sources.stop();
     await this.#snapshots?.stop();
     this.drains.stop();
-    this.pools.stop();
     await this.definition.stop();
   }
 

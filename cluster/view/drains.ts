@@ -1,12 +1,10 @@
-import type { DrainBody, DrainFact } from "../../facts/kinds/drain.ts";
+import type { Drain, DrainBody } from "../../facts/drained.ts";
 import { LIMIT } from "../../facts/limit.ts";
-import type { Snapshot } from "../../facts/view.ts";
-import { keptDrainsOnlyAsFacts } from "../../history/previous-release/peers.ts";
+import type { FactChange, Snapshot } from "../../facts/view.ts";
 import { formatService } from "../../inventory/workload.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { hasNoChanges } from "../../lib/collections/delta.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import { NetError } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import type { ChangeRequest, Receipt } from "../definition/changes/operator-change.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
@@ -16,7 +14,7 @@ import { MAX_RECORD_BYTES } from "../definition/record.ts";
 import { listCutOffServices } from "./last-backends.ts";
 import type { NodeFacts } from "./node-facts.ts";
 
-/** Leaves room for the history in the record of a change. */
+/** Leaves room for the record's metadata. */
 const MAX_LIST_BYTES = MAX_RECORD_BYTES - 16 * 1024;
 
 type Target = Pick<DrainBody, "target" | "id">;
@@ -28,57 +26,39 @@ export interface Targets extends Pick<DrainBody, "target"> {
 
 export interface DrainsOptions {
   readonly definition: ClusterDefinition;
-  readonly facts: NodeFacts;
+  readonly facts: Pick<NodeFacts, "id" | "view">;
   readonly now: () => number;
-  readonly log: Log;
 }
 
 export interface DrainChange {
   /** Never empty. `owner` is the ID of the node on which the drain was requested. */
-  readonly drains: readonly Pick<DrainFact, "owner" | "body">[];
+  readonly drains: readonly Pick<Drain, "owner" | "body">[];
   readonly receipt: Receipt;
 }
 
 /**
- * Stores drains in the cluster definition, and publishes them as facts, which the load balancers read.
- * The node that received a request publishes it. If that node is forgotten or expires, another one takes over.
+ * Stores drains in the cluster definition, and shows them in the view, which the load balancers read. If the node that
+ * received a request is forgotten or expires, the drain stays in effect for as long as its target exists.
  */
 export class Drains {
   readonly #options: DrainsOptions;
   readonly #cancels: readonly Cancel[];
-  /** The drains in this node's saved facts. They apply until this node has a record. */
-  readonly #inherited: readonly DrainBody[];
-  #published: ReadonlyMap<string, DrainBody> = new Map();
+  /** By `<owner>/<key>`. */
+  #shown: ReadonlyMap<string, Drain> = new Map();
   #isStopped = false;
 
-  /** Call before this run publishes its node fact. */
   constructor(options: DrainsOptions) {
     const { definition, facts } = options;
     this.#options = options;
-    const published = facts.view.ownedBy(facts.id, "drain").map(({ body }) => body);
-    const foreign = [...definition.list(drainKind)].flatMap(([owner, { drains }]) =>
-      owner === facts.id ? [] : drains,
-    );
-    this.#inherited = published.filter(
-      (drain) => !foreign.some((each) => each.since === drain.since && keyOf(each) === keyOf(drain)),
-    );
-    const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
-    if (previous !== undefined && keptDrainsOnlyAsFacts(previous) && definition.get(drainKind, facts.id)) {
-      definition.delete(drainKind, facts.id);
-      definition.changes.record("drain", [facts.id]);
-    }
-    this.#published = indexDrains(published);
-    for (const [key, body] of this.#published) facts.publisher.put({ kind: "drain", key, body });
-    facts.publisher.flush();
     this.#cancels = [
-      definition.subscribe(drainKind, () => this.#publish()),
-      facts.view.subscribe(({ nodes, tasks }) => {
-        const isRelevant = !hasNoChanges(nodes) || (!hasNoChanges(tasks) && this.#listOrphaned().length > 0);
-        // Deferred, because view subscribers must not publish facts.
-        if (isRelevant && definition.list(drainKind).size > 0) queueMicrotask(() => this.#publish());
+      definition.subscribe(drainKind, () => this.#show()),
+      facts.view.subscribe(({ nodes, registrations }) => {
+        const isRelevant = !hasNoChanges(nodes) || (!hasNoChanges(registrations) && this.#listOrphaned().length > 0);
+        // Deferred, because view subscribers must not change the view.
+        if (isRelevant && definition.list(drainKind).size > 0) queueMicrotask(() => this.#show());
       }),
     ];
-    this.#publish();
+    this.#show();
   }
 
   /**
@@ -99,7 +79,6 @@ export class Drains {
       }
       const own = indexDrains(this.#listOf(facts.id));
       drains = [...new Set(ids)].map((id) => own.get(keyOf({ target, id })) ?? describe(view, { target, id, since }));
-      for (const drain of drains) facts.publisher.check("drain", drain);
       if (!request.force) requireBackends(listCutOffServices(view, drains, definition.list(poolKind).size > 0), tried);
       return new Map([[facts.id, makeRoom([...new Set([...own.values(), ...drains])], view, tried)]]);
     });
@@ -148,8 +127,7 @@ export class Drains {
   }
 
   #listOf(owner: string): readonly DrainBody[] {
-    const { definition, facts } = this.#options;
-    return definition.get(drainKind, owner)?.drains ?? (owner === facts.id ? this.#inherited : []);
+    return this.#options.definition.get(drainKind, owner)?.drains ?? [];
   }
 
   /** Returns the IDs of the former nodes that still have drains. */
@@ -161,22 +139,21 @@ export class Drains {
     );
   }
 
-  #publish(): void {
+  #show(): void {
     if (this.#isStopped) return;
-    const { facts, log } = this.#options;
-    const view = facts.view.snapshot();
-    const orphans = this.#listOrphaned().flatMap((owner) => this.#listOf(owner).filter((each) => exists(view, each)));
-    const adopted = orphans.length > 0 && isFirstLiveNode(view, facts.id) ? orphans : [];
-    const wanted = indexDrains([...adopted, ...this.#listOf(facts.id)]);
-    if (Bun.deepEquals(wanted, this.#published)) return;
-    try {
-      for (const key of this.#published.keys()) if (!wanted.has(key)) facts.publisher.remove({ kind: "drain", key });
-      for (const [key, body] of wanted) facts.publisher.put({ kind: "drain", key, body });
-      facts.publisher.flush();
-      this.#published = wanted;
-    } catch (error) {
-      log.warn("drains not published", { problem: messageOf(error) });
+    const { definition, facts } = this.#options;
+    const [view, orphaned] = [facts.view.snapshot(), new Set(this.#listOrphaned())];
+    const wanted = new Map<string, Drain>();
+    for (const [owner, { drains }] of definition.list(drainKind)) {
+      for (const [key, body] of indexDrains(drains))
+        if (!orphaned.has(owner) || exists(view, body)) wanted.set(`${owner}/${key}`, { owner, key, body });
     }
+    const changes: FactChange[] = [];
+    for (const [id, drain] of this.#shown) if (!wanted.has(id)) changes.push({ type: "drain", drain, isRemoved: true });
+    for (const [id, drain] of wanted)
+      if (!Bun.deepEquals(drain, this.#shown.get(id))) changes.push({ type: "drain", drain });
+    this.#shown = wanted;
+    if (changes.length > 0) facts.view.apply(changes);
   }
 }
 
@@ -195,10 +172,6 @@ function exists({ nodes, inventory }: Snapshot, { target, id }: Target): boolean
 function describe({ inventory }: Snapshot, drain: DrainBody): DrainBody {
   const task = drain.target === "task" ? inventory.registrations.get(drain.id) : undefined;
   return task === undefined ? drain : { ...drain, service: formatService(task).slice(0, LIMIT.text) };
-}
-
-function isFirstLiveNode({ nodes }: Snapshot, id: string): boolean {
-  return !nodes.values().some(({ fact, liveness }) => fact.key < id && liveness === "alive");
 }
 
 /** A drain outlives its task, so a full list drops the oldest drains of tasks that have ended. */

@@ -3,9 +3,10 @@ import { isRunDirLocked } from "../../agent/run-dir.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { replaceDurably } from "../../lib/storage/durable.ts";
 import type { Files } from "../../lib/storage/files.ts";
-import { applyEdit, type FileEdit, readJournal, writeJournal } from "../journal.ts";
+import { applyEdit, type FileEdit, readContent, readJournal, writeJournal } from "../journal.ts";
 import type { MigrationHost } from "./host.ts";
 import { findLastRelease } from "./last-release.ts";
+import { planOneRecord } from "./object-facts.ts";
 import { planOneBehavior } from "./one-behavior.ts";
 import { undoRollbacks } from "./undo-rollback.ts";
 
@@ -13,7 +14,7 @@ import { undoRollbacks } from "./undo-rollback.ts";
 export type Migration = (host: MigrationHost, release: string | undefined) => readonly FileEdit[];
 
 /** The number in `state_dir/format` counts the migrations that have run. Only append to this list. */
-const MIGRATIONS: readonly Migration[] = [planOneBehavior];
+const MIGRATIONS: readonly Migration[] = [planOneBehavior, planOneRecord];
 
 /** Holds the earlier version of each file that a migration has changed. */
 export function migrationCopyPath(stateDir: string, format: number): string {
@@ -50,6 +51,9 @@ async function run(host: MigrationHost, migration: Migration, format: number): P
   const path = migrationCopyPath(config.state_dir, format);
   let journal = readJournal(files, path);
   files.makeDirectory(config.state_dir, 0o700);
+  // If an agent has rewritten one of its files since, only the number was lost, and the saved plan is outdated.
+  if (journal?.edits.some((edit) => edit.path.startsWith(`${config.state_dir}/`) && isOutdated(files, edit)))
+    journal = undefined;
   if (journal === undefined) {
     const release = findLastRelease(files, config);
     journal = { release: release ?? "", edits: [...migration(host, release)] };
@@ -62,6 +66,11 @@ async function run(host: MigrationHost, migration: Migration, format: number): P
   }
   await replaceDurably(files, formatPath(config.state_dir), `${format}\n`);
   if (journal.edits.length > 0) log.info("stored data migrated", { format, copy: path });
+}
+
+function isOutdated(files: Files, { path, before, after }: FileEdit): boolean {
+  const current = readContent(files, path);
+  return !Bun.deepEquals(current, before) && !Bun.deepEquals(current, after);
 }
 
 /** Migrations leave current data alone, so a damaged number only repeats them. */

@@ -56,7 +56,7 @@ export function inferMesosDns({ features = [] }: Capabilities): boolean {
   return features.includes(MESOS_DNS);
 }
 
-/** Returns true if a saved node fact is from a run that changed its drains without updating their record. */
-export function keptDrainsOnlyAsFacts({ protocol, features = [] }: Pick<NodeBody, "protocol" | "features">): boolean {
-  return protocol === undefined && !features.includes(STORED_DRAINS);
+/** Returns true for the gossip key of a pool or a drain. Release 0.5.0 also has them as records, which suffice. */
+export function isObjectFact(key: string): boolean {
+  return key.startsWith("pool/") || key.startsWith("drain/");
 }

@@ -9,6 +9,7 @@ import { runSystemProgram } from "../../agent/host/system-program.ts";
 import { findAgent, holdRunDir, isRunDirLocked } from "../../agent/run-dir.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { applyEdit, readJournal, writeJournal } from "../journal.ts";
+import { downgradeDefinitionFiles } from "./records.ts";
 import { namesPreviousRelease, PREVIOUS_VERSION } from "./release.ts";
 import { listNewResources, planRollback, type RollbackPlan } from "./rollback-plan.ts";
 
@@ -70,6 +71,7 @@ export async function rollBack(
   const remedy = "stop the service that restarts the agent, then run the command again";
   const lock = isDowngraded ? undefined : holdRunDir(files, config.run_dir, process.pid, { tried: OPERATION, remedy });
   try {
+    if (!isDowngraded) await downgradeDefinitionFiles(files, config.state_dir);
     const steps = await cleanUp(listNewResources(host), { dryRun: false, force: true });
     const success = isDowngraded ? "cleaned" : "prepared";
     finish(isClean(steps) ? success : "incomplete", steps);

@@ -28,7 +28,7 @@ export async function renewCertificate(source: ChangeSource, name: string): Prom
   const inventory = await collectCertificates(source);
   const entries = findAcmeEntries(inventory, name, tried);
   if (!entries.some(isInUse)) throw explainUnmanaged(inventory, name, tried);
-  return { name, revoked: [], generation: await requestOrder(source, name, entries) };
+  return { name, revoked: [], generation: await requestOrder(source, name, entries, tried) };
 }
 
 /** Revokes a hostname's certificate and requests a new one, or revokes only the certificates that it has replaced. */
@@ -58,7 +58,7 @@ export async function revokeCertificate(
   );
   const revoked = outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
   // The request also makes the load balancers delete an unused certificate.
-  const generation = isReplaced || revoked.length === 0 ? undefined : await requestOrder(source, name, entries);
+  const generation = isReplaced || revoked.length === 0 ? undefined : await requestOrder(source, name, entries, tried);
   const failure = outcomes.find((outcome) => outcome.status === "rejected");
   if (failure !== undefined) {
     const said = (failure.reason instanceof NetError && failure.reason.said) || messageOf(failure.reason);
@@ -108,12 +108,18 @@ async function requestOrder(
   { definition }: ChangeSource,
   name: string,
   entries: readonly CertificateEntry[],
+  tried: string,
 ): Promise<number> {
-  // A certificate can be ahead of the record, for example in a cluster that was rebuilt from a backup.
-  const known = [definition.get(renewalKind, name), ...entries].map((each) => each?.generation ?? 0);
-  const generation = Math.max(...known) + 1;
-  definition.put(renewalKind, name, { generation });
-  await definition.flush();
+  // Concurrent requests merge, and a revoked certificate must be replaced even without a majority.
+  const change = definition.changes.open({ tried, force: true });
+  await change.admit();
+  let generation = 0;
+  await change.storeRecords(() => {
+    // A certificate can be ahead of the record, for example in a cluster that was rebuilt from a backup.
+    generation = Math.max(...[definition.get(renewalKind, name), ...entries].map((each) => each?.generation ?? 0)) + 1;
+    definition.put(renewalKind, name, { generation });
+  });
+  await change.confirm();
   return generation;
 }
 

@@ -1,12 +1,12 @@
 import { memoByObject } from "../../agent/http/page.ts";
-import type { PoolBody } from "../../facts/kinds/pool.ts";
+import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { localFrameworkId } from "../../inventory/adapters/agent.ts";
 import { taskKey } from "../../inventory/task.ts";
 import { ShapeError } from "../../lib/formats/shape.ts";
 import { isPlacedOn, type Placement, type PoolNode, readPlacement } from "../edge-lb/placement.ts";
 
-export type StoredDefinition = Omit<PoolBody, "name">;
+export type StoredDefinition = StoredPool;
 
 /** A node that serves a pool or is expected to serve it. */
 export interface PoolNodeEntry {

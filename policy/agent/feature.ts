@@ -71,7 +71,7 @@ export const policyEngineFeature: Feature<RunningPolicies> = {
   hasLeftovers(context) {
     if (context.isStatic) return false;
     const { definition } = context.get(clusterFeature).source;
-    return definition.records().some(({ kind }) => kind === policyKind.name) || hasTable(context, POLICY_TABLE);
+    return definition.recordsOf(policyKind).length > 0 || hasTable(context, POLICY_TABLE);
   },
   async start(context) {
     const { RunningPolicies } = await import("./start.ts");

@@ -1,31 +1,16 @@
+import { gzipSync } from "node:zlib";
 import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
-import { policyKind, type StoredPolicies } from "../../cluster/definition/kinds/policy.ts";
-import {
-  type DecodedRecord,
-  decodeRecord,
-  type Entry,
-  encodeEntries,
-  MAX_DECODED_BYTES,
-  mergeEntries,
-} from "../../cluster/definition/policy-documents.ts";
-import { hashText, MAX_RECORD_BYTES } from "../../cluster/definition/record.ts";
+import { policyKind } from "../../cluster/definition/kinds/policy.ts";
+import { hashText } from "../../cluster/definition/record.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parsePolicy, salvagePolicy } from "../document.ts";
 import { POLICY_LIMIT } from "../fields.ts";
 import { toDocument } from "../format.ts";
 import { NO_POLICIES, type Policy, type PolicySet } from "../model.ts";
 
-// Records replicate one by one, so one record per policy would expose half of a change: for example, a default deny
-// without the policies that allow the traffic. One record for all policies would lose one of two concurrent changes.
-// Each node that makes a change therefore writes all policies into its own record, and readers merge the records by
-// policy name. The latest version of a policy wins.
-
-/** Leaves room for the record's metadata. */
-const MAX_ENCODED_BYTES = MAX_RECORD_BYTES - 1024;
-/** A write removes all but this many records, because the new record includes the older ones. */
-const MAX_RECORDS = 8;
-/** The latest removals are kept, so that a backup or a partitioned node does not bring a removed policy back. */
-const MAX_REMOVALS = 2000;
+/** Limits for all policies together, which travel between nodes in one message. */
+const MAX_TOTAL_BYTES = 4 * 1024 * 1024;
+const MAX_COMPRESSED_BYTES = 190 * 1024;
 
 interface ParsedDocument {
   readonly policy: Policy | undefined;
@@ -40,17 +25,16 @@ export interface PolicyChange {
 /** Reads and writes the network policies in the cluster definition. */
 export class PolicyStore {
   readonly #definition: ClusterDefinition;
-  readonly #now: () => number;
-  #records: ReadonlyMap<string, StoredPolicies> | undefined;
-  #decoded = new Map<string, DecodedRecord>();
-  #latest = new Map<string, Entry>();
+  #records: ReadonlyMap<string, string> | undefined;
+  /** By name, in order. */
+  #documents = new Map<string, string>();
+  #unreadable: readonly string[] = [];
   /** By document text. */
   #parsed = new Map<string, ParsedDocument>();
   #set = NO_POLICIES;
 
-  constructor(definition: ClusterDefinition, now: () => number) {
+  constructor(definition: ClusterDefinition) {
     this.#definition = definition;
-    this.#now = now;
   }
 
   /** Returns the same object until a policy changes. */
@@ -62,76 +46,55 @@ export class PolicyStore {
   /** Returns the names of all stored policies, including those that this release cannot read. */
   names(): string[] {
     this.#refresh();
-    return [...this.#latest.values()].flatMap(({ name, document }) => (document === undefined ? [] : name));
+    return [...new Set([...this.#documents.keys(), ...this.#unreadable])];
   }
 
-  /** Describes the records and policies that this release cannot read completely. */
+  /** Describes the policies that this release cannot read completely. */
   problems(): string[] {
     this.#refresh();
-    return [...this.#decoded.values(), ...this.#parsed.values()].flatMap(({ problem }) => problem ?? []);
+    const records = this.#unreadable.map((name) => `this release cannot read the record of policy ${name}`);
+    return [...records, ...[...this.#parsed.values()].flatMap(({ problem }) => problem ?? [])];
   }
 
-  /** Stores a change as one record. Throws a NetError and changes nothing if the result exceeds a limit. */
+  /** Call within `OperatorChange.store`, which makes the writes atomic. Throws like {@link prepare}. */
   write(change: PolicyChange): void {
-    const definition = this.#definition;
-    const record = this.prepare(change);
-    definition.put(policyKind, definition.self, record);
-    const readable = [...definition.list(policyKind)].filter(([key]) => this.#decoded.get(key)?.problem === undefined);
-    for (const [key] of readable.sort(([, a], [, b]) => b.at - a.at).slice(MAX_RECORDS)) {
-      definition.delete(policyKind, key);
-    }
+    for (const [name, document] of this.prepare(change)) this.#definition.put(policyKind, name, document);
+    for (const name of change.remove) this.#definition.delete(policyKind, name);
   }
 
-  /** Returns the record for a change without storing it. Throws like {@link write}. */
-  prepare({ put, remove }: PolicyChange): StoredPolicies {
+  /** Returns the new documents by name. Throws a NetError `exhausted` if the result would exceed a limit. */
+  prepare({ put, remove }: PolicyChange): Map<string, string> {
     this.#refresh();
-    const { self } = this.#definition;
-    const tried = "store the policies";
-    const problem = this.#decoded.get(self)?.problem;
-    if (problem !== undefined) throw new NetError("conflict", { tried, said: problem, remedy: "use another node" });
-    const floor = this.#definition.record(policyKind, self)?.rank[0] ?? 0;
-    const stamps = [...(this.#records?.values() ?? []), ...this.#latest.values()];
-    const at = Math.max(Math.floor(this.#now()), stamps.reduce((max, each) => Math.max(max, each.at), floor) + 1);
-    const entries = new Map(this.#latest);
-    for (const name of remove) entries.set(name, { name, at });
-    for (const policy of put) {
-      entries.set(policy.name, { name: policy.name, at, document: JSON.stringify(toDocument(policy)) });
-    }
-    const live = [...entries.values()].filter(({ document }) => document !== undefined);
-    const json = JSON.stringify([...live, ...this.#selectRemovals(entries.values())]);
-    const encoded = encodeEntries(json);
-    const remedy = "remove or combine policies; nothing was changed";
-    // Concurrent changes can merge to more than the limit, and removals must still work then.
-    if (live.length > POLICY_LIMIT.policies && put.length > 0) {
+    const written = new Map(put.map((policy) => [policy.name, JSON.stringify(toDocument(policy))]));
+    // Concurrent changes can merge to more than the limits, and removals must still work then.
+    if (written.size === 0) return written;
+    const all = new Map([...this.#documents, ...written]);
+    for (const name of remove) all.delete(name);
+    const [tried, remedy] = ["store the policies", "remove or combine policies; nothing was changed"];
+    if (all.size > POLICY_LIMIT.policies)
       throw new NetError("exhausted", { tried, said: `the limit is ${POLICY_LIMIT.policies} policies`, remedy });
-    }
-    if (Buffer.byteLength(json) > MAX_DECODED_BYTES || encoded.length > MAX_ENCODED_BYTES) {
+    const text = Buffer.from([...all.values()].join());
+    if (text.length > MAX_TOTAL_BYTES || gzipSync(text).length > MAX_COMPRESSED_BYTES)
       throw new NetError("exhausted", { tried, said: "the policies exceed the total size limit", remedy });
-    }
-    return { at, entries: encoded };
-  }
-
-  #selectRemovals(entries: Iterable<Entry>): Entry[] {
-    const stored = [...this.#decoded].flatMap(([key, record]) => (key === this.#definition.self ? [] : record.entries));
-    const liveElsewhere = new Set(stored.flatMap(({ name, document }) => (document === undefined ? [] : name)));
-    return [...entries]
-      .filter(({ document }) => document === undefined)
-      .sort((a, b) => b.at - a.at)
-      .filter(({ name }, index) => index < MAX_REMOVALS || liveElsewhere.has(name));
+    return written;
   }
 
   #refresh(): void {
     const records = this.#definition.list(policyKind);
     if (records === this.#records) return;
     this.#records = records;
-    const unreadable = [...this.#definition.storage.records.unreadable].filter(({ kind }) => kind === policyKind.name);
-    const keys = [...records.keys(), ...unreadable.map(({ key }) => key)];
-    this.#decoded = new Map(keys.map((key) => [key, decodeRecord(key, records.get(key), this.#decoded.get(key))]));
-    this.#latest = mergeEntries([...this.#decoded.values()].flatMap(({ entries }) => entries));
-    const parsed = new Map<string, ParsedDocument>();
-    for (const { name, document } of this.#latest.values()) {
-      if (document !== undefined) parsed.set(document, this.#parsed.get(document) ?? parseStored(name, document));
+    const stored = this.#definition.recordsOf(policyKind).flatMap(({ key, value }) => (value === undefined ? [] : key));
+    const documents = new Map<string, string>();
+    for (const name of stored.sort()) {
+      // If a record becomes unreadable, its previous document stays in effect, because losing it would open tasks.
+      const document = records.get(name) ?? this.#documents.get(name);
+      if (document !== undefined) documents.set(name, document);
     }
+    this.#documents = documents;
+    this.#unreadable = stored.filter((name) => !records.has(name));
+    const parsed = new Map<string, ParsedDocument>();
+    for (const [name, document] of documents)
+      parsed.set(document, this.#parsed.get(document) ?? parseStored(name, document));
     this.#parsed = parsed;
     const revision = parsed.size === 0 ? "" : hashText([...parsed.keys()].join("\n"));
     if (revision === this.#set.revision) return;

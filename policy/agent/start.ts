@@ -63,7 +63,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const { config, clock, log } = context;
     this.#context = context;
     this.#source = source;
-    this.#store = new PolicyStore(source.definition, () => clock.now());
+    this.#store = new PolicyStore(source.definition);
     this.workloads = new SharedSubjects(context, source);
     this.audit = new PolicyAudit(context, source, this);
     this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };

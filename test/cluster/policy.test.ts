@@ -137,7 +137,7 @@ describeLab("the policy commands", function () {
   it("includes the policies in a backup, and removes the rules with the last policy", async () => {
     const backup = join(lab.labs.root, "lab", "backup.json");
     await lab.command(1, "overlay", "backup", backup);
-    expect(await Bun.file(backup).text()).to.match(/"kind": ?"policies"/);
+    expect(await Bun.file(backup).text()).to.match(/"kind": ?"policy"/);
     expect((await lab.tryRun(1, "policy rm closed web-to-db")).stdout).to.include("the cluster has no policies");
     await expectConnection(lab, "blog", "db", "allowed");
     expect(await lab.onHost(1, "nft", "list", "tables")).not.to.include("dcos_policy");

@@ -5,6 +5,7 @@ import { expect } from "chai";
 import type { Config } from "../../agent/config/config.ts";
 import { SCHEMA } from "../../cli/features.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
+import { PoolDocuments } from "../../cluster/definition/pool-documents.ts";
 import type { ClusterMember } from "../../cluster/membership/member.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { linuxFiles } from "../../kernel/system/file.ts";
@@ -14,7 +15,7 @@ import { revokeCertificate } from "../../l7lb/api/certificate-changes.ts";
 import { collectCertificates } from "../../l7lb/api/certificate-inventory.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
-import { memoryPools } from "../support/cluster/definition.ts";
+import { memoryDefinition } from "../support/cluster/definition.ts";
 import { startRpcNode } from "../support/cluster/rpc-node.ts";
 import { freePort } from "../support/free-port.ts";
 import { TestAuthority } from "../support/l7lb/certificates.ts";
@@ -63,7 +64,7 @@ class Node {
       definition,
       rpc: peers.rpc,
       trust: peers.trust,
-      pools: memoryPools(member, Date.now),
+      pools: new PoolDocuments(memoryDefinition(member.id), Date.now),
     } as never;
     this.#create = (changes) =>
       new RunningL7({

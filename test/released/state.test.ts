@@ -9,11 +9,13 @@ import { serializeBackup } from "../../cluster/allocation/backup.ts";
 import { createFileStore } from "../../cluster/allocation/file-store.ts";
 import { serializeNetwork, serializeRecord } from "../../cluster/allocation/stored.ts";
 import { parseClusterBackup } from "../../cluster/backup/format.ts";
-import { formatDefinitionFile, loadDefinitionFile, readDefinition } from "../../cluster/definition/file.ts";
+import { loadDefinitionFile, readDefinition } from "../../cluster/definition/file.ts";
+import { drainKind } from "../../cluster/definition/kinds/drain.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
+import { policyKind } from "../../cluster/definition/kinds/policy.ts";
+import { poolKind } from "../../cluster/definition/kinds/pool.ts";
 import { LocalEdits } from "../../cluster/definition/local-edits.ts";
-import { readPolicyDocuments } from "../../cluster/definition/policy-documents.ts";
-import type { RecordKind } from "../../cluster/definition/record.ts";
+import { type DefinitionRecord, type RecordKind, withChanges } from "../../cluster/definition/record.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { loadTunnelKey, signTunnelKey } from "../../cluster/encryption/tunnel-key.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
@@ -31,8 +33,10 @@ import { Journal } from "../../dcos/migrate/journal.ts";
 import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { type Fact, factName } from "../../facts/fact.ts";
 import { decodeSnapshot } from "../../gossip/snapshot.ts";
+import { upgradeRecords } from "../../history/migrations/records.ts";
 import { undoRollbacks } from "../../history/migrations/undo-rollback.ts";
-import { listCapabilities } from "../../history/previous-release/peers.ts";
+import { isObjectFact, listCapabilities } from "../../history/previous-release/peers.ts";
+import { downgradeDefinitionFiles } from "../../history/previous-release/records.ts";
 import { linuxFiles as files } from "../../kernel/system/file.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
@@ -78,12 +82,14 @@ function itReads(title: string, pattern: string, check: (path: string, recording
 /** Decodes a snapshot. The decoder ignores unknown fields, so each fact is compared with its stored JSON. */
 function readFacts(path: string): Fact[] {
   const entries = decodeSnapshot(readFileSync(path), path).logs.flatMap((log) => log.entries);
-  return entries.map(({ key, value = new Uint8Array() }) => {
-    const fact = decodeFact(value);
-    expect(decodeJson(encodeFact(fact))).to.deep.equal(decodeJson(value));
-    expect(factName(fact)).to.equal(key);
-    return fact;
-  });
+  return entries
+    .filter(({ key }) => !isObjectFact(key))
+    .map(({ key, value = new Uint8Array() }) => {
+      const fact = decodeFact(value);
+      expect(decodeJson(encodeFact(fact))).to.deep.equal(decodeJson(value));
+      expect(factName(fact)).to.equal(key);
+      return fact;
+    });
 }
 
 /** Record kinds have no registry, because each feature reads only its own. */
@@ -101,7 +107,7 @@ async function loadRecordKinds(): Promise<RecordKind<unknown>[]> {
 describe("stored state of earlier releases", () => {
   itReads("the fact snapshots", "*/state/facts.snapshot", (path, { release }) => {
     const kinds = ["node", "assignment", "status", "task", "vip"];
-    if (release !== "eb7dac5") kinds.push("drain", "certificate", "pool");
+    if (release !== "eb7dac5") kinds.push("certificate");
     expect(readFacts(path).map(({ kind }) => kind)).to.include.members(kinds);
   });
 
@@ -112,9 +118,18 @@ describe("stored state of earlier releases", () => {
     }
   });
 
-  itReads("the pool definitions", "pool-list.json", (_, recording) => {
-    const pools = readFacts(recording.path("n1/state/facts.snapshot")).filter((fact) => fact.kind === "pool");
-    expect(pools.map(({ body }) => readDocument(JSON.parse(body.document ?? "")).name)).to.include("edge");
+  itReads("the pools and drains", "pool-list.json", async (path, recording) => {
+    for (const node of ["n1", "n2", "n3"]) {
+      const host = new StoredHost(join(dirname(path), node));
+      await host.migrate();
+      const definition = readDefinition(files, host.load().config.state_dir);
+      const pools = [...definition.list(poolKind).values()];
+      expect(pools.map(({ document = "" }) => readDocument(JSON.parse(document)).name)).to.include("edge");
+      const drains = [...definition.list(drainKind)].flatMap(([owner, { drains }]) =>
+        drains.map(({ target, id, since }) => ({ target, id, since: new Date(since).toISOString(), owner })),
+      );
+      expect(drains).to.deep.equal(recording.json("drain-ls.json"));
+    }
   });
 
   itReads("the allocation store", "*/state/overlay.store", async (path) => {
@@ -128,6 +143,8 @@ describe("stored state of earlier releases", () => {
 
   itReads("the allocation backup", "backup.json", (path) => {
     const { allocations, tunnel, definition } = parseClusterBackup(readFileSync(path), path);
+    const kinds = upgradeRecords(definition).map(({ kind }) => kind);
+    expect(kinds.includes("policy")).to.equal(definition.some(({ kind }) => kind === "policies"));
     const additions = { tunnel, ...(definition.length > 0 && { definition }) };
     expect(serializeBackup(allocations, additions)).to.equal(readText(path));
   });
@@ -182,7 +199,18 @@ describe("stored state of earlier releases", () => {
 
   itReads("every record in the cluster definition", "*/state/definition", async (path) => {
     const file = loadDefinitionFile(files, dirname(path));
-    expect(formatDefinitionFile(file).split("\n")).to.have.members(readText(path).split("\n"));
+    const lines = readText(path).split("\n").slice(1, -1);
+    for (const record of lines.map((line): DefinitionRecord => JSON.parse(line.slice(line.indexOf(" "))))) {
+      const { kind, key, value } = record;
+      const opened = file.records.find(kind, key)?.record;
+      if (kind === "pool") expect(opened?.value).to.deep.equal(value);
+      else if (kind !== "change" && kind !== "policies")
+        expect(opened && withChanges(opened, [])).to.deep.equal(record);
+    }
+    const changes = file.records.records().flatMap(({ changes = [] }) => changes);
+    expect(changes).to.have.length(lines.filter((line) => /"kind":"change".*"value"/.test(line)).length);
+    await downgradeDefinitionFiles(files, dirname(path));
+    expect(loadDefinitionFile(files, dirname(path)).records.digest).to.equal(file.records.digest);
     const kinds = await loadRecordKinds();
     for (const { kind: name, key, value } of file.records.records()) {
       const kind = kinds.find((each) => each.name === name);
@@ -191,7 +219,7 @@ describe("stored state of earlier releases", () => {
   });
 
   itReads("the policies", "*/state/definition", (path, recording) => {
-    const documents = [...readPolicyDocuments(readDefinition(files, dirname(path))).values()];
+    const documents = [...readDefinition(files, dirname(path)).list(policyKind).values()];
     expect(documents.map((text) => toDocument(parsePolicy(JSON.parse(text))))).to.deep.equal(
       recording.json("policy-show.json"),
     );
@@ -316,14 +344,16 @@ describe("stored state of earlier releases", () => {
   });
 });
 
-/** The migrations keep every stored file, and the second start changes none. */
+/** The migrations keep every stored file except the settings and the definition, and the second start changes none. */
 async function expectMigration(host: StoredHost): Promise<void> {
-  const before = Object.entries(host.readAll()).filter(([name]) => !name.endsWith("config.json"));
+  const before = Object.entries(host.readAll()).filter(([name]) => !/(?:config\.json|\/definition)$/.test(name));
   await host.migrate();
   const after = host.readAll();
   expect(after).to.include(Object.fromEntries(before));
-  expect(readText(`${host.load().config.state_dir}/format`)).to.equal("1\n");
+  expect(readText(`${host.load().config.state_dir}/format`)).to.equal("2\n");
   expect(host.load()).to.deep.include({ problems: [], retired: [] });
+  const definitions = Object.entries(after).flatMap(([name, text]) => (name.endsWith("/definition") ? text : []));
+  expect(definitions.join()).to.not.match(/"kind":"(?:change|policies)"/);
   await host.migrate();
   expect(host.readAll()).to.deep.equal(after);
 }

@@ -14,6 +14,7 @@ const IMPOSSIBLE = [
   "network-unsupported",
   "setting-mismatch",
   "policy.udp-flows",
+  "pool not shared with older releases",
 ];
 /** Only agents up to 0.3.0 ran this hidden command, which logged this event. */
 const REMOVED_COMMAND = { name: "dns linger", logEvent: "an agent answers names again, or none came" };

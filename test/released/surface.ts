@@ -7,7 +7,7 @@ const TREE = join(import.meta.dir, "../..");
 /** The first argument of a logging call: a string literal, or a conditional between two. */
 const LOG_CALL =
   /(?:(?<!console|self)\.(?:debug|info|warn|error)|(?<!\.)\blog)\(\s*(?:[^"(),]+\?\s*"([^"]+)"\s*:\s*)?"([^"]+)"/g;
-const RPC_METHOD = /defineMethod\(\{\s*name: "([^"]+)"/g;
+const RPC_METHOD = /defineMethod\(\{\s*name: "([^"]+)"|"records\.\w+": "([^"]+)"/g;
 
 /** The names that other programs depend on. Early recordings lack the optional lists. */
 export interface Surface extends PublicInterface {

@@ -85,11 +85,11 @@ describe("restoring a backup into a running cluster", () => {
     it(`names the policies that ${writer} has changed or removed since the backup`, () => {
       const policy = (name: string, mode = "enforce") => parsePolicy({ name, mode, tasks: { name }, ingress: [] });
       const put = ["changed", "kept", "removed"].map((name) => policy(name));
-      new PolicyStore(original.definition, () => 1000).write({ put, remove: [] });
+      new PolicyStore(original.definition).write({ put, remove: [] });
       const backup = createBackup(original.definition, original.member.view.snapshot()) ?? expect.fail("no backup");
       const agent = scenario.agent(writer);
       agent.definition.merge(original.definition.records());
-      const store = new PolicyStore(agent.definition, () => 2000);
+      const store = new PolicyStore(agent.definition);
       store.write({ put: [policy("changed", "audit"), policy("new")], remove: ["removed"] });
       const { skipped } = restore(agent, formatClusterBackup(backup));
       expect(skipped.map(({ object }) => object)).to.deep.equal(["policy changed", "policy removed"]);

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { serializeNetwork } from "../../cluster/allocation/stored.ts";
-import { listConflicts } from "../../cluster/definition/changes/history.ts";
 import { listVoters } from "../../cluster/definition/changes/majority.ts";
+import { listConflicts } from "../../cluster/definition/changes/objects.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../../cluster/definition/kinds/allocation.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { messageOf } from "../../lib/error.ts";

@@ -28,6 +28,17 @@ export function releasedExecutable(release: string): Promise<string> {
   return buildOnce(release, "");
 }
 
+/** Returns a directory with the release's source code. */
+export async function releasedSource(release: string): Promise<string> {
+  const cached = join(TREE, ".cache/released", release, "source");
+  if (existsSync(cached)) return cached;
+  mkdirSync(dirname(cached), { recursive: true });
+  const cwd = mkdtempSync(join(dirname(cached), "source-"));
+  await Bun.$`git -C ${TREE} archive ${release} | tar --extract --exclude=test --exclude=biome.json --directory ${cwd}`.quiet();
+  renameSync(cwd, cached);
+  return cached;
+}
+
 export function releasedArchive(release: string): Promise<string> {
   return buildOnce(release, ".tar.gz", ["scripts/package.ts", "packaging/archive.ts"]);
 }

@@ -53,9 +53,10 @@ const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|cli\/features\.ts)/;
 
 /** Code of any layer calls the converter for the previous release, so that deleting it reveals all of its callers. */
-const CONVERTER = /^history\/previous-release\/(?:group-label|peers|release|traffic)\.ts$/;
+const CONVERTER = /^history\/previous-release\/(?:group-label|peers|records|release|traffic)\.ts$/;
 /** Features call these readers for stored data that no numbered migration can convert. */
-const STORED_DATA_READERS = /^history\/migrations\/(?:cni|compose|dcos-journal|leftover-tables|podman)\.ts$/;
+const STORED_DATA_READERS =
+  /^history\/migrations\/(?:cni|compose|dcos-journal|leftover-tables|object-facts|podman|records)\.ts$/;
 
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =

@@ -1,6 +1,7 @@
 import type { Finding } from "../../agent/health/finding.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { DrainFact, NodeFact, StatusFact } from "../../facts/fact.ts";
+import type { Drain } from "../../facts/drained.ts";
+import type { NodeFact, StatusFact } from "../../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import { POOL_SOURCE } from "../../inventory/task.ts";
@@ -302,7 +303,7 @@ function isFragment({ legacy, runtime, node, addresses }: Workload, other: Inven
   return runtime !== "cni" || addresses.some(({ address }) => other.claimants(address).some(isReportedBetter));
 }
 
-function drainChange({ body: { target, id, service } }: DrainFact, text: string, { nodes, inventory }: Snapshot) {
+function drainChange({ body: { target, id, service } }: Drain, text: string, { nodes, inventory }: Snapshot) {
   const task = target === "task" ? inventory.registrations.get(id) : undefined;
   if (task !== undefined) return { ...workloadChange(inventory.ofTask(task), text), kind: "drain" } as const;
   const name = target === "node" ? nodes.get(id)?.fact.body.name : service;

@@ -1,7 +1,7 @@
 import { memoByObject } from "../../agent/http/page.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import type { DrainFact } from "../../facts/fact.ts";
+import type { Drain } from "../../facts/drained.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { matchWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";
@@ -101,10 +101,10 @@ export function toWorkloadRow(workload: Workload, snapshot: Snapshot, verdicts: 
 
 /** Indexes drains by target: `node/<id>` or `task/<key>`. */
 const drainsByTarget = memoByObject(
-  (drains: Snapshot["drains"]): ReadonlyMap<string, DrainFact> => new Map([...drains.values()].map((d) => [d.key, d])),
+  (drains: Snapshot["drains"]): ReadonlyMap<string, Drain> => new Map([...drains.values()].map((d) => [d.key, d])),
 );
 
-export function findDrain(target: string, { drains }: Snapshot): DrainFact | undefined {
+export function findDrain(target: string, { drains }: Snapshot): Drain | undefined {
   return drainsByTarget(drains).get(target);
 }
 

@@ -1,10 +1,7 @@
 import { NetError } from "../../../lib/error.ts";
-import type { Change } from "../kinds/change.ts";
-import type { DefinitionRecord } from "../record.ts";
-import { type ChangeEngine, computeBasis, type EngineRequest } from "./engine.ts";
-import { isDiscarded } from "./history.ts";
+import type { Change, DefinitionRecord } from "../record.ts";
 import { type Electorate, isMajority, listVoters } from "./majority.ts";
-import type { SubjectName } from "./subjects.ts";
+import { isDiscarded, type ObjectType } from "./objects.ts";
 
 /** Each failed attempt means that another change of the same object has succeeded. */
 const MAX_ATTEMPTS = 16;
@@ -20,15 +17,31 @@ export interface Receipt {
   readonly engine?: string;
 }
 
-export interface ChangeRequest {
+export interface EngineRequest {
   readonly tried: string;
-  /** Undefined if the client has no way to force the change. */
+  /** Whether the operator has forced the change. Undefined if the client has no way to force it. */
   readonly force: boolean | undefined;
+}
+
+export interface ChangeRequest extends EngineRequest {
   /** Set if only the leader can apply the change. Without its engine there is no leader, so `force` does not help. */
   readonly needsLeader?: boolean;
+  /** Set if the change replaces the leader or its engine, which therefore cannot order it. */
+  readonly bypassesEngine?: boolean;
+}
+
+/** Orders changes in etcd or ZooKeeper. The methods reject with a NetError. */
+export interface ChangeEngine {
+  /** The product's name, for messages. */
+  readonly name: string;
+  /** Merges every change that the engine has stored so far into this node's definition. */
+  sync(request: EngineRequest): Promise<void>;
+  /** Resolves to false, and stores nothing, if an object has a change that the records do not replace. */
+  propose(request: EngineRequest, records: readonly DefinitionRecord[]): Promise<boolean>;
 }
 
 export interface ReplicatedRecords extends Electorate {
+  readonly maxVersion: number;
   merge(records: readonly DefinitionRecord[]): void;
   stage(write: () => void): DefinitionRecord[];
   replicate(): Promise<{ readonly stored: readonly string[] }>;
@@ -37,8 +50,8 @@ export interface ReplicatedRecords extends Electorate {
 interface ChangeContext {
   readonly definition: ReplicatedRecords;
   readonly engine: ChangeEngine | undefined;
-  record(subject: SubjectName, keys: readonly string[]): Change[];
-  /** Runs this node's proposals one at a time, because its changes to different policies share a record. */
+  record(type: ObjectType, keys: readonly string[]): { key: string; change: Change }[];
+  /** Runs this node's proposals one at a time, because two staged changes of an object would have the same vector. */
   enqueue(work: () => Promise<void>): Promise<void>;
 }
 
@@ -50,8 +63,8 @@ export class OperatorChange {
   /** Undefined once a forced change has given up on the engine. */
   #engine: ChangeEngine | undefined;
   #isOrdered = false;
-  /** The history records of the last unordered call of {@link store}. */
-  #recorded: readonly Change[] = [];
+  /** The objects of the last call of {@link store}. */
+  #recorded: readonly { readonly type: ObjectType; readonly key: string; readonly change: Change }[] = [];
 
   constructor(request: ChangeRequest, context: ChangeContext) {
     this.#request = request;
@@ -87,14 +100,21 @@ export class OperatorChange {
   }
 
   /**
-   * Puts the change into effect. `write` updates the objects' own records and returns the objects' keys. With an engine,
-   * it is a trial that runs again if another change comes first, so it must do its own reads and have no other effects.
+   * Puts the change into effect, wholly or not at all. `write` updates the objects' records and returns their keys. It is
+   * a trial that runs again if another change comes first, so it must do its own reads and have no other effects.
    */
-  async store(subject: SubjectName, write: () => readonly string[]): Promise<void> {
-    const { record, enqueue } = this.#context;
+  store(type: ObjectType, write: () => readonly string[]): Promise<void> {
+    return this.storeRecords(() => {
+      this.#recorded = this.#context.record(type, write()).map((each) => ({ type, ...each }));
+    });
+  }
+
+  /** Like {@link store}, for records whose concurrent writes are no conflict, such as a counter or an epoch. */
+  async storeRecords(write: () => void): Promise<void> {
+    const { definition, enqueue } = this.#context;
     const engine = this.#engine;
-    if (engine !== undefined) return enqueue(() => this.#order(engine, () => record(subject, write())));
-    this.#recorded = record(subject, write());
+    if (engine !== undefined) return enqueue(() => this.#order(engine, write));
+    definition.merge(definition.stage(write));
   }
 
   /** Replicates the change. Throws a NetError if it lacks a majority, or if a concurrent change has won. */
@@ -115,9 +135,9 @@ export class OperatorChange {
           "it is in effect on these nodes, and is lost if they fail; check `dcos-net status`, and run the command again",
       });
     }
-    const replaced = this.#recorded.find((change) => isDiscarded(definition, change));
-    if (replaced === undefined) return receipt;
-    const said = `a concurrent change has replaced the ${replaced.subject} ${replaced.key}`;
+    const replaced = this.#recorded.find(({ type, key, change }) => isDiscarded(definition, type, key, change));
+    if (replaced === undefined || this.#isOrdered) return receipt;
+    const said = `a concurrent change has replaced the ${replaced.type} ${replaced.key}`;
     throw new NetError("conflict", { tried, said, remedy: "check its value, and run the command again" });
   }
 
@@ -127,10 +147,7 @@ export class OperatorChange {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const records = definition.stage(write);
       try {
-        if (
-          records.length > 0 &&
-          !(await engine.propose(this.#engineRequest, { records, basis: computeBasis(definition, records) }))
-        ) {
+        if (records.length > 0 && !(await engine.propose(this.#engineRequest, records))) {
           await engine.sync(this.#engineRequest);
           continue;
         }

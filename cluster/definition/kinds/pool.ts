@@ -14,7 +14,7 @@ export interface StoredPool {
   readonly nodes?: readonly string[];
 }
 
-/** A layer 7 pool definition. The key is the pool name. The latest write wins, as among pool facts. */
+/** A layer 7 pool definition. The key is the pool name. */
 export const poolKind: RecordKind<StoredPool> = {
   name: "pool",
   schema: v.object({
@@ -22,5 +22,4 @@ export const poolKind: RecordKind<StoredPool> = {
     document: v.exactOptional(v.pipe(v.string(), v.maxLength(LIMIT.document))),
     nodes: v.exactOptional(v.pipe(v.array(v.string()), v.maxLength(LIMIT.poolNodes))),
   }),
-  rank: ({ at }) => [at],
 };

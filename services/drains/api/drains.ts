@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { validateBody } from "../../../agent/http/body.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
 import type { Receipt } from "../../../cluster/definition/changes/operator-change.ts";
-import type { DrainFact } from "../../../facts/fact.ts";
+import type { Drain } from "../../../facts/drained.ts";
 import { formatInstance, formatReplica, formatService, type Inventory } from "../../../inventory/workload.ts";
 import { NetError } from "../../../lib/error.ts";
 import { strictObject } from "../../../lib/formats/schema.ts";
@@ -60,7 +60,7 @@ export async function changeDrain(state: ApiState, body: unknown): Promise<Chang
   return { ...(drains[0] as DrainEntry), drains, receipt: changed.receipt };
 }
 
-function toDrainEntry({ owner, body }: Pick<DrainFact, "owner" | "body">, inventory: Inventory): DrainEntry {
+function toDrainEntry({ owner, body }: Pick<Drain, "owner" | "body">, inventory: Inventory): DrainEntry {
   const { target, id, since, service } = body;
   const entry = { target, id, since: new Date(since).toISOString(), owner };
   const task = target === "task" ? inventory.registrations.get(id) : undefined;

@@ -69,7 +69,7 @@ export async function startAgent(
   });
   ownFacts.publishKeys(trust.advertisement());
   trust.start();
-  const pools = new PoolDocuments({ definition, facts: member, now: clock.now, log });
+  const pools = new PoolDocuments(definition, clock.now);
   return { ...replica, masters, trust, keyring, pools, publicKey, seeds };
 }
 

@@ -1,9 +1,9 @@
-import { listConflicts } from "../../../cluster/definition/changes/history.ts";
+import { listConflicts } from "../../../cluster/definition/changes/objects.ts";
 import type { ClusterDefinition } from "../../../cluster/definition/definition.ts";
 import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
+import { policyKind } from "../../../cluster/definition/kinds/policy.ts";
 import { poolKind } from "../../../cluster/definition/kinds/pool.ts";
 import { settingKind } from "../../../cluster/definition/kinds/setting.ts";
-import { readPolicyDocuments } from "../../../cluster/definition/policy-documents.ts";
 import type { DefinitionRecord } from "../../../cluster/definition/record.ts";
 import { PolicyStore } from "../../../policy/agent/policy-store.ts";
 import { parsePolicy } from "../../../policy/document.ts";
@@ -40,11 +40,11 @@ const STORES = {
     read: (definition) => definition.get(bindingKind, KEY)?.frameworks[0],
   },
   policy: {
-    write(definition, now, word) {
+    write(definition, _, word) {
       const put = word === undefined ? [] : [parsePolicy({ name: KEY, tasks: { name: word }, ingress: [] })];
-      new PolicyStore(definition, () => now).write({ put, remove: word === undefined ? [KEY] : [] });
+      new PolicyStore(definition).write({ put, remove: word === undefined ? [KEY] : [] });
     },
-    read: (definition) => findWord(readPolicyDocuments(definition).get(KEY)),
+    read: (definition) => findWord(definition.get(policyKind, KEY)),
   },
   pool: {
     write(definition, now, name) {
@@ -66,7 +66,7 @@ interface Node {
 
 export interface HistoryOptions {
   readonly seed: number;
-  /** Without records of the changes, the nodes follow the rules of release 0.4.0. */
+  /** Without version vectors, the record with the highest version wins. */
   readonly recordsChanges: boolean;
 }
 

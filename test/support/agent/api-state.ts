@@ -22,7 +22,7 @@ import type { DnsState } from "../../../dns/report.ts";
 import { type Fact, factName } from "../../../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
-import { FactView } from "../../../facts/view.ts";
+import { type FactChange, FactView } from "../../../facts/view.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { VipState } from "../../../l4lb/report.ts";
 import { L7_STATE, TLS_STATE } from "../../../l7lb/agent/state.ts";
@@ -37,7 +37,7 @@ import { BINDINGS_STATE } from "../../../services/claims/api/bindings.ts";
 import { CLAIMS, readClaims } from "../../../services/claims/api/claims.ts";
 import { DRAIN_STATE } from "../../../services/drains/api/progress.ts";
 import { HISTORY_STATE, History } from "../../../web/agent/history.ts";
-import { memoryDefinition, SILENT_LOG } from "../cluster/definition.ts";
+import { memoryDefinition } from "../cluster/definition.ts";
 import { nodeFact } from "../cluster/facts.ts";
 import { NO_TRAFFIC } from "../diagnosis/traffic-pairs.ts";
 import { SAMPLE_POLICY_STATE } from "../policy/state.ts";
@@ -82,14 +82,15 @@ export interface SampleState {
   forget: (ids: readonly string[]) => Promise<void>;
   readonly view: FactView;
   /** Adds facts to the node's view. */
-  readonly learn: (...facts: readonly Fact[]) => void;
+  readonly learn: (...facts: readonly (Fact | FactChange)[]) => void;
   readonly withdraw: (fact: Fact) => void;
   readonly state: ApiState;
 }
 
 export function sampleState(): SampleState {
   const view = new FactView();
-  const learn = (...facts: readonly Fact[]) => view.apply(facts.map((fact) => ({ type: "put", fact })));
+  const learn = (...facts: readonly (Fact | FactChange)[]) =>
+    view.apply(facts.map((fact) => ("type" in fact ? fact : { type: "put", fact })));
   const write = (values: readonly GossipedValue[]) => view.apply(changesFromGossip("m1", values, () => {}));
   const facts = {
     id: "m1",
@@ -98,7 +99,7 @@ export function sampleState(): SampleState {
     withdrawStale() {},
   };
   const definition = memoryDefinition("m1");
-  const drains = new Drains({ definition, facts, now: () => NOW, log: SILENT_LOG });
+  const drains = new Drains({ definition, facts, now: () => NOW });
   const sample: SampleState = {
     settled: true,
     members: [member("m1")],

@@ -1,6 +1,4 @@
 import { ClusterDefinition, type DefinitionOptions } from "../../../cluster/definition/definition.ts";
-import { PoolDocuments } from "../../../cluster/definition/pool-documents.ts";
-import type { NodeFacts } from "../../../cluster/view/node-facts.ts";
 import type { Log } from "../../../lib/log.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { fakeClock } from "../fake-clock.ts";
@@ -11,12 +9,4 @@ export const SILENT_LOG: Log = { debug: () => {}, info: () => {}, warn: () => {}
 export function memoryDefinition(self: string, options: Partial<DefinitionOptions> = {}): ClusterDefinition {
   const defaults = { stateDir: "/state", files: new FakeDisk().files(), clock: fakeClock(), log: SILENT_LOG };
   return new ClusterDefinition({ self, ...defaults, ...options });
-}
-
-export function memoryPools(
-  facts: NodeFacts,
-  now: () => number,
-  definition = memoryDefinition(facts.id),
-): PoolDocuments {
-  return new PoolDocuments({ definition, facts, now, log: SILENT_LOG });
 }

@@ -2,7 +2,6 @@ import { PROTOCOL } from "../../../cluster/membership/protocol.ts";
 import type {
   AssignmentFact,
   CertificateFact,
-  DrainFact,
   Fact,
   NodeAuthority,
   NodeFact,
@@ -11,6 +10,7 @@ import type {
   VipFact,
 } from "../../../facts/fact.ts";
 import { register } from "../../../facts/inventory/registrations.ts";
+import type { FactChange } from "../../../facts/view.ts";
 import { vipKey } from "../../../facts/vip-key.ts";
 import { keyOfTask, type Task } from "../../../inventory/task.ts";
 
@@ -104,8 +104,10 @@ export function vipFact(owner: string, name: string, address: string, since = 10
   return { kind: "vip", owner, key: vipKey(body), version, observedAt: 1000, body };
 }
 
-export function drainFact(owner: string, target: "node" | "task", id: string, since = 1000, version = 1): DrainFact {
-  return { kind: "drain", owner, key: `${target}/${id}`, version, observedAt: 1000, body: { target, id, since } };
+/** Returns the change that shows a drain in a view. With `isRemoved`, the change cancels the drain. */
+export function drainChange(owner: string, target: "node" | "task", id: string, since = 1000) {
+  const drain = { owner, key: `${target}/${id}`, body: { target, id, since } };
+  return { type: "drain", drain } as const satisfies FactChange;
 }
 
 /** Returns the fact for a certificate that `owner` holds, including an earlier rejection. */

@@ -8,7 +8,6 @@ import { NetError } from "../../../lib/error.ts";
 import {
   assignmentFact,
   certificateFact,
-  drainFact,
   nodeFact,
   sampleTask,
   statusFact,
@@ -45,8 +44,6 @@ const SAMPLES: readonly Fact[] = [
   vipFact("node-a", "app.marathon", "11.171.172.79"),
   vipFact("node-a", "api.hello-world.marathon", "fd01:c::1"),
   certificateFact("node-b", "shop.example"),
-  drainFact("node-b", "node", "node-a"),
-  drainFact("node-b", "task", "F-0000/app.1"),
 ];
 
 const bytesOf = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));

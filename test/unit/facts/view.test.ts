@@ -7,7 +7,6 @@ import type { Changes } from "../../../lib/collections/delta.ts";
 import type { TrieMap } from "../../../lib/collections/trie.ts";
 import {
   assignmentFact,
-  drainFact,
   nodeFact,
   sampleTask,
   statusFact,
@@ -317,9 +316,6 @@ const anyFact: fc.Arbitrary<Fact> = fc.oneof(
   fc.record({ owner, version }).map(({ owner, version }) => {
     return vipFact(owner, "app.marathon", `11.0.0.${version}`, 1000, version);
   }),
-  fc
-    .record({ owner, version })
-    .map(({ owner, version }) => drainFact(owner, "node", "node-a", 1000 + version, version)),
 );
 const factChange: fc.Arbitrary<FactChange> = fc.oneof(
   { weight: 5, arbitrary: anyFact.map(put) },
@@ -328,6 +324,7 @@ const factChange: fc.Arbitrary<FactChange> = fc.oneof(
 /** Returns the subject of a change. Later changes to a subject override earlier ones. */
 function subjectOf(change: FactChange): string {
   if (change.type === "owner" || change.type === "host") return `${change.type} ${change.owner}`;
+  if (change.type === "drain") return `drain ${change.drain.owner} ${change.drain.key}`;
   if (change.type === "probe") return `probe ${change.fact.key}`;
   return change.type === "put" ? `${change.fact.owner} ${factName(change.fact)}` : `${change.owner} ${change.name}`;
 }

@@ -8,7 +8,7 @@ import { collectBackends } from "../../../l4lb/row.ts";
 import { backendName, type Service, serviceName } from "../../../l4lb/service.ts";
 import { type VipChanges, VipTable } from "../../../l4lb/table.ts";
 import { parseIp } from "../../../lib/address.ts";
-import { drainFact, nodeFact, sampleTask, taskFact, trackReads, vipFact } from "../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact, trackReads, vipFact } from "../../support/cluster/facts.ts";
 
 const POOLS: VipPools = {
   4: { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.254") },
@@ -141,13 +141,13 @@ describe("VipTable", () => {
 
   it("drains a task or node until the operator cancels the drain", () => {
     const bench = new Bench([put(task("n1", 1)), put(task("n2", 2)), put(node("n2"))]);
-    const whole = drainFact("n3", "node", "n2");
-    const one = drainFact("n3", "task", "F-0000/app.1");
-    bench.applyFacts(put(whole));
+    const whole = drainChange("n3", "node", "n2");
+    const one = drainChange("n3", "task", "F-0000/app.1");
+    bench.applyFacts(whole);
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*0`]);
-    bench.applyFacts(put(one), drop(whole));
+    bench.applyFacts(one, { ...whole, isRemoved: true });
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*0 9.0.0.2:80*1`]);
-    bench.applyFacts(drop(one));
+    bench.applyFacts({ ...one, isRemoved: true });
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*1`]);
   });
 
@@ -304,12 +304,14 @@ const anyFact: fc.Arbitrary<Fact> = fc.oneof(
       since: fc.integer({ min: 1, max: 4 }),
     })
     .map(({ owner, name, last, since }) => vipFact(owner, `${name}.marathon`, `11.0.0.${last}`, since)),
-  fc.record({ owner, node: owner }).map(({ owner, node }) => drainFact(owner, "node", node)),
   owner.map(node),
 );
 const anyChange: fc.Arbitrary<FactChange> = fc.oneof(
   { weight: 6, arbitrary: anyFact.map(put) },
   { weight: 2, arbitrary: anyFact.map(drop) },
+  fc
+    .record({ owner, node: owner, isRemoved: fc.boolean() })
+    .map(({ owner, node, isRemoved }) => ({ ...drainChange(owner, "node", node), isRemoved })),
   fc
     .record({ owner, verdict: fc.constantFrom("alive" as const, "unreachable" as const, "forgotten" as const) })
     .map(({ owner, verdict }) => judge(owner, verdict)),

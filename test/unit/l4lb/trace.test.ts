@@ -8,7 +8,7 @@ import { VipTable } from "../../../l4lb/table.ts";
 import { traceVip } from "../../../l4lb/trace.ts";
 import type { KernelView, TraceHop, VipTraceQuery } from "../../../l4lb/trace-types.ts";
 import { parseIp } from "../../../lib/address.ts";
-import { drainFact, nodeFact, sampleTask, taskFact, vipFact } from "../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact, vipFact } from "../../support/cluster/facts.ts";
 
 const NOW = 61_000;
 
@@ -140,7 +140,7 @@ describe("traceVip", () => {
     ],
     [
       "a drained node",
-      { facts: [task(1), drainFact("n3", "node", "n2")] },
+      { facts: [task(1)], changes: [drainChange("n3", "node", "n2")] },
       "task: tcp 11.0.0.189:80: no task accepts new connections: app.1: an operator drained it or its node",
     ],
     [

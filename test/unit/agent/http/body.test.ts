@@ -2,16 +2,15 @@ import { expect } from "chai";
 import { listIgnoredFields, validateBody } from "../../../../agent/http/body.ts";
 import { forgetNodes } from "../../../../agent/http/forget.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
-import { LocalFacts } from "../../../../cluster/view/local-facts.ts";
+import { PoolDocuments } from "../../../../cluster/definition/pool-documents.ts";
 import { captureRequest } from "../../../../diagnosis/evidence/agent/protocol.ts";
 import { writePool } from "../../../../l7lb/api/pools.ts";
 import { deleteAgents } from "../../../../overlay/api/overlay.ts";
 import { changeDrain } from "../../../../services/drains/api/drains.ts";
 import { member, sampleState } from "../../../support/agent/api-state.ts";
-import { memoryDefinition, memoryPools } from "../../../support/cluster/definition.ts";
+import { memoryDefinition } from "../../../support/cluster/definition.ts";
 import { network, rejectionOf } from "../../cluster/allocation/fixture.ts";
 
-const QUIET = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 const POOL = { apiVersion: "V2", name: "web", haproxy: { frontends: [], backends: [] } };
 
 /** A leading master with the pool `web` and the departed node `n9`. */
@@ -24,7 +23,7 @@ function setUp() {
   };
   sample.members.push(member("n9", "left"));
   const definition = memoryDefinition("m1");
-  const pools = memoryPools(new LocalFacts({ id: "m1", clock: { now: () => 1 }, log: QUIET }), () => 1, definition);
+  const pools = new PoolDocuments(definition, () => 1);
   void pools.write("web", JSON.stringify(POOL));
   const state = {
     ...sample.state,

@@ -10,6 +10,7 @@ describe("the departed nodes", () => {
       get: () => undefined,
       list: () => new Map(),
       records: () => [],
+      recordsOf: () => [],
       record: ({ name: kind }, key) => {
         const value = tombstones.includes(key) ? undefined : "10.0.0.1:62501";
         return { kind, key, rank: [], version: 1, author: "a", value };

@@ -1,7 +1,6 @@
 import { rejects } from "node:assert/strict";
 import { expect } from "chai";
-import { computeBasis } from "../../../../cluster/definition/changes/engine.ts";
-import { listConflicts } from "../../../../cluster/definition/changes/history.ts";
+import { listConflicts } from "../../../../cluster/definition/changes/objects.ts";
 import type { ClusterDefinition } from "../../../../cluster/definition/definition.ts";
 import { bindingKind } from "../../../../cluster/definition/kinds/binding.ts";
 import { decodeLogEntry, encodeLogEntry } from "../../../../cluster/masters/change-log.ts";
@@ -50,14 +49,11 @@ describe("changes that an engine orders", () => {
     expect(read(await recover())).to.deep.equal(read(nodes[0]));
   });
 
-  it("are outdated if their node has the history of the latest change, but not its value", async () => {
-    const history = (definition: ClusterDefinition) => definition.records().filter(({ kind }) => kind === "change");
+  it("are outdated if their node lacks the latest change", async () => {
     await add(nodes[1], "a");
-    nodes[2].merge(history(nodes[1]));
     const records = nodes[2].stage(() => nodes[2].changes.record("binding", append(nodes[2], "b")));
-    expect(await engine.elect(nodes[0]).append({ records, basis: computeBasis(nodes[2], records) })).to.equal(false);
-    // Without an engine, the value follows the history before any command can read it.
-    expect(read(nodes[2])).to.deep.equal(["a"]);
+    expect(await engine.elect(nodes[0]).append(records)).to.equal(false);
+    expect(read(nodes[0])).to.deep.equal(["a"]);
   });
 
   it("leave no trace on their node if the engine fails, unless they are forced", async () => {
@@ -87,11 +83,10 @@ describe("changes that an engine orders", () => {
 
   it("are stored once if a proposal is repeated with the next leader", async () => {
     const records = nodes[1].stage(() => nodes[1].changes.record("binding", append(nodes[1], "a")));
-    const proposal = { records, basis: computeBasis(nodes[1], records) };
-    for (const leader of [nodes[0], nodes[2]]) expect(await engine.elect(leader).append(proposal)).to.equal(true);
+    for (const leader of [nodes[0], nodes[2]]) expect(await engine.elect(leader).append(records)).to.equal(true);
     expect([...engine.entries.keys()]).to.deep.equal(["1"]);
     await add(nodes[0], "b");
-    expect(await engine.elect(nodes[0]).append(proposal)).to.equal(false);
+    expect(await engine.elect(nodes[0]).append(records)).to.equal(false);
   });
 
   it("occupy the log only until they are replaced, even if a failure interrupts the cleanup", async () => {
@@ -103,7 +98,7 @@ describe("changes that an engine orders", () => {
     const leader = await recover();
     await add(nodes[1], "m");
     const sizes = [...engine.entries].map(([name, data]) => [name, decodeLogEntry(data, name).length]);
-    expect(Object.fromEntries(sizes)).to.deep.equal({ 1: 2, 13: 2 });
+    expect(Object.fromEntries(sizes)).to.deep.equal({ 1: 1, 13: 1 });
     expect([read(leader)?.join(""), read(leader, "other.example.com")]).to.deep.equal(["abcdefghijklm", ["a"]]);
   });
 

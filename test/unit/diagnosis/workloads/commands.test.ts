@@ -4,7 +4,7 @@ import type { WorkloadDetails } from "../../../../diagnosis/workloads/inspect.ts
 import { L7_STATE } from "../../../../l7lb/agent/state.ts";
 import type { Pool } from "../../../../l7lb/pool.ts";
 import { API_ID, API_TASK, useSampleWorkloads } from "../../../support/agent/sample-workloads.ts";
-import { drainFact, taskFact } from "../../../support/cluster/facts.ts";
+import { drainChange, taskFact } from "../../../support/cluster/facts.ts";
 import { VipNode } from "../../../support/l4lb/vip-node.ts";
 
 describe("dcos-net inspect", () => {
@@ -39,7 +39,7 @@ describe("dcos-net inspect", () => {
       sample().state,
       L7_STATE.provide(() => ({ pools: () => [report], certificates: () => new Map() })),
     );
-    sample().learn(drainFact("m1", "node", "n2"));
+    sample().learn(drainChange("m1", "node", "n2"));
     const [api] = await inspect("api.shop");
     expect(api?.vips.map(({ vip }) => vip)).to.deep.equal([
       "api.shop.l4lb.thisdcos.directory:80",

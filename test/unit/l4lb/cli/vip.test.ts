@@ -6,7 +6,7 @@ import { type SampleState, sampleState } from "../../../support/agent/api-state.
 import { runCommand } from "../../../support/agent/command-line.ts";
 import { sampleApi } from "../../../support/agent/sample-api.ts";
 import { composeReplica } from "../../../support/agent/sample-workloads.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { VipNode } from "../../../support/l4lb/vip-node.ts";
 
 const TASK = sampleTask({ addresses: [{ address: "9.0.0.1" }] });
@@ -111,7 +111,7 @@ describe("virtual IP commands", () => {
   });
 
   it("report a drain that another node has also requested", async () => {
-    sample.learn(drainFact("n2", "node", "m1"));
+    sample.learn(drainChange("n2", "node", "m1"));
     await run("drain", "node", "m1");
     expect((await run("drain", "node", "m1", "--off")).output).to.equal(
       "canceled this node's request; node m1 stays drained until you also cancel the drain on n2",
@@ -119,7 +119,7 @@ describe("virtual IP commands", () => {
   });
 
   it("identify the node on which a drain must be canceled", async () => {
-    sample.learn(drainFact("n2", "node", "m1"));
+    sample.learn(drainChange("n2", "node", "m1"));
     expect((await run("drain", "node", "m1", "--off")).notes).to.match(
       /created on another node; cancel the drain on n2\.example/,
     );

@@ -1,10 +1,8 @@
 import { expect } from "chai";
-import { recordsFromPoolFacts } from "../../../../cluster/definition/pool-documents.ts";
 import { localFrameworkId } from "../../../../inventory/adapters/agent.ts";
 import { listPoolNodes, listUnplacedPools } from "../../../../l7lb/api/pool-nodes.ts";
 import { buildPoolStatus, collectResults, getDefinition } from "../../../../l7lb/api/pool-status.ts";
 import { writePool } from "../../../../l7lb/api/pools.ts";
-import { memoryDefinition } from "../../../support/cluster/definition.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { buildDefinition, createPoolState, startPoolApi } from "../../../support/l7lb/pool-api.ts";
 import { localFacts, sourceOf } from "../../../support/l7lb/source.ts";
@@ -93,13 +91,6 @@ describe("the nodes of a pool", () => {
     const { warnings } = await write("create", buildDefinition("web", [80], { role: "*" }));
     expect(warnings.join()).to.include("no node serves the pool");
     expect(unplaced()).to.deep.equal(["web: no node serves the pool"]);
-  });
-
-  it("reach a node that receives the pool's fact before its record", async () => {
-    const { write, view } = setUp({ a: PUBLIC, b: PUBLIC });
-    await write("create", buildDefinition("web", [80], { count: 1 }));
-    const [record] = recordsFromPoolFacts(view.snapshot().pools.values(), memoryDefinition("b"));
-    expect(record?.value).to.deep.include({ nodes: ["a"] });
   });
 
   it("exclude a node that runs only the Admin Router pool", async () => {

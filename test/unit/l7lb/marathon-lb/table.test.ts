@@ -5,7 +5,7 @@ import type { Task } from "../../../../inventory/task.ts";
 import type { Definition } from "../../../../l7lb/marathon-lb/application.ts";
 import { LabelTable, type LabelTableOptions, type TableChange } from "../../../../l7lb/marathon-lb/table.ts";
 import { endpointOf } from "../../../../l7lb/pool.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { byLevel } from "../../../support/level.ts";
 import { seededRandom } from "../../../support/random.ts";
 import { SEED } from "../../../support/seed.ts";
@@ -144,10 +144,7 @@ describe("LabelTable", () => {
     node.put("shop", 2, labels);
     node.put("shop", 3, labels);
     const [, second] = [...node.view.snapshot().tasks.keys()].sort();
-    node.view.apply([
-      { type: "put", fact: nodeFact("n1") },
-      { type: "put", fact: drainFact("n1", "task", second ?? "") },
-    ]);
+    node.view.apply([{ type: "put", fact: nodeFact("n1") }, drainChange("n1", "task", second ?? "")]);
     expect(node.servers("shop_10001")).to.deep.equal(["8001 0", "8002 0", "8003 1"]);
   });
 
@@ -341,7 +338,7 @@ function changeRandomly(node: Node, random: () => number, version: number): void
     health: pick(["unknown", "healthy", "unhealthy"] as const),
   });
   const fact = taskFact(owner, task, version);
-  const drain = drainFact(owner, "task", fact.key);
+  const drain = drainChange(owner, "task", fact.key);
   const redefine = (definition: Definition | undefined): void => {
     if (definition === undefined) node.definitions.delete(`/${name}`);
     else node.definitions.set(`/${name}`, definition);
@@ -354,8 +351,8 @@ function changeRandomly(node: Node, random: () => number, version: number): void
     put,
     () => node.view.apply([{ type: "remove", owner, name: factName(fact) }]),
     () => node.view.apply([{ type: "owner", owner, liveness: pick(["alive", "unreachable", "forgotten"] as const) }]),
-    () => node.view.apply([{ type: "put", fact: drain }]),
-    () => node.view.apply([{ type: "remove", owner, name: factName(drain) }]),
+    () => node.view.apply([drain]),
+    () => node.view.apply([{ ...drain, isRemoved: true }]),
     () => redefine({ servicePorts: [pick([0, 10_003])], checks: [], labels, instances: number, scaledAt: 0 }),
     () => redefine(undefined),
   ])();

@@ -9,6 +9,7 @@ import { selectRoute } from "../../../../l7lb/trace.ts";
 import { listRefusedClaims, listReservations } from "../../../../services/claims/api/claims.ts";
 import { RESERVATION_MS } from "../../../../services/claims/recorder.ts";
 import { parseTarget } from "../../../../services/claims/target.ts";
+import { drainChange } from "../../../support/cluster/facts.ts";
 import { TableCluster } from "../../../support/services/cluster.ts";
 import { composeTask, type Labels } from "../../../support/services/tasks.ts";
 
@@ -189,7 +190,7 @@ describe("the operator's control of claims", () => {
   it("points to the drain of a hostname's only task", () => {
     start("ad", "ad.example");
     const [key = ""] = cluster.first.view.snapshot().inventory.registrations.keys();
-    cluster.first.publisher.put({ kind: "drain", key: `task/${key}`, body: { target: "task", id: key, since: 1 } });
+    cluster.first.view.apply([drainChange("n1", "task", key, 1)]);
     cluster.wait(1);
     const report = { name: "external", pool: () => cluster.first.labels.assembled().pool, balancer: () => undefined };
     const balancers = [observeBalancer({ ...report, problems: () => [] })];

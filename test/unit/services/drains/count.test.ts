@@ -12,7 +12,7 @@ import {
 } from "../../../../services/drains/api/progress.ts";
 import { waitForDrain } from "../../../../services/drains/cli/wait.ts";
 import { countVipConnections, type Drained, listDrainedTasks } from "../../../../services/drains/count.ts";
-import { drainFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainChange, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 import { VipNode } from "../../../support/l4lb/vip-node.ts";
 import { REPLY_MS } from "../../../support/wait.ts";
@@ -36,7 +36,7 @@ describe("a node's count of connections to a drained node", () => {
       Promise.try(() => countVipConnections(node.running(), listDrainedTasks(node.view.snapshot(), drained))).catch(
         messageOf,
       );
-    return { node, count, apply, drain: () => apply(drainFact("n2", "node", "n3", node.clock.now())) };
+    return { node, count, drain: () => node.applyFacts(drainChange("n2", "node", "n3", node.clock.now())) };
   }
 
   it("exists only once the kernel has applied the drain, and omits the backends of other nodes", async () => {
@@ -49,11 +49,11 @@ describe("a node's count of connections to a drained node", () => {
   });
 
   it("covers several tasks once all of their drains have arrived", async () => {
-    const { node, count, apply } = await startNode();
+    const { node, count } = await startNode();
     const tasks = ["F-0000/app.2", "F-0000/app.3"];
     for (const key of tasks) {
       expect(await count({ tasks })).to.include("the drain has not arrived");
-      apply(drainFact("n2", "task", key, node.clock.now()));
+      node.applyFacts(drainChange("n2", "task", key, node.clock.now()));
       await node.clock.advance(100);
     }
     expect([await count({ tasks }), await count({ tasks: tasks.slice(1) })]).to.deep.equal([11, 10]);

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { FactView } from "../../../../facts/view.ts";
 import { History } from "../../../../web/agent/history.ts";
 import { endpointFact } from "../../../support/cluster/endpoints.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 
 const MINUTE = 60_000;
 const START = 1_800_000_000_000;
@@ -69,7 +69,7 @@ describe("the change history", () => {
   });
 
   it("records the start and end of drains and findings", () => {
-    view.apply([{ type: "put", fact: drainFact("n1", "node", "n2") }]);
+    view.apply([drainChange("n1", "node", "n2")]);
     const finding = {
       kind: "disk",
       severity: "failing",

@@ -5,7 +5,7 @@ import { VIP_STATE } from "../../../../l4lb/agent/state.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
 import { vipsView, vipView } from "../../../../web/api/vips.ts";
 import { sampleState } from "../../../support/agent/api-state.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact } from "../../../support/cluster/facts.ts";
 import { VipNode } from "../../../support/l4lb/vip-node.ts";
 
 const VIP = "app.marathon.l4lb.thisdcos.directory:80";
@@ -37,12 +37,7 @@ const FAULTS: readonly [fault: string, readonly FactChange[], state: string, hop
     "no available backends",
     "task",
   ],
-  [
-    "an operator drains their node",
-    [{ type: "put", fact: drainFact("n1", "node", "n2") }],
-    "no available backends",
-    "task",
-  ],
+  ["an operator drains their node", [drainChange("n1", "node", "n2")], "no available backends", "task"],
   [
     "their node can't be reached",
     [{ type: "owner", owner: "n2", liveness: "unreachable" }],

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { NetError } from "../../../../../lib/error.ts";
 import { changeDrain, listDrainEntries } from "../../../../../services/drains/api/drains.ts";
 import { sampleState } from "../../../../support/agent/api-state.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 
 async function refusal(work: Promise<unknown>): Promise<string> {
   const error = await work.then(
@@ -42,7 +42,7 @@ describe("drain routes", () => {
 
   it("reject unknown targets and drains owned by another node", async () => {
     const { state, learn } = sampleState();
-    learn(nodeFact("n2"), drainFact("n2", "node", "m1"));
+    learn(nodeFact("n2"), drainChange("n2", "node", "m1"));
     expect(await refusal(changeDrain(state, { target: "node", id: "n9", drain: true }))).to.match(
       /^not-found: .*no such node/,
     );

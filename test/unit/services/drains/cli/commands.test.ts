@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { keyOfTask } from "../../../../../inventory/task.ts";
 import { API_ID, API_TASK, composeReplica, useSampleWorkloads } from "../../../../support/agent/sample-workloads.ts";
-import { drainFact, nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
+import { drainChange, nodeFact, sampleTask, taskFact } from "../../../../support/cluster/facts.ts";
 
 describe("dcos-net drain task", () => {
   const { sample, run } = useSampleWorkloads();
@@ -111,7 +111,7 @@ describe("dcos-net drain task", () => {
       });
 
     it("fails if another node keeps a replica drained", async () => {
-      sample().learn(drainFact("n2", "task", SECOND.key));
+      sample().learn(drainChange("n2", "task", SECOND.key));
       await run("drain", "task", "site@m1.example", "--force");
       const { status, output } = await run("drain", "task", "web.shop", "--off");
       expect([status, listDrained()]).to.deep.equal([1, [SECOND.key]]);
