@@ -232,9 +232,9 @@ function downgradeRecords(records: readonly DefinitionRecord[]): DefinitionRecor
 function downgradeRecord(record: DefinitionRecord): DefinitionRecord[] {
   const subject = findType(record);
   if (subject === undefined) return [record];
-  const { kind, key, rank, version } = record;
+  const { key, rank, version } = record;
   const open = listChanges(record);
-  // From concurrent changes, the peer derives a version that is higher by this lead.
+  // The peer adds this lead to the version of concurrent changes, and reports them only if the sum is the record's version.
   const lead = open.length > 1 ? countChanges(open) : 0;
   const isInEffect = isSameObject(subject, open[0]?.value, record.value);
   const position = isInEffect ? { rank: [...rank], version: Math.max(0, version - lead) } : { rank: [], version: 0 };
@@ -242,10 +242,15 @@ function downgradeRecord(record: DefinitionRecord): DefinitionRecord[] {
     const { at: _, ...pool } = asRecord(value);
     const content = subject === "pool" ? (pool["document"] === undefined ? undefined : pool) : (value ?? undefined);
     const change: OldChange = { subject, key, author, at, seen, ...position, value: content };
-    return derive(CHANGE, `${hashText(`${subject}/${key}`)}/${author}`, seen[author] ?? 0, change);
+    const derived = derive(CHANGE, `${hashText(`${subject}/${key}`)}/${author}`, seen[author] ?? 0, change);
+    return lead === 0 ? derived : { ...derived, version };
   });
   if (subject === "policy") return changes;
-  if (subject === "pool") return [derive(kind, key, version, { ...asRecord(record.value), at: version }), ...changes];
+  if (subject === "pool")
+    return [
+      { ...withChanges(record, []), rank: [version], version: 0, value: { ...asRecord(record.value), at: version } },
+      ...changes,
+    ];
   return [withChanges(record, []), ...changes];
 }
 

@@ -86,6 +86,29 @@ async function expectReplication(hosts: readonly UpgradeHost[], host: UpgradeHos
   for (const each of hosts) await retry(() => each.get("/health"));
 }
 
+/** Creates a policy, a pool and a drain on each host, waits until all hosts have them, and removes them again. */
+async function expectSharedChanges(hosts: readonly UpgradeHost[]): Promise<void> {
+  const awaitListed = async (wanted: boolean): Promise<void> => {
+    for (const { shell } of hosts) {
+      for (const list of ["policy ls", "pool list", "drain ls"])
+        await retry(async () =>
+          expect((await shell.must(`dcos-net ${list} --json`)).includes("extra"), list).to.equal(wanted),
+        );
+    }
+  };
+  for (const host of hosts) {
+    const { shell } = host;
+    host.write(`${TASKS}/extra.json`, { tasks: [{ name: "extra", ports: [{ host: 62_501 }] }] });
+    await retry(() => shell.must("dcos-net drain task extra --force"));
+    await shell.must(APPLY_POLICY, { stdin: POLICY.replaceAll("db", "extra") });
+    await shell.must("dcos-net pool create -", { stdin: JSON.stringify({ ...POOL, name: "extra", count: 0 }) });
+    await awaitListed(true);
+    await shell.must("dcos-net policy rm extra && dcos-net pool delete extra && dcos-net drain task extra --off");
+    host.write(`${TASKS}/extra.json`, undefined);
+    await awaitListed(false);
+  }
+}
+
 async function startBackend(host: UpgradeHost): Promise<Container> {
   const backend = await host.attach("web");
   await host.shell.must("mkdir /run/www; echo web >/run/www/index.html; ip netns exec web busybox httpd -h /run/www");
@@ -192,6 +215,7 @@ describeLab(`an upgrade from release ${PREVIOUS_RELEASE} and a rollback`, functi
     // The master switches first in both directions, so each release leads the other once.
     for (const host of hosts) {
       await host.switchTo(EXECUTABLE);
+      if (host === a) await expectSharedChanges(hosts);
       await expectReplication(hosts, host);
       // The rollback then also proves that the earlier release reads the rotated secret file.
       await retry(async () =>
@@ -202,10 +226,13 @@ describeLab(`an upgrade from release ${PREVIOUS_RELEASE} and a rollback`, functi
     await awaitAccess(client, db, false);
     const readFiles = () => [CONFIG_FILE, `${TASKS}/db.json`].map((path) => a.read(path));
     const files = readFiles();
+    for (const { shell } of hosts)
+      expect(await shell.must("cat /var/lib/dcos-net/definition")).to.not.match(/"kind":"(?:change|policies)"/);
 
     for (const host of hosts) {
       await host.switchTo(released, `dcos-net rollback ${PREVIOUS_RELEASE} --yes`);
       await expectReplication(hosts, host);
+      if (host === a) await expectSharedChanges(hosts);
     }
     console.log(`      requests served: ${JSON.stringify({ ...(await endTraffic()), ...(await endHttp()) })}`);
     expect(await readData()).to.deep.equal(data);

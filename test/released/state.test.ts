@@ -302,7 +302,7 @@ describe("stored state of earlier releases", () => {
   itReads("the snapshot tail", "crashed/facts.snapshot.tail", (tail) => {
     const path = tail.replace(/\.tail$/, "");
     const entries = loadPreviousState(files, path, log)?.logs.flatMap((each) => each.entries) ?? [];
-    const facts = entries.map(({ value = new Uint8Array() }) => decodeFact(value));
+    const facts = entries.flatMap(({ key, value = new Uint8Array() }) => (isObjectFact(key) ? [] : decodeFact(value)));
     const isLatest = (fact: Fact): boolean => fact.kind === "task" && fact.body.name === "latest";
     expect([readFacts(path), facts].map((all) => all.filter(isLatest).length)).to.deep.equal([0, 1]);
   });

@@ -104,8 +104,15 @@ export async function runHistory({ seed, recordsChanges }: HistoryOptions): Prom
   };
   const deliver = async (from: Node, to: Node, share: number): Promise<void> => {
     const records = from.definition.records().filter(() => random() < share);
-    to.definition.merge(records);
-    for (const record of records) to.known = to.known.union(carried.get(JSON.stringify(record)) ?? new Set());
+    const readCarried = (record?: DefinitionRecord) => carried.get(JSON.stringify(record)) ?? new Set<number>();
+    for (const record of records) {
+      const read = () => to.definition.record({ name: record.kind }, record.key);
+      const both = readCarried(read()).union(readCarried(record));
+      to.definition.merge([record]);
+      // A record that is merged from two versions carries the changes of both.
+      carried.getOrInsert(JSON.stringify(read()), both);
+    }
+    for (const record of records) to.known = to.known.union(readCarried(record));
     await Promise.resolve();
   };
   const converge = async (): Promise<void> => {
