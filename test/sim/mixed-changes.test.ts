@@ -182,30 +182,40 @@ describe(`operators' changes in a cluster with release ${PREVIOUS_RELEASE}`, fun
       await node.change(type, word);
       words.push(word);
     };
+    const readAll = () => nodes.map((node) => node.read(type));
     const expectEverywhere = (discarded?: readonly unknown[]): void => {
       for (const node of nodes) {
-        const label = `seed ${seed}, ${type} on ${node.id}`;
+        const label = `${type} on ${node.id}`;
         expect(node.read(type), label).to.equal(words.at(-1));
         expect(node.listDiscarded(), label).to.have.members([...(discarded ?? nodes[0]?.listDiscarded() ?? [])]);
       }
     };
     cluster.isLost = () => random() < 0.2;
     await change(pick(random, nodes), "word0");
-    const takeStep = async (node: Node, peer: Node, draw: number): Promise<unknown> => {
-      if (draw < 0.25) return change(node, random() < 0.2 ? undefined : `word${words.length}`);
-      if (draw < 0.4) return node.switchTo(pick(random, releases));
-      if (node === peer) return;
-      const recent = node.definition.storage.records.entries().flatMap(({ id }) => (random() < 0.4 ? id : []));
-      return node.exchange(peer, recent).catch((error) => expect(String(error)).to.include("partitioned"));
+    /** Pushes a share of the records first, as in a change that is larger than one page. */
+    const deliver = async (node: Node, peer: Node, share: number): Promise<void> => {
+      const recent = node.definition.storage.records.entries().flatMap(({ id }) => (random() < share ? id : []));
+      if (node !== peer)
+        await node.exchange(peer, recent).catch((error) => expect(String(error)).to.include("partitioned"));
     };
+    // The previous release resolves concurrent sets policy by policy, so they are atomic only within one page.
+    const share = pick(random, [0.4, 1]);
     for (let step = 0; step < STEPS; step++) {
-      await takeStep(pick(random, nodes), pick(random, nodes), random());
-      for (const node of nodes) if (node.release === CURRENT) node.read(type);
+      const [node, draw] = [pick(random, nodes), random()];
+      if (draw < 0.25) await change(node, pick(random, [undefined, ...Array(4).fill(`word${words.length}`)]));
+      else if (draw < 0.4) await node.switchTo(pick(random, releases));
+      else await deliver(node, pick(random, nodes), share);
+      if (share === 1) readAll();
     }
     await cluster.converge();
     expectEverywhere();
 
     await change(pick(random, nodes), "word100");
+    cluster.isLost = () => random() < 0.5;
+    for (let step = 0; step < STEPS; step++) {
+      await deliver(pick(random, nodes), pick(random, nodes), 0.4);
+      readAll();
+    }
     await cluster.converge();
     expectEverywhere([]);
     for (const [index, node] of nodes.slice(0, 2).entries()) await change(node, `word20${index}`);
@@ -222,9 +232,8 @@ describe(`operators' changes in a cluster with release ${PREVIOUS_RELEASE}`, fun
   }
 
   it("converge, stay atomic and are reported as conflicts through partitions, upgrades and rollbacks", async () => {
-    for (let seed = SEED; seed < SEED + HISTORIES; seed++) {
-      await runHistory(seed);
-    }
+    for (let seed = SEED; seed < SEED + HISTORIES; seed++)
+      await runHistory(seed).catch((cause: unknown) => expect.fail(`seed ${seed}: ${cause}`));
   });
 
   it("are ordered by a leader of either release, and a new leader finds them in the engine", async () => {
