@@ -1,25 +1,7 @@
 import type { RegisteredTask } from "../inventory/task.ts";
 import type { Changes } from "../lib/collections/delta.ts";
+import type { Drain, DrainBody } from "./drain.ts";
 import type { NodeView, Snapshot } from "./view.ts";
-
-/** Stops new connections to a node or task. A drain is no fact: cluster/view/drains.ts copies it into the view. */
-export interface Drain {
-  /** The ID of the node that received the request. */
-  readonly owner: string;
-  /** `node/<id>` or `task/<key>`. */
-  readonly key: string;
-  readonly body: DrainBody;
-}
-
-export interface DrainBody {
-  /** The type of object that `id` identifies. For a task, `id` is its `keyOfTask`. */
-  readonly target: "node" | "task";
-  readonly id: string;
-  /** Unix time in milliseconds. */
-  readonly since: number;
-  /** `SERVICE.GROUP` of a task. A drain outlives its task, and a stopped container returns with the same key. */
-  readonly service?: string;
-}
 
 /** Tracks drained nodes and tasks across the cluster. */
 export class DrainIndex {

@@ -9,7 +9,7 @@ import type { Bindings } from "../lib/net/bindings.ts";
 import { type SubscriberOwner, Subscribers } from "../lib/scheduling/subscribers.ts";
 import { AuthorityIndex } from "./authority.ts";
 import { chooseTask } from "./choose.ts";
-import type { Drain } from "./drained.ts";
+import type { Drain } from "./drain.ts";
 import {
   type EndpointFact,
   type Fact,

@@ -1,4 +1,4 @@
-import type { RecordConverter } from "../../history/previous-release/records.ts";
+import type { RecordConverter } from "../../history/previous-release/peers.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { validate, validateJson } from "../../lib/formats/schema.ts";

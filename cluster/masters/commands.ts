@@ -265,7 +265,7 @@ export class MasterCommands implements MasterOperations {
     return { subnets };
   }
 
-  /** These commands recover a cluster that has lost its majority, its leader or its engine, so they need none of them. */
+  /** These commands recover from the loss of the majority, the leader or the engine, so they need none of them. */
   #openChange(tried: string): OperatorChange {
     return this.#context.definition.changes.open({ tried, force: true, bypassesEngine: true });
   }

@@ -1,4 +1,4 @@
-import type { Drain, DrainBody } from "../../facts/drained.ts";
+import type { Drain, DrainBody } from "../../facts/drain.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { FactChange, Snapshot } from "../../facts/view.ts";
 import { formatService } from "../../inventory/workload.ts";

@@ -1,4 +1,5 @@
-import { type DrainBody, indexDrains } from "../../facts/drained.ts";
+import type { DrainBody } from "../../facts/drain.ts";
+import { indexDrains } from "../../facts/drained.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";
 import { findSource, POOL_SOURCE, type RegisteredTask } from "../../inventory/task.ts";

@@ -1,3 +1,4 @@
+import type { DefinitionRecord } from "../../cluster/definition/record.ts";
 import type { NodeBody } from "../../facts/kinds/node.ts";
 import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { TrieMap } from "../../lib/collections/trie.ts";
@@ -59,4 +60,15 @@ export function inferMesosDns({ features = [] }: Capabilities): boolean {
 /** Returns true for the gossip key of a pool or a drain. Release 0.5.0 also has them as records, which suffice. */
 export function isObjectFact(key: string): boolean {
   return key.startsWith("pool/") || key.startsWith("drain/");
+}
+
+/** Implemented in records.ts. `exchange` and `propose` return undefined for a current peer. */
+export interface RecordConverter {
+  exchange(peer: string, flush: boolean): Promise<{ hasSynced: boolean; saveProblem: string | undefined }> | undefined;
+  propose(
+    leader: string,
+    records: readonly DefinitionRecord[],
+  ): Promise<{ verdict: "accepted" | "outdated" | "not-leader" }> | undefined;
+  /** Returns the records in a form that every possible leader can read. */
+  toLogEntry(records: readonly DefinitionRecord[]): readonly DefinitionRecord[];
 }

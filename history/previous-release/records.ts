@@ -2,7 +2,7 @@ import { gzipSync } from "node:zlib";
 import * as v from "valibot";
 import { isSameObject, OBJECT_KINDS } from "../../cluster/definition/changes/objects.ts";
 import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
-import { type ExchangeResult, exchange, type RecordCopy, serveExchanges } from "../../cluster/definition/exchange.ts";
+import { exchange, type RecordCopy, serveExchanges } from "../../cluster/definition/exchange.ts";
 import { definitionPath, formatDefinitionFile, loadDefinitionFile } from "../../cluster/definition/file.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import {
@@ -42,7 +42,7 @@ import {
 import { isObjectFact, needsPreviousFormats } from "./peers.ts";
 
 // Release 0.5.0 uses the records that ../migrations/records.ts describes, and other RPC method names. This node shows
-// such a peer a second copy of the definition in that form. The copy is only in memory, and ends with the last such peer.
+// such a peer a second copy of the definition in that form. The copy is only in memory, and ends with the last of them.
 
 const OLD_NAMES: Readonly<Record<string, string>> = {
   "records.push": "definition.push",
@@ -55,17 +55,6 @@ const OLD_PROPOSE = defineMethod({
   request: v.object({ entry: v.string(), basis: v.string() }),
   response: PROPOSE.response,
 });
-
-/** `exchange` and `propose` return undefined for a current peer. */
-export interface RecordConverter {
-  exchange(peer: string, flush: boolean): Promise<ExchangeResult> | undefined;
-  propose(
-    leader: string,
-    records: readonly DefinitionRecord[],
-  ): Promise<v.InferOutput<typeof PROPOSE.response>> | undefined;
-  /** Returns the records in a form that every possible leader can read. */
-  toLogEntry(records: readonly DefinitionRecord[]): readonly DefinitionRecord[];
-}
 
 /** Converts the records that this node exchanges with release 0.5.0, until canceled. */
 export function convertRecords(
@@ -161,13 +150,13 @@ class OldCopy {
   }
 }
 
-/** Returns a record with all policies, so that a change is atomic, unless `old` has them. Peers merge such records by name. */
+/** Returns a record with all policies, so that a change is atomic, unless `old` has them already. */
 function packAllPolicies(current: RecordSet, old: RecordSet): DefinitionRecord[] {
   const policies = current.recordsOf(policyKind).filter(isReadablePolicy);
   const packs = old.recordsOf({ name: POLICIES });
   const packed = readValues(packs);
   if (policies.every(({ key, version }) => version <= (packed.record(policyKind, key)?.version ?? -1))) return [];
-  // A key for each author keeps the changes of both sides of a partition.
+  // Peers merge these records by policy name, so a key for each author keeps the changes of both sides of a partition.
   const { author } = policies.reduce((a, b) => (b.version > a.version ? b : a));
   return packPolicies(policies, `converted/${author}`, Math.max(0, ...packs.map(({ rank }) => rank[0] ?? 0)) + 1);
 }
@@ -234,7 +223,7 @@ function downgradeRecord(record: DefinitionRecord): DefinitionRecord[] {
   if (subject === undefined) return [record];
   const { key, rank, version } = record;
   const open = listChanges(record);
-  // The peer adds this lead to the version of concurrent changes, and reports them only if the sum is the record's version.
+  // The peer adds this lead to the version of concurrent changes, and reports no conflict if the record is newer.
   const lead = open.length > 1 ? countChanges(open) : 0;
   const isInEffect = isSameObject(subject, open[0]?.value, record.value);
   const position = isInEffect ? { rank: [...rank], version: Math.max(0, version - lead) } : { rank: [], version: 0 };

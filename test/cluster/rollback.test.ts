@@ -100,7 +100,7 @@ async function expectSharedChanges(hosts: readonly UpgradeHost[]): Promise<void>
     const { shell } = host;
     host.write(`${TASKS}/extra.json`, { tasks: [{ name: "extra", ports: [{ host: 62_501 }] }] });
     await retry(() => shell.must("dcos-net drain task extra --force"));
-    await shell.must(APPLY_POLICY, { stdin: POLICY.replaceAll("db", "extra") });
+    await shell.must(APPLY_POLICY, { stdin: POLICY.replace("db", "extra").replace("db", "none") });
     await shell.must("dcos-net pool create -", { stdin: JSON.stringify({ ...POOL, name: "extra", count: 0 }) });
     await awaitListed(true);
     await shell.must("dcos-net policy rm extra && dcos-net pool delete extra && dcos-net drain task extra --off");

@@ -30,7 +30,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "cluster/encryption/tunnel-key.ts": ["node:crypto"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/tasks/mesos-sources.ts": ["node:dns/promises"],
-  "cluster/definition/policy-documents.ts": ["node:zlib"],
+  "cluster/definition/exchange.ts": ["node:zlib"],
   "cluster/masters/change-log.ts": ["node:zlib"],
   "cluster/rpc/protocol.ts": ["node:crypto"],
   "cluster/rpc/tls-channel.ts": ["node:stream", "node:tls"],

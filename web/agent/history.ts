@@ -1,6 +1,6 @@
 import type { Finding } from "../../agent/health/finding.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
-import type { Drain } from "../../facts/drained.ts";
+import type { Drain } from "../../facts/drain.ts";
 import type { NodeFact, StatusFact } from "../../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { isReachable } from "../../inventory/reachable.ts";

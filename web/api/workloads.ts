@@ -1,7 +1,7 @@
 import { memoByObject } from "../../agent/http/page.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import type { Drain } from "../../facts/drained.ts";
+import type { Drain } from "../../facts/drain.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { matchWorkloads } from "../../inventory/find.ts";
 import { formatPortRange, mergePortRanges, type PortRange } from "../../inventory/port-ranges.ts";

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import type { DrainBody } from "../../../facts/drained.ts";
+import type { DrainBody } from "../../../facts/drain.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import type { RecordKind } from "../record.ts";
 

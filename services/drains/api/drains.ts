@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { validateBody } from "../../../agent/http/body.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
 import type { Receipt } from "../../../cluster/definition/changes/operator-change.ts";
-import type { Drain } from "../../../facts/drained.ts";
+import type { Drain } from "../../../facts/drain.ts";
 import { formatInstance, formatReplica, formatService, type Inventory } from "../../../inventory/workload.ts";
 import { NetError } from "../../../lib/error.ts";
 import { strictObject } from "../../../lib/formats/schema.ts";
