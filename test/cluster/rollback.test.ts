@@ -29,6 +29,15 @@ const POOL = {
     backends: [{ name: "web", protocol: "HTTP", services: [{ mesos: { taskName: "web" }, endpoint: { port: 80 } }] }],
   },
 };
+const EXTRA_POOL = {
+  ...POOL,
+  name: "extra",
+  haproxy: {
+    ...POOL.haproxy,
+    stats: { bindPort: 9098 },
+    frontends: [{ ...POOL.haproxy.frontends[0], bindPort: 8089 }],
+  },
+};
 
 /** Two hosts on which no release has run. `a` is the master. */
 function useHosts() {
@@ -101,7 +110,7 @@ async function expectSharedChanges(hosts: readonly UpgradeHost[]): Promise<void>
     host.write(`${TASKS}/extra.json`, { tasks: [{ name: "extra", ports: [{ host: 62_501 }] }] });
     await retry(() => shell.must("dcos-net drain task extra --force"));
     await shell.must(APPLY_POLICY, { stdin: POLICY.replace("db", "extra").replace("db", "none") });
-    await shell.must("dcos-net pool create -", { stdin: JSON.stringify({ ...POOL, name: "extra", count: 0 }) });
+    await shell.must("dcos-net pool create -", { stdin: JSON.stringify(EXTRA_POOL) });
     await awaitListed(true);
     await shell.must("dcos-net policy rm extra && dcos-net pool delete extra && dcos-net drain task extra --off");
     host.write(`${TASKS}/extra.json`, undefined);
