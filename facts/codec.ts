@@ -87,7 +87,7 @@ function factTooLargeError(tried: string, bytes: number): NetError {
   return new NetError("invalid", {
     tried,
     said: `the fact has ${bytes} bytes, more than ${LIMIT.factBytes}`,
-    remedy: "use fewer ports, labels or aliases, or split the pool",
+    remedy: "use fewer ports, labels or aliases",
   });
 }
 

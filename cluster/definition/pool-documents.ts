@@ -4,6 +4,8 @@ import type { Receipt } from "./changes/operator-change.ts";
 import type { ClusterDefinition } from "./definition.ts";
 import { poolKind, type StoredPool } from "./kinds/pool.ts";
 
+const MAX_DOCUMENT_BYTES = 32 * 1024;
+
 /** Stores layer 7 pool definitions in the cluster definition. */
 export class PoolDocuments {
   readonly #definition: ClusterDefinition;
@@ -35,6 +37,10 @@ export class PoolDocuments {
   ): Promise<Receipt> {
     const definition = this.#definition;
     const tried = `${document === undefined ? "delete" : "store"} pool ${name}`;
+    if (Buffer.byteLength(document ?? "") > MAX_DOCUMENT_BYTES) {
+      const said = `the definition is larger than ${MAX_DOCUMENT_BYTES / 1024} KiB`;
+      throw new NetError("invalid", { tried, said, remedy: "split the pool" });
+    }
     definition.requireWritable(tried);
     const exists = () => definition.get(poolKind, name)?.document !== undefined;
     const existed = exists();

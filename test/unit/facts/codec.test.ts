@@ -122,7 +122,7 @@ describe("encodeFact and decodeFact", () => {
   });
 
   const REFUSED: readonly (readonly [string, readonly string[], unknown, RegExp])[] = [
-    ["an unknown kind", ["kind"], "pod", /kind: expected one of node, assignment, status, task, vip, drain/],
+    ["an unknown kind", ["kind"], "pod", /kind: expected one of node, assignment, status, task, vip, certificate/],
     ["an inherited property as kind", ["kind"], "constructor", /kind: expected one of/],
     ["an owner with a slash", ["owner"], "a/b", /owner: is "a\/b"; expected a node id/],
     ["a version of 0", ["version"], 0, /version: expected an integer from 1 to/],

@@ -10,11 +10,11 @@ describe("the table of fact kinds", () => {
   });
 
   it("lists the released kinds first, in their released order", () => {
-    expect(FACT_KINDS.slice(0, 8).join(" ")).to.equal("node assignment status task vip drain certificate pool");
+    expect(FACT_KINDS.slice(0, 6).join(" ")).to.equal("node assignment status task vip certificate");
   });
 
   it("gives each kind its own field in snapshots", () => {
-    const fields = ["generation", "inventory", ...KINDS.map(({ table }) => table)];
+    const fields = ["generation", "inventory", "drains", ...KINDS.map(({ table }) => table)];
     expect(Object.keys(new FactView().snapshot())).to.have.members(fields);
   });
 });

@@ -105,7 +105,7 @@ describe("API request bodies", () => {
     expect(() => validateBody(captureRequest, misspelled, "capture", "")).to.throw("flow.source_port: unknown field");
   });
 
-  it("keeps a pool if its new document cannot be published", async () => {
+  it("keeps a pool if its new document is too large", async () => {
     const { state, effects } = setUp();
     const before = effects();
     // Within the limit in characters, but too large in bytes.
