@@ -49,11 +49,9 @@ function declareTests(engine: EngineName) {
     });
     afterEach(() => dropOnUnderlay(lab));
 
-    it("say that the engine has stored them, which ZooKeeper does only on request", async () => {
+    it("say that the engine has stored them", async () => {
       const first = await lab.tryRun(5, "binding add first.example.com shop");
-      expect(first.stderr).to.include(
-        engine === "etcd" ? "stored in etcd and on 5 of 5 nodes" : "stored on 5 of 5 nodes",
-      );
+      expect(first.stderr).to.include(`stored in ${engine} and on 5 of 5 nodes`);
       const commands = [
         "config set log_level debug",
         "config unset log_level",

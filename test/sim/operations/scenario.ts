@@ -63,14 +63,15 @@ export class Scenario {
     await this.reboot(victim);
   }
 
-  /** Creates a pool, and sometimes deletes another. Names are not reused, so the final state is unambiguous. */
+  /** Forces a new pool, and sometimes a deletion. Names are not reused, so the final state is unambiguous. */
   changePools(id: string): Promise<void> {
     return this.#step(`change pools on ${id}`, async () => {
-      const { pools } = this.agent(id);
+      const { pools, definition } = this.agent(id);
       const deleted = this.network.random() < 0.3 ? [...pools.latest().keys()].slice(-1) : [];
       for (const name of [...deleted, `pool-${this.history.length}`]) {
         const document = deleted.includes(name) ? undefined : `written on ${id}`;
-        await this.network.time.complete(pools.write(name, document));
+        const change = definition.changes.open({ tried: "change a pool", force: true });
+        await this.network.time.complete(pools.write(name, document, undefined, change));
         this.#pools.set(name, document);
       }
     });
