@@ -80,7 +80,7 @@ function factTooLargeError(tried: string, bytes: number, limit: number): NetErro
   return new NetError("invalid", {
     tried,
     said: `the fact has ${bytes} bytes, more than ${limit}`,
-    remedy: "use fewer ports, labels or aliases, or split the pool",
+    remedy: "use fewer ports, labels or aliases",
   });
 }
 

@@ -1,6 +1,6 @@
 import type { GossipReport } from "../../cluster/source.ts";
 import { KINDS, type TableName } from "../../facts/fact.ts";
-import { countParts } from "../../history/previous-release/facts.ts";
+import { countReplacedKinds } from "../../history/previous-release/facts.ts";
 import { countUnreachable, isReachable } from "../../inventory/reachable.ts";
 import type { RegisteredTask } from "../../inventory/task.ts";
 import { TrieMap } from "../../lib/collections/trie.ts";
@@ -72,7 +72,7 @@ export const FACT_METRICS: readonly Metric[] = [
     const snapshot = state.facts();
     const countOmitted = (table: TableName): number => (table === "workloads" ? countUnreachable(snapshot[table]) : 0);
     const counts = KINDS.map(({ kind, table }): [string, number] => [kind, snapshot[table].size - countOmitted(table)]);
-    return [...counts, ...countParts(snapshot.workloads)];
+    return [...counts, ...countReplacedKinds(snapshot, state.pools().size)];
   }),
   counter(
     "dcos_net_facts_changes_total",

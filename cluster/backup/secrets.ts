@@ -1,6 +1,6 @@
-import { hasRawText } from "../../facts/pool-raw-text.ts";
 import { readString } from "../../lib/formats/lenient-json.ts";
 import { poolKind } from "../definition/kinds/pool.ts";
+import { hasRawText } from "../definition/pool-raw-text.ts";
 import type { ClusterBackup } from "./format.ts";
 
 /** Names the pools that make a backup a secret, because their raw configuration can hold credentials. */

@@ -1,7 +1,7 @@
 import { decodeFact } from "../../facts/codec.ts";
 import { type Fact, factName, parseFactName, type WorkloadFact } from "../../facts/fact.ts";
 import type { GossipedValue } from "../../facts/gossiped.ts";
-import type { FactChange } from "../../facts/view.ts";
+import type { FactChange, Snapshot } from "../../facts/view.ts";
 import { findAllocationId } from "../../inventory/adapters/nomad/ids.ts";
 import { isOnOverlay, UNKNOWN_RUNTIME } from "../../inventory/container.ts";
 import { LIMIT } from "../../inventory/limit.ts";
@@ -139,8 +139,9 @@ const PART_COUNTERS = PART_KINDS.map((kind) => {
 });
 
 /** Returns the series of the metric `dcos_net_facts` that dashboards of that release can have. */
-export function countParts(workloads: TrieMap<WorkloadFact>): [string, number][] {
-  return PART_COUNTERS.map(([kind, count]) => [kind, count(workloads)]);
+export function countReplacedKinds({ workloads, drains }: Snapshot, pools: number): [string, number][] {
+  const parts = PART_COUNTERS.map(([kind, count]): [string, number] => [kind, count(workloads)]);
+  return [...parts, ["drain", drains.size], ["pool", pools]];
 }
 
 export function isPartKind(kind: string | undefined): kind is PartFact["kind"] {

@@ -13,6 +13,7 @@ import { asList, readMember } from "../../lib/formats/lenient-json.ts";
 import { formatList } from "../../lib/log.ts";
 import type { Files } from "../../lib/storage/files.ts";
 import { applyEdit, readJournal, writeJournal } from "../journal.ts";
+import { downgradeDefinitionFiles } from "./records.ts";
 import { namesPreviousRelease, PREVIOUS_VERSION } from "./release.ts";
 import { convertSnapshot, MAX_ANNOUNCEMENT_MS, ROLLBACK_PATH } from "./rollback-facts.ts";
 import { listNewResources, planRollback, type RollbackPlan } from "./rollback-plan.ts";
@@ -76,7 +77,10 @@ export async function rollBack(
   const remedy = "stop the service that restarts the agent, then run the command again";
   const lock = isDowngraded ? undefined : holdRunDir(files, config.run_dir, process.pid, { tried: OPERATION, remedy });
   try {
-    if (!isDowngraded) await convertSnapshot(files, config);
+    if (!isDowngraded) {
+      await convertSnapshot(files, config);
+      await downgradeDefinitionFiles(files, config.state_dir);
+    }
     const steps = await cleanUp(listNewResources(host), { dryRun: false, force: true });
     const success = isDowngraded ? "cleaned" : "prepared";
     finish(isClean(steps) ? success : "incomplete", steps);

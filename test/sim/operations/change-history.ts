@@ -1,9 +1,9 @@
-import { listConflicts } from "../../../cluster/definition/changes/history.ts";
+import { listConflicts } from "../../../cluster/definition/changes/objects.ts";
 import type { ClusterDefinition } from "../../../cluster/definition/definition.ts";
 import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
+import { policyKind } from "../../../cluster/definition/kinds/policy.ts";
 import { poolKind } from "../../../cluster/definition/kinds/pool.ts";
 import { settingKind } from "../../../cluster/definition/kinds/setting.ts";
-import { readPolicyDocuments } from "../../../cluster/definition/policy-documents.ts";
 import type { DefinitionRecord } from "../../../cluster/definition/record.ts";
 import { PolicyStore } from "../../../policy/agent/policy-store.ts";
 import { parsePolicy } from "../../../policy/document.ts";
@@ -40,11 +40,11 @@ const STORES = {
     read: (definition) => definition.get(bindingKind, KEY)?.frameworks[0],
   },
   policy: {
-    write(definition, now, word) {
+    write(definition, _, word) {
       const put = word === undefined ? [] : [parsePolicy({ name: KEY, tasks: { name: word }, ingress: [] })];
-      new PolicyStore(definition, () => now).write({ put, remove: word === undefined ? [KEY] : [] });
+      new PolicyStore(definition).write({ put, remove: word === undefined ? [KEY] : [] });
     },
-    read: (definition) => findWord(readPolicyDocuments(definition).get(KEY)),
+    read: (definition) => findWord(definition.get(policyKind, KEY)),
   },
   pool: {
     write(definition, now, name) {
@@ -66,7 +66,7 @@ interface Node {
 
 export interface HistoryOptions {
   readonly seed: number;
-  /** Without records of the changes, the nodes follow the rules of release 0.4.0. */
+  /** Without version vectors, the record with the highest version wins. */
   readonly recordsChanges: boolean;
 }
 
@@ -104,8 +104,15 @@ export async function runHistory({ seed, recordsChanges }: HistoryOptions): Prom
   };
   const deliver = async (from: Node, to: Node, share: number): Promise<void> => {
     const records = from.definition.records().filter(() => random() < share);
-    to.definition.merge(records);
-    for (const record of records) to.known = to.known.union(carried.get(JSON.stringify(record)) ?? new Set());
+    const readCarried = (record?: DefinitionRecord) => carried.get(JSON.stringify(record)) ?? new Set<number>();
+    for (const record of records) {
+      const read = () => to.definition.record({ name: record.kind }, record.key);
+      const both = readCarried(read()).union(readCarried(record));
+      to.definition.merge([record]);
+      // A record that is merged from two versions carries the changes of both.
+      carried.getOrInsert(JSON.stringify(read()), both);
+    }
+    for (const record of records) to.known = to.known.union(readCarried(record));
     await Promise.resolve();
   };
   const converge = async (): Promise<void> => {

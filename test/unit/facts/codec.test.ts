@@ -8,7 +8,6 @@ import { sampleContainer } from "../../support/cluster/endpoints.ts";
 import {
   assignmentFact,
   certificateFact,
-  drainFact,
   nodeFact,
   sampleTask,
   statusFact,
@@ -59,8 +58,6 @@ const SAMPLES: readonly Fact[] = [
   vipFact("node-a", "app.marathon", "11.171.172.79"),
   vipFact("node-a", "api.hello-world.marathon", "fd01:c::1"),
   certificateFact("node-b", "shop.example"),
-  drainFact("node-b", "node", "node-a"),
-  drainFact("node-b", "task", "F-0000/app.1"),
 ];
 
 const bytesOf = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
@@ -147,7 +144,7 @@ describe("encodeFact and decodeFact", () => {
 
   const TASK = ["body", "tasks", "0"];
   const REFUSED: readonly (readonly [string, readonly string[], unknown, RegExp])[] = [
-    ["an unknown kind", ["kind"], "pod", /kind: expected one of node, assignment, status, workload, vip, drain/],
+    ["an unknown kind", ["kind"], "pod", /kind: expected one of node, assignment, status, workload, vip, certificate/],
     ["an inherited property as kind", ["kind"], "constructor", /kind: expected one of/],
     ["an owner with a slash", ["owner"], "a/b", /owner: is "a\/b"; expected a node id/],
     ["a version of 0", ["version"], 0, /version: expected an integer from 1 to/],

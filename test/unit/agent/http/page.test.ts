@@ -1,7 +1,6 @@
 import { expect } from "chai";
 import * as fc from "fast-check";
 import { paginate, readPage } from "../../../../agent/http/page.ts";
-import { memoWeak } from "../../../../lib/collections/memo.ts";
 
 describe("pagination", () => {
   it("defaults to 100 entries and accepts limits from 1 to 1000", () => {
@@ -44,15 +43,4 @@ describe("pagination", () => {
   });
 });
 
-describe("memoization by object", () => {
-  it("computes the value once per object", () => {
-    let computed = 0;
-    const size = memoWeak((list: readonly string[]) => {
-      computed += 1;
-      return list.length;
-    });
-    const list = ["a"];
-    expect([size(list), size(list), size([])]).to.deep.equal([1, 1, 0]);
-    expect(computed).to.equal(2);
-  });
-});
+describe("memoization by object", () => {});

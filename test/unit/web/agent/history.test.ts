@@ -3,7 +3,7 @@ import { FactView } from "../../../../facts/view.ts";
 import { keyOfTask } from "../../../../inventory/task.ts";
 import { History } from "../../../../web/agent/history.ts";
 import { endpointFact, withContainer } from "../../../support/cluster/endpoints.ts";
-import { drainFact, joinFacts, nodeFact, sampleTask, taskFact, taskOf } from "../../../support/cluster/facts.ts";
+import { drainChange, joinFacts, nodeFact, sampleTask, taskFact, taskOf } from "../../../support/cluster/facts.ts";
 
 const MINUTE = 60_000;
 const START = 1_800_000_000_000;
@@ -70,7 +70,7 @@ describe("the change history", () => {
   });
 
   it("records the start and end of drains and findings", () => {
-    view.apply([{ type: "put", fact: drainFact("n1", "node", "n2") }]);
+    view.apply([drainChange("n1", "node", "n2")]);
     const finding = {
       kind: "disk",
       severity: "failing",

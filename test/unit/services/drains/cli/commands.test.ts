@@ -2,7 +2,14 @@ import { expect } from "chai";
 import type { Fact } from "../../../../../facts/fact.ts";
 import { keyOfTask } from "../../../../../inventory/task.ts";
 import { API_ID, API_TASK, composeReplica, useSampleWorkloads } from "../../../../support/agent/sample-workloads.ts";
-import { drainFact, nodeFact, sampleTask, taskFact, taskOf, workloadFact } from "../../../../support/cluster/facts.ts";
+import {
+  drainChange,
+  nodeFact,
+  sampleTask,
+  taskFact,
+  taskOf,
+  workloadFact,
+} from "../../../../support/cluster/facts.ts";
 
 const taskKeyOf = (fact: Fact): string => keyOfTask(taskOf(fact));
 
@@ -120,7 +127,7 @@ describe("dcos-net drain task", () => {
       });
 
     it("fails if another node keeps a replica drained", async () => {
-      sample().learn(drainFact("n2", "task", taskKeyOf(SECOND)));
+      sample().learn(drainChange("n2", "task", taskKeyOf(SECOND)));
       await run("drain", "task", "site@m1.example", "--force");
       const { status, output } = await run("drain", "task", "web.shop", "--off");
       expect([status, listDrained()]).to.deep.equal([1, [taskKeyOf(SECOND)]]);
