@@ -42,5 +42,3 @@ describe("pagination", () => {
     expect(paginate(["a"], () => "x".repeat(3_000_000), { limit: 10, after: "" }).next).to.equal(undefined);
   });
 });
-
-describe("memoization by object", () => {});
